@@ -72,7 +72,9 @@ pub struct PluginError {
 impl PluginError {
     /// Creates an error. The message should say what failed and what the operator can do about it.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into() }
+        Self {
+            message: message.into(),
+        }
     }
 
     /// Returns the error message.

@@ -39,7 +39,9 @@ mod host {
 
     pub(super) fn read(name: &str, offset: u64, length: u32) -> Result<Vec<u8>, String> {
         with_file(name, |content| {
-            let rest = content.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
+            let rest = content
+                .get(usize::try_from(offset).unwrap_or(usize::MAX)..)
+                .unwrap_or_default();
             rest[..rest.len().min(length as usize)].to_vec()
         })
     }

@@ -48,7 +48,10 @@ pub struct Response {
 
 impl Decision {
     /// The request continues without edits.
-    pub const UNCHANGED: Self = Self::Continue(Edits { request: Vec::new(), response: Vec::new() });
+    pub const UNCHANGED: Self = Self::Continue(Edits {
+        request: Vec::new(),
+        response: Vec::new(),
+    });
 }
 
 impl From<Edits> for Decision {
@@ -87,7 +90,11 @@ impl HeaderEdit {
 impl Response {
     /// Creates a response without headers or a body.
     pub fn new(status: u16) -> Self {
-        Self { status, headers: Vec::new(), body: Vec::new() }
+        Self {
+            status,
+            headers: Vec::new(),
+            body: Vec::new(),
+        }
     }
 
     /// Adds a header field.
@@ -100,6 +107,9 @@ impl Response {
     /// Replaces the body.
     #[must_use]
     pub fn with_body(self, body: impl Into<Vec<u8>>) -> Self {
-        Self { body: body.into(), ..self }
+        Self {
+            body: body.into(),
+            ..self
+        }
     }
 }

@@ -49,11 +49,17 @@ pub struct LinePosition {
 
 impl File {
     pub(crate) fn from_host(file: files::File) -> Self {
-        Self { content: Content::Host(file), path: OnceCell::new() }
+        Self {
+            content: Content::Host(file),
+            path: OnceCell::new(),
+        }
     }
 
     pub(crate) fn in_memory(path: &str, content: impl Into<Vec<u8>>) -> Self {
-        Self { content: Content::Memory(content.into()), path: OnceCell::from(path.to_owned()) }
+        Self {
+            content: Content::Memory(content.into()),
+            path: OnceCell::from(path.to_owned()),
+        }
     }
 
     /// Returns the path relative to the base directory, e.g. `general/errors/503.http`.
@@ -114,7 +120,10 @@ impl File {
 
 impl fmt::Debug for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("File").field("path", &self.path()).field("size", &self.size()).finish_non_exhaustive()
+        f.debug_struct("File")
+            .field("path", &self.path())
+            .field("size", &self.size())
+            .finish_non_exhaustive()
     }
 }
 
@@ -123,7 +132,13 @@ impl fmt::Debug for File {
 impl<'a> Lines<'a> {
     /// Creates a reader at the start of `file`.
     pub fn of(file: &'a File) -> Self {
-        Self { file, buffer: Vec::new(), start: 0, offset: 0, number: 0 }
+        Self {
+            file,
+            buffer: Vec::new(),
+            start: 0,
+            offset: 0,
+            number: 0,
+        }
     }
 
     /// Returns the next line, or `None` at the end of the file.
@@ -144,7 +159,10 @@ impl<'a> Lines<'a> {
         self.number += 1;
         let text = &self.buffer[self.start..end];
         self.start = (end + 1).min(self.buffer.len());
-        Some(Line { number: self.number, text })
+        Some(Line {
+            number: self.number,
+            text,
+        })
     }
 
     /// Discards the consumed lines and appends the next chunk. Returns `false` at the end of the file.
@@ -163,7 +181,10 @@ impl<'a> Lines<'a> {
 impl Line<'_> {
     /// Returns the position of the byte at `index` in this line.
     pub fn at(&self, index: usize) -> LinePosition {
-        LinePosition { line: self.number, column: u32::try_from(index + 1).unwrap_or(u32::MAX) }
+        LinePosition {
+            line: self.number,
+            column: u32::try_from(index + 1).unwrap_or(u32::MAX),
+        }
     }
 
     /// Returns the position of the start of this line.
@@ -199,7 +220,10 @@ mod tests {
     fn splits_at_line_feeds_and_keeps_a_last_line_without_one() {
         assert_eq!(lines(""), []);
         assert_eq!(lines("\n"), [(1, String::new())]);
-        assert_eq!(lines("a\n\nb"), [(1, "a".to_owned()), (2, String::new()), (3, "b".to_owned())]);
+        assert_eq!(
+            lines("a\n\nb"),
+            [(1, "a".to_owned()), (2, String::new()), (3, "b".to_owned())]
+        );
         assert_eq!(lines("a\r\nb\n"), [(1, "a\r".to_owned()), (2, "b".to_owned())]);
     }
 

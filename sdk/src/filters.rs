@@ -91,13 +91,21 @@ impl<T> Filter<T> {
     /// Creates a filter. `name` must start with a letter and contain only lower-case letters, digits and `_`. `doc`
     /// describes the filter, its arguments and its result.
     pub const fn new(name: &'static str, doc: &'static str, apply: ApplyToValue<T>) -> Self {
-        Self { name, doc, apply: Apply::Value(apply) }
+        Self {
+            name,
+            doc,
+            apply: Apply::Value(apply),
+        }
     }
 
     /// Creates a filter whose value and result are JSON text. It can decode the text into its own types, which is
     /// faster than building a [`Value`] first.
     pub const fn with_json_text(name: &'static str, doc: &'static str, apply: ApplyToText<T>) -> Self {
-        Self { name, doc, apply: Apply::Text(apply) }
+        Self {
+            name,
+            doc,
+            apply: Apply::Text(apply),
+        }
     }
 
     /// Returns the name that templates use to call the filter.
@@ -113,7 +121,9 @@ impl<T> Filter<T> {
 
 impl<T> fmt::Debug for Filter<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Filter").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("Filter")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }
 
@@ -130,15 +140,23 @@ impl Arguments {
         let mut bound = [const { None }; N];
         if self.positional.len() > N {
             let count = self.positional.len();
-            return Err(FilterError::refused(format!("expected at most {N} arguments, got {count}")));
+            return Err(FilterError::refused(format!(
+                "expected at most {N} arguments, got {count}"
+            )));
         }
         for (place, value) in bound.iter_mut().zip(self.positional) {
             *place = Some(value);
         }
         for (name, value) in self.named {
             let Some(index) = parameters.iter().position(|parameter| *parameter == name) else {
-                let known = if N == 0 { "none".to_owned() } else { format!("`{}`", parameters.join("`, `")) };
-                return Err(FilterError::refused(format!("unknown argument `{name}`; valid arguments: {known}")));
+                let known = if N == 0 {
+                    "none".to_owned()
+                } else {
+                    format!("`{}`", parameters.join("`, `"))
+                };
+                return Err(FilterError::refused(format!(
+                    "unknown argument `{name}`; valid arguments: {known}"
+                )));
             };
             if bound[index].replace(value).is_some() {
                 return Err(FilterError::refused(format!("duplicate argument `{name}`")));
@@ -176,7 +194,10 @@ mod tests {
     use super::*;
 
     fn arguments(positional: &[i32], named: &[(&str, i32)]) -> Arguments {
-        let named = named.iter().map(|(name, value)| ((*name).to_owned(), (*value).into())).collect();
+        let named = named
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).into()))
+            .collect();
         Arguments::new(positional.iter().map(|value| (*value).into()).collect(), named)
     }
 

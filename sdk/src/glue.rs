@@ -161,7 +161,9 @@ pub fn configure<T, C: DeserializeOwned>(
     config: &str,
     new: impl FnOnce(C) -> Result<T, String>,
 ) -> Result<(), String> {
-    initialize(plugin, || new(serde_json::from_str(config).map_err(|error| config_error(&error))?))
+    initialize(plugin, || {
+        new(serde_json::from_str(config).map_err(|error| config_error(&error))?)
+    })
 }
 
 fn initialize<T>(plugin: &OnceCell<T>, create: impl FnOnce() -> Result<T, String>) -> Result<(), String> {
@@ -169,13 +171,17 @@ fn initialize<T>(plugin: &OnceCell<T>, create: impl FnOnce() -> Result<T, String
     if cfg!(target_family = "wasm") {
         crate::panic::install_hook();
     }
-    plugin.set(create()?).map_err(|_| "an instance can be configured only once".to_owned())
+    plugin
+        .set(create()?)
+        .map_err(|_| "an instance can be configured only once".to_owned())
 }
 
 pub(crate) fn config_error(error: &serde_json::Error) -> String {
     // Drop the position, because it refers to JSON that the host generated from `config`, not to the user's file.
     let message = error.to_string();
-    message.rsplit_once(" at line ").map_or(message.clone(), |(message, _)| message.to_owned())
+    message
+        .rsplit_once(" at line ")
+        .map_or(message.clone(), |(message, _)| message.to_owned())
 }
 
 pub fn auxiliary_file<T: AuxiliaryFileValidator>(
@@ -207,7 +213,10 @@ pub fn rendered_output<T: RenderedOutputValidator>(
 pub fn declarations<T: TemplateFilters>() -> Vec<template_filters::Declaration> {
     T::FILTERS
         .iter()
-        .map(|filter| template_filters::Declaration { name: filter.name().to_owned(), doc: filter.doc().to_owned() })
+        .map(|filter| template_filters::Declaration {
+            name: filter.name().to_owned(),
+            doc: filter.doc().to_owned(),
+        })
         .collect()
 }
 
@@ -223,8 +232,10 @@ pub fn call<T: TemplateFilters>(
     };
     let run = || -> Result<String, FilterError> {
         let positional = positional.into_iter().map(json).collect::<Result<_, _>>()?;
-        let named =
-            named.into_iter().map(|(name, text)| Ok((name, json(text)?))).collect::<Result<_, FilterError>>()?;
+        let named = named
+            .into_iter()
+            .map(|(name, text)| Ok((name, json(text)?)))
+            .collect::<Result<_, FilterError>>()?;
         let arguments = Arguments::new(positional, named);
         match find::<T>(name)? {
             Apply::Value(apply) => text(&apply(plugin, json(value)?, arguments)?).map_err(FilterError::Failed),
@@ -252,7 +263,9 @@ pub(crate) fn apply<T: TemplateFilters>(
 
 fn find<T: TemplateFilters>(name: &str) -> Result<&'static Apply<T>, FilterError> {
     let filter = T::FILTERS.iter().find(|filter| filter.name() == name);
-    filter.map(|filter| &filter.apply).ok_or_else(|| FilterError::failed(format!("unknown filter `{name}`")))
+    filter
+        .map(|filter| &filter.apply)
+        .ok_or_else(|| FilterError::failed(format!("unknown filter `{name}`")))
 }
 
 /// Serializes a result. Most are short, and a larger buffer would cost an extra allocator call to shrink it.
@@ -286,19 +299,39 @@ fn report(report: Report) -> types::Report {
     };
     let (warnings, errors) = report.into_findings();
     let findings = |findings: Vec<Finding>| findings.into_iter().map(finding).collect();
-    types::Report { verdict, warnings: findings(warnings), errors: findings(errors) }
+    types::Report {
+        verdict,
+        warnings: findings(warnings),
+        errors: findings(errors),
+    }
 }
 
-fn finding(Finding { path, line, column, message }: Finding) -> types::Finding {
-    types::Finding { path, line, column, message }
+fn finding(
+    Finding {
+        path,
+        line,
+        column,
+        message,
+    }: Finding,
+) -> types::Finding {
+    types::Finding {
+        path,
+        line,
+        column,
+        message,
+    }
 }
 
 fn error(error: PluginError) -> types::PluginError {
-    types::PluginError { message: error.message().to_owned() }
+    types::PluginError {
+        message: error.message().to_owned(),
+    }
 }
 
 fn unconfigured() -> types::PluginError {
-    types::PluginError { message: "the plugin was called before it was configured".to_owned() }
+    types::PluginError {
+        message: "the plugin was called before it was configured".to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -307,15 +340,34 @@ mod tests {
 
     #[test]
     fn serializes_results_as_json() {
-        for value in [Value::Null, 4.into(), "ä\"\n".into(), "x".repeat(100).into(), vec![1, 2].into()] {
+        for value in [
+            Value::Null,
+            4.into(),
+            "ä\"\n".into(),
+            "x".repeat(100).into(),
+            vec![1, 2].into(),
+        ] {
             assert_eq!(text(&value), Ok(value.to_string()));
         }
     }
 
     #[test]
     fn parses_arguments_as_json() {
-        for text in ["\"\"", "\"10.0.0.1\"", "\"ä/ \"", r#""a\"b\u0041""#, "5", " \"a\" ", "[\"a\"]", "null"] {
-            assert_eq!(json(text.to_owned()), Ok(serde_json::from_str(text).unwrap_or_default()), "{text}");
+        for text in [
+            "\"\"",
+            "\"10.0.0.1\"",
+            "\"ä/ \"",
+            r#""a\"b\u0041""#,
+            "5",
+            " \"a\" ",
+            "[\"a\"]",
+            "null",
+        ] {
+            assert_eq!(
+                json(text.to_owned()),
+                Ok(serde_json::from_str(text).unwrap_or_default()),
+                "{text}"
+            );
         }
         for text in ["", "\"", "\"a", "\"a\"b\"", "\"\n\"", r#""\""#, "a"] {
             assert!(json(text.to_owned()).is_err(), "{text}");

@@ -35,7 +35,12 @@ pub struct HttpRequest {
 impl HttpRequest {
     /// Creates a request without headers or a body.
     pub fn new(method: impl Into<String>, url: impl Into<String>) -> Self {
-        Self { method: method.into(), url: url.into(), headers: Vec::new(), body: Vec::new() }
+        Self {
+            method: method.into(),
+            url: url.into(),
+            headers: Vec::new(),
+            body: Vec::new(),
+        }
     }
 
     /// Adds a header field.
@@ -48,7 +53,10 @@ impl HttpRequest {
     /// Replaces the body.
     #[must_use]
     pub fn with_body(self, body: impl Into<Vec<u8>>) -> Self {
-        Self { body: body.into(), ..self }
+        Self {
+            body: body.into(),
+            ..self
+        }
     }
 
     /// Sends the request and waits for the whole response, whatever its status. Redirects are not followed. The time

@@ -87,21 +87,33 @@ impl Position {
 
     /// Creates a position from a 1-based line and a 1-based byte column.
     pub fn at(path: &str, line: u32, column: u32) -> Self {
-        Self { path: path.to_owned(), line, column }
+        Self {
+            path: path.to_owned(),
+            line,
+            column,
+        }
     }
 
     /// Creates the position of the byte at `offset` in `content`. An offset past the end is clamped.
     pub fn of_offset(path: &str, content: &[u8], offset: usize) -> Self {
         let before = &content[..offset.min(content.len())];
         let feeds = before.iter().filter(|byte| **byte == b'\n').count();
-        let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |feed| feed + 1);
+        let start = before
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |feed| feed + 1);
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         Self::at(path, number(feeds + 1), number(before.len() - start + 1))
     }
 
     fn finding(self, message: String) -> Finding {
         let Self { path, line, column } = self;
-        Finding { path, line, column, message }
+        Finding {
+            path,
+            line,
+            column,
+            message,
+        }
     }
 }
 

@@ -130,7 +130,10 @@ impl<'a> Routes<'a> {
         let file = find_file(request, PATH).ok_or_else(|| {
             PluginError::new("the request has no route list; set `routes: v1` on this plugin's entry in `validators`")
         })?;
-        Ok(Self { lines: Lines::of(file), is_numbered: false })
+        Ok(Self {
+            lines: Lines::of(file),
+            is_numbered: false,
+        })
     }
 
     /// Creates a reader of the routes that have changed since the last request, or that had a finding in it, together
@@ -139,19 +142,27 @@ impl<'a> Routes<'a> {
     /// The plugin must report each violation in them, because a route without a finding is not marked again.
     pub fn changed(request: &'a RenderedOutput) -> Result<Self, PluginError> {
         match find_file(request, CHANGES_PATH) {
-            Some(file) => Ok(Self { lines: Lines::of(file), is_numbered: true }),
+            Some(file) => Ok(Self {
+                lines: Lines::of(file),
+                is_numbered: true,
+            }),
             None => Self::of(request),
         }
     }
 
     /// Returns the next route, or `None` at the end of the list. Fails on a line that is not a route.
     pub fn next_route(&mut self) -> Result<Option<Route<'_>>, PluginError> {
-        let Some(line) = self.lines.next_line() else { return Ok(None) };
+        let Some(line) = self.lines.next_line() else {
+            return Ok(None);
+        };
         let text = std::str::from_utf8(line.text).map_err(|_| invalid_line(line.number))?;
         let source = if self.is_numbered {
             Source::from_numbered(text).ok_or_else(|| invalid_line(line.number))?
         } else {
-            Source { number: line.number, text }
+            Source {
+                number: line.number,
+                text,
+            }
         };
         let mut route: Route = source.parse()?;
         route.source = source;
@@ -162,7 +173,9 @@ impl<'a> Routes<'a> {
 fn find_file<'a>(request: &'a RenderedOutput, path: &str) -> Option<&'a crate::File> {
     // Each path costs a call to the host, which sorts the files. A request in a test may be unsorted.
     let sorted = request.files.binary_search_by(|file| file.path().cmp(path)).ok();
-    sorted.map(|index| &request.files[index]).or_else(|| request.files.iter().find(|file| file.path() == path))
+    sorted
+        .map(|index| &request.files[index])
+        .or_else(|| request.files.iter().find(|file| file.path() == path))
 }
 
 // === impl Route ===
@@ -192,12 +205,19 @@ impl<'a> Route<'a> {
 
     /// Returns whether the owner has this label with this value. Each call parses the route again, so test it last.
     pub fn has_label(&self, name: &str, value: &str) -> Result<bool, PluginError> {
-        Ok(self.parse_labels()?.iter().any(|(key, text)| key.0 == name && text.0 == value))
+        Ok(self
+            .parse_labels()?
+            .iter()
+            .any(|(key, text)| key.0 == name && text.0 == value))
     }
 
     /// Returns the owner's labels. Each call parses the route again.
     pub fn labels(&self) -> Result<BTreeMap<Cow<'a, str>, Cow<'a, str>>, PluginError> {
-        Ok(self.parse_labels()?.into_iter().map(|(key, text)| (key.0, text.0)).collect())
+        Ok(self
+            .parse_labels()?
+            .into_iter()
+            .map(|(key, text)| (key.0, text.0))
+            .collect())
     }
 
     /// Returns the labels and annotations of the owner and of its Namespace. Each call parses the route again.
@@ -250,9 +270,17 @@ impl fmt::Display for Route<'_> {
         let host = if self.host.is_empty() { "*" } else { &self.host };
         let mut characters = host.chars().chain(self.matches.path.chars());
         for character in characters.by_ref().take(MAX_NAME_CHARACTERS) {
-            f.write_char(if character.is_control() { char::REPLACEMENT_CHARACTER } else { character })?;
+            f.write_char(if character.is_control() {
+                char::REPLACEMENT_CHARACTER
+            } else {
+                character
+            })?;
         }
-        if characters.next().is_some() { f.write_char('…') } else { Ok(()) }
+        if characters.next().is_some() {
+            f.write_char('…')
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -261,7 +289,10 @@ impl fmt::Display for Route<'_> {
 impl<'a> Source<'a> {
     fn from_numbered(line: &'a str) -> Option<Self> {
         let (number, text) = line.split_once(' ')?;
-        Some(Self { number: number.parse().ok()?, text })
+        Some(Self {
+            number: number.parse().ok()?,
+            text,
+        })
     }
 
     fn parse<T: Deserialize<'a>>(self) -> Result<T, PluginError> {
@@ -270,5 +301,7 @@ impl<'a> Source<'a> {
 }
 
 fn invalid_line(number: u32) -> PluginError {
-    PluginError::new(format!("line {number} of {PATH} is not a route; `haptic render --routes` prints a valid list"))
+    PluginError::new(format!(
+        "line {number} of {PATH} is not a route; `haptic render --routes` prints a valid list"
+    ))
 }

@@ -125,11 +125,23 @@ struct Call {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Expected {
-    Report { result: Verdict, warnings: Vec<Finding>, errors: Vec<Finding> },
-    ConfigRefused { config_refused: String },
-    Answer { answer: Value },
-    Refused { refused: String },
-    Failed { failed: String },
+    Report {
+        result: Verdict,
+        warnings: Vec<Finding>,
+        errors: Vec<Finding>,
+    },
+    ConfigRefused {
+        config_refused: String,
+    },
+    Answer {
+        answer: Value,
+    },
+    Refused {
+        refused: String,
+    },
+    Failed {
+        failed: String,
+    },
 }
 
 /// Creates an in-memory file.
@@ -139,17 +151,28 @@ pub fn file(path: &str, content: impl Into<Vec<u8>>) -> File {
 
 /// Creates a request to check `file`, with no data files and `now` set to 0.
 pub fn auxiliary_file(file: File) -> AuxiliaryFile {
-    AuxiliaryFile { file, data_files: Vec::new(), now: 0 }
+    AuxiliaryFile {
+        file,
+        data_files: Vec::new(),
+        now: 0,
+    }
 }
 
 /// Creates a request to check a render that consists only of this `haproxy.cfg`, with `now` set to 0.
 pub fn rendered_output(config: impl Into<Vec<u8>>) -> RenderedOutput {
-    RenderedOutput { config: file("haproxy.cfg", config), files: Vec::new(), now: 0 }
+    RenderedOutput {
+        config: file("haproxy.cfg", config),
+        files: Vec::new(),
+        now: 0,
+    }
 }
 
 /// Creates a request with this [route list](crate::routes) and an empty `haproxy.cfg`, with `now` set to 0.
 pub fn routes(list: impl Into<Vec<u8>>) -> RenderedOutput {
-    RenderedOutput { files: vec![file(crate::routes::PATH, list)], ..rendered_output("") }
+    RenderedOutput {
+        files: vec![file(crate::routes::PATH, list)],
+        ..rendered_output("")
+    }
 }
 
 /// Creates the validator from `config`, runs it, and checks the report against the contract.
@@ -157,7 +180,9 @@ pub fn validate_auxiliary_file<V: AuxiliaryFileValidator>(
     config: Value,
     request: &AuxiliaryFile,
 ) -> Result<Report, TestError> {
-    let report = instantiate(config, V::new)?.validate(request).map_err(TestError::Plugin)?;
+    let report = instantiate(config, V::new)?
+        .validate(request)
+        .map_err(TestError::Plugin)?;
     check_contract(report, std::iter::once(&request.file).chain(&request.data_files))
 }
 
@@ -166,7 +191,9 @@ pub fn validate_rendered_output<V: RenderedOutputValidator>(
     config: Value,
     request: &RenderedOutput,
 ) -> Result<Report, TestError> {
-    let report = instantiate(config, V::new)?.validate(request).map_err(TestError::Plugin)?;
+    let report = instantiate(config, V::new)?
+        .validate(request)
+        .map_err(TestError::Plugin)?;
     check_contract(report, std::iter::once(&request.config).chain(&request.files))
 }
 
@@ -179,7 +206,10 @@ pub fn call_filter<T: TemplateFilters>(
     named: &[(&str, Value)],
 ) -> Result<Value, FilterError> {
     let filters = instantiate(config, T::new).map_err(|error| FilterError::failed(error.to_string()))?;
-    let named = named.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
+    let named = named
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), value.clone()))
+        .collect();
     glue::apply(&filters, name, value, Arguments::new(positional.to_vec(), named))
 }
 
@@ -190,9 +220,19 @@ pub fn call_filter<T: TemplateFilters>(
 /// Panics if a case fails or cannot be read, or if there are no cases.
 pub fn check_auxiliary_file_cases<V: AuxiliaryFileValidator>(cases: impl AsRef<Path>) {
     check_cases(cases.as_ref(), |case, mut files| {
-        let path = case.file.as_deref().expect("the case must set `file` to the file to check");
-        let index = files.iter().position(|file| file.path() == path).expect("`file` must exist under `files/`");
-        let request = AuxiliaryFile { file: files.remove(index), data_files: files, now: case.now };
+        let path = case
+            .file
+            .as_deref()
+            .expect("the case must set `file` to the file to check");
+        let index = files
+            .iter()
+            .position(|file| file.path() == path)
+            .expect("`file` must exist under `files/`");
+        let request = AuxiliaryFile {
+            file: files.remove(index),
+            data_files: files,
+            now: case.now,
+        };
         Outcome::Report(validate_auxiliary_file::<V>(case.config.clone(), &request))
     });
 }
@@ -205,8 +245,15 @@ pub fn check_auxiliary_file_cases<V: AuxiliaryFileValidator>(cases: impl AsRef<P
 pub fn check_rendered_output_cases<V: RenderedOutputValidator>(cases: impl AsRef<Path>) {
     check_cases(cases.as_ref(), |case, mut files| {
         let path = case.file.as_deref().unwrap_or("haproxy.cfg");
-        let index = files.iter().position(|file| file.path() == path).expect("`haproxy.cfg` must exist under `files/`");
-        let request = RenderedOutput { config: files.remove(index), files, now: case.now };
+        let index = files
+            .iter()
+            .position(|file| file.path() == path)
+            .expect("`haproxy.cfg` must exist under `files/`");
+        let request = RenderedOutput {
+            config: files.remove(index),
+            files,
+            now: case.now,
+        };
         Outcome::Report(validate_rendered_output::<V>(case.config.clone(), &request))
     });
 }
@@ -219,7 +266,11 @@ pub fn check_rendered_output_cases<V: RenderedOutputValidator>(cases: impl AsRef
 pub fn check_filter_cases<T: TemplateFilters>(cases: impl AsRef<Path>) {
     check_cases(cases.as_ref(), |case, _| {
         let call = |call: &Call| {
-            let named: Vec<_> = call.named.iter().map(|(name, value)| (name.as_str(), value.clone())).collect();
+            let named: Vec<_> = call
+                .named
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.clone()))
+                .collect();
             let value = call.value.clone();
             match call_filter::<T>(case.config.clone(), &call.filter, value, &call.positional, &named) {
                 Ok(response) => Expected::Answer { answer: response },
@@ -235,16 +286,29 @@ fn instantiate<T, C: DeserializeOwned>(
     config: Value,
     new: impl FnOnce(C) -> Result<T, String>,
 ) -> Result<T, TestError> {
-    let config = if config.is_null() { Value::Object(serde_json::Map::new()) } else { config };
+    let config = if config.is_null() {
+        Value::Object(serde_json::Map::new())
+    } else {
+        config
+    };
     let config = serde_json::from_value(config).map_err(|error| TestError::Config(glue::config_error(&error)))?;
     new(config).map_err(TestError::Config)
 }
 
 fn check_contract<'a>(report: Report, files: impl Iterator<Item = &'a File>) -> Result<Report, TestError> {
     let files: Vec<&File> = files.collect();
-    for Finding { path, line, column, message } in report.errors().iter().chain(report.warnings()) {
-        let violation =
-            |description: String| Err(TestError::Contract(format!("{path}:{line}:{column}: {message}: {description}")));
+    for Finding {
+        path,
+        line,
+        column,
+        message,
+    } in report.errors().iter().chain(report.warnings())
+    {
+        let violation = |description: String| {
+            Err(TestError::Contract(format!(
+                "{path}:{line}:{column}: {message}: {description}"
+            )))
+        };
         if message.trim().is_empty() {
             return violation("the message is empty".to_owned());
         }
@@ -262,7 +326,10 @@ fn check_contract<'a>(report: Report, files: impl Iterator<Item = &'a File>) -> 
             return violation("the line is not in the file".to_owned());
         };
         if *column as usize > text.len() + 1 {
-            return violation(format!("the column is past the end of the line, which has {} bytes", text.len()));
+            return violation(format!(
+                "the column is past the end of the line, which has {} bytes",
+                text.len()
+            ));
         }
     }
     Ok(report)
@@ -277,16 +344,28 @@ fn check_cases(cases: &Path, run: impl Fn(&Case, Vec<File>) -> Outcome) {
     directories.sort();
     assert!(!directories.is_empty(), "there are no cases in {}", cases.display());
     let bless = std::env::var_os("HAPTIC_BLESS").is_some_and(|value| value == "1");
-    let failures: Vec<String> =
-        directories.iter().filter_map(|directory| check_directory(directory, bless, &run)).collect();
-    assert!(failures.is_empty(), "{} of {} cases failed:\n{}", failures.len(), directories.len(), failures.join("\n"));
+    let failures: Vec<String> = directories
+        .iter()
+        .filter_map(|directory| check_directory(directory, bless, &run))
+        .collect();
+    assert!(
+        failures.is_empty(),
+        "{} of {} cases failed:\n{}",
+        failures.len(),
+        directories.len(),
+        failures.join("\n")
+    );
 }
 
 /// Runs the case and the transcript in a directory. Returns a description of any failures.
 fn check_directory(directory: &Path, bless: bool, run: &impl Fn(&Case, Vec<File>) -> Outcome) -> Option<String> {
     if directory.join("manifests").is_dir() {
         // The test harness would hide the output of `eprintln!`.
-        let _ = writeln!(io::stderr(), "skipped {}: only `haptic plugin test` renders manifests", directory.display());
+        let _ = writeln!(
+            io::stderr(),
+            "skipped {}: only `haptic plugin test` renders manifests",
+            directory.display()
+        );
         return None;
     }
     let transcript = directory.join("transcript.json");
@@ -295,7 +374,11 @@ fn check_directory(directory: &Path, bless: bool, run: &impl Fn(&Case, Vec<File>
     }
     let place = transcript.display().to_string();
     let text = fs::read_to_string(&transcript).unwrap_or_else(|error| panic!("reading {place}: {error}"));
-    let case = directory.join("case.json").is_file().then(|| check_case(directory, bless, run)).flatten();
+    let case = directory
+        .join("case.json")
+        .is_file()
+        .then(|| check_case(directory, bless, run))
+        .flatten();
     let failures: Vec<String> = case.into_iter().chain(transcript::check(&place, &text, run)).collect();
     (!failures.is_empty()).then(|| failures.join("\n"))
 }
@@ -326,10 +409,16 @@ fn check_case(directory: &Path, bless: bool, run: &impl Fn(&Case, Vec<File>) -> 
                 Ok(report) => {
                     let result = report.verdict();
                     let (warnings, errors) = report.into_findings();
-                    Expected::Report { result, warnings, errors }
+                    Expected::Report {
+                        result,
+                        warnings,
+                        errors,
+                    }
                 }
                 Err(TestError::Config(config_refused)) => Expected::ConfigRefused { config_refused },
-                Err(TestError::Plugin(error)) => Expected::Failed { failed: error.to_string() },
+                Err(TestError::Plugin(error)) => Expected::Failed {
+                    failed: error.to_string(),
+                },
                 Err(TestError::Contract(message)) => return Some(format!("{}: {message}", directory.display())),
             };
             compare(directory.display().to_string(), &mut case.expect, actual);
@@ -355,8 +444,11 @@ fn collect(root: &Path, directory: &Path, files: &mut Vec<File>) {
             collect(root, &path, files);
             continue;
         }
-        let name =
-            path.strip_prefix(root).expect("the path is under the root").to_str().expect("the path is valid UTF-8");
+        let name = path
+            .strip_prefix(root)
+            .expect("the path is under the root")
+            .to_str()
+            .expect("the path is valid UTF-8");
         files.push(file(name, fs::read(&path).expect("the case file is readable")));
     }
 }
@@ -366,7 +458,15 @@ fn collect(root: &Path, directory: &Path, files: &mut Vec<File>) {
 impl Case {
     fn from_exchange(config: Value, file: String, now: u64) -> Self {
         let description = String::new();
-        Self { description, config, file: Some(file), now, calls: Vec::new(), expect: None, haproxy: None }
+        Self {
+            description,
+            config,
+            file: Some(file),
+            now,
+            calls: Vec::new(),
+            expect: None,
+            haproxy: None,
+        }
     }
 }
 

@@ -19,7 +19,9 @@ const AUTHORING: [&str; 6] = [
 
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
-    let repository = Path::new("../../..").canonicalize().expect("the repository root exists");
+    let repository = Path::new("../../..")
+        .canonicalize()
+        .expect("the repository root exists");
     embed_authoring(&repository, &out);
 }
 
@@ -32,8 +34,12 @@ fn embed_authoring(repository: &Path, out: &Path) {
     files.sort();
     let mut table = String::from("pub(crate) const AUTHORING: &[(&str, &[u8])] = &[\n");
     for (name, path) in files {
-        writeln!(table, "    ({name:?}, include_bytes!({:?})),", path.display().to_string())
-            .expect("writing to a String cannot fail");
+        writeln!(
+            table,
+            "    ({name:?}, include_bytes!({:?})),",
+            path.display().to_string()
+        )
+        .expect("writing to a String cannot fail");
     }
     table.push_str("];\n");
     fs::write(out.join("authoring.rs"), table).expect("OUT_DIR is writable");
@@ -48,7 +54,10 @@ fn collect(path: &Path, name: &str, files: &mut Vec<(String, PathBuf)>) {
     let entries = fs::read_dir(path).unwrap_or_else(|error| panic!("reading {}: {error}", path.display()));
     for entry in entries {
         let entry = entry.expect("repository directories are readable");
-        let file_name = entry.file_name().into_string().expect("repository file names are UTF-8");
+        let file_name = entry
+            .file_name()
+            .into_string()
+            .expect("repository file names are UTF-8");
         if !matches!(file_name.as_str(), "target" | "__pycache__" | "node_modules") {
             collect(&entry.path(), &format!("{name}/{file_name}"), files);
         }

@@ -13,8 +13,14 @@ use std::{
 };
 
 /// The pages of the manual outside of `docs/` and `plugins/`.
-const OTHER_PAGES: [&str; 6] =
-    ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md", "charts/haptic/README.md", "wit/README.md"];
+const OTHER_PAGES: [&str; 6] = [
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "README.md",
+    "SECURITY.md",
+    "charts/haptic/README.md",
+    "wit/README.md",
+];
 
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
@@ -31,7 +37,11 @@ fn main() {
 /// Links jemalloc's settings as an object file. In an archive, they would not override jemalloc's weak default.
 fn configure_allocator() {
     println!("cargo::rerun-if-changed=allocator.c");
-    for object in cc::Build::new().file("allocator.c").debug(false).compile_intermediates() {
+    for object in cc::Build::new()
+        .file("allocator.c")
+        .debug(false)
+        .compile_intermediates()
+    {
         println!("cargo::rustc-link-arg-bins={}", object.display());
     }
 }
@@ -39,10 +49,16 @@ fn configure_allocator() {
 fn embed_libraries(directory: &Path, out: &Path) {
     println!("cargo::rerun-if-changed={}", directory.display());
     let mut rows = Vec::new();
-    for entry in fs::read_dir(directory).expect("repository directories are readable").flatten() {
+    for entry in fs::read_dir(directory)
+        .expect("repository directories are readable")
+        .flatten()
+    {
         let file = entry.file_name().display().to_string();
         if let Some(name) = file.strip_suffix(".yaml").filter(|name| !name.starts_with('.')) {
-            rows.push(format!("    ({name:?}, include_str!({:?})),\n", entry.path().display().to_string()));
+            rows.push(format!(
+                "    ({name:?}, include_str!({:?})),\n",
+                entry.path().display().to_string()
+            ));
         }
     }
     rows.sort();
@@ -59,8 +75,12 @@ fn embed_manual(repository: &Path, out: &Path) {
     pages.sort();
     let mut table = String::from("static PAGES: &[(&str, &str)] = &[\n");
     for name in pages {
-        writeln!(table, "    ({name:?}, include_str!({:?})),", repository.join(&name).display().to_string())
-            .expect("writing to a String cannot fail");
+        writeln!(
+            table,
+            "    ({name:?}, include_str!({:?})),",
+            repository.join(&name).display().to_string()
+        )
+        .expect("writing to a String cannot fail");
     }
     table.push_str("];\n");
     fs::write(out.join("manual.rs"), table).expect("OUT_DIR is writable");
@@ -68,7 +88,10 @@ fn embed_manual(repository: &Path, out: &Path) {
 
 /// Adds the Markdown files below a directory. Skips hidden files, because an editor's lock file can be a broken link.
 fn find_pages(repository: &Path, directory: &str, pages: &mut Vec<String>) {
-    for entry in fs::read_dir(repository.join(directory)).expect("repository directories are readable").flatten() {
+    for entry in fs::read_dir(repository.join(directory))
+        .expect("repository directories are readable")
+        .flatten()
+    {
         let name = format!("{directory}/{}", entry.file_name().display());
         if name.contains("/.") || name.ends_with("/target") {
             continue;

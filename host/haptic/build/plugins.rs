@@ -14,8 +14,16 @@ use std::{
 };
 
 /// The inputs of the modules, relative to the repository root.
-const INPUTS: [&str; 8] =
-    ["plugins", "sdk/Cargo.toml", "sdk/src", "wit", "host/pod", "host/shared", "host/wasm/wasm-engine", "Cargo.lock"];
+const INPUTS: [&str; 8] = [
+    "plugins",
+    "sdk/Cargo.toml",
+    "sdk/src",
+    "wit",
+    "host/pod",
+    "host/shared",
+    "host/wasm/wasm-engine",
+    "Cargo.lock",
+];
 
 /// Returns the source code of `PLUGINS` and `REQUEST_ENGINE`.
 pub(crate) fn embed(repository: &Path, out: &Path) -> Result<String, String> {
@@ -28,8 +36,14 @@ pub(crate) fn embed(repository: &Path, out: &Path) -> Result<String, String> {
     for input in INPUTS {
         println!("cargo::rerun-if-changed={}", repository.join(input).display());
     }
-    let target = out.ancestors().nth(4).expect("OUT_DIR is TARGET/PROFILE/build/PACKAGE/out");
-    let directory = target.canonicalize().expect("the target directory exists").join("builtin");
+    let target = out
+        .ancestors()
+        .nth(4)
+        .expect("OUT_DIR is TARGET/PROFILE/build/PACKAGE/out");
+    let directory = target
+        .canonicalize()
+        .expect("the target directory exists")
+        .join("builtin");
     if env::var_os("HAPTIC_IN_CHECKOUT").is_some() && env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         // Cargo would run this script for every build if the directory were missing.
         fs::create_dir_all(&directory).expect("the target directory is writable");
@@ -55,7 +69,10 @@ fn run_script(repository: &Path, directory: &Path, mode: &str) -> Result<(), Str
         .output()
         .map_err(|error| format!("cannot run bash to build the built-in plugins: {error}; install bash"))?;
     if !output.status.success() {
-        return Err(format!("cannot build the built-in plugins:\n{}", String::from_utf8_lossy(&output.stderr)));
+        return Err(format!(
+            "cannot build the built-in plugins:\n{}",
+            String::from_utf8_lossy(&output.stderr)
+        ));
     }
     Ok(())
 }
@@ -66,7 +83,10 @@ fn embed_directory(repository: &Path, directory: &Path) -> Result<String, String
         let module = directory.join(format!("{name}.wasm"));
         let image = directory.join(format!("images/{name}.image"));
         if fs::read(image.with_extension("module")).ok() != fs::read(&module).ok() {
-            return Err(format!("{} is missing or outdated\nrun `make plugins`", image.display()));
+            return Err(format!(
+                "{} is missing or outdated\nrun `make plugins`",
+                image.display()
+            ));
         }
         rows += &format!("    ({name:?}, {}, {}),\n", include(&module)?, include(&image)?);
     }
@@ -80,8 +100,9 @@ fn declarations(plugins: &str, request_engine: &str) -> String {
 }
 
 fn include(file: &Path) -> Result<String, String> {
-    let path =
-        file.canonicalize().map_err(|error| format!("cannot read {}: {error}\nrun `make plugins`", file.display()))?;
+    let path = file
+        .canonicalize()
+        .map_err(|error| format!("cannot read {}: {error}\nrun `make plugins`", file.display()))?;
     Ok(format!("include_bytes!({:?})", path.display().to_string()))
 }
 
@@ -97,7 +118,10 @@ fn find_plugins(sources: &Path) -> Result<Vec<String>, String> {
         }
     }
     if names.is_empty() {
-        return Err(format!("{} contains no plugins: build from a complete checkout", sources.display()));
+        return Err(format!(
+            "{} contains no plugins: build from a complete checkout",
+            sources.display()
+        ));
     }
     names.sort();
     Ok(names)

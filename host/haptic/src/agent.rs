@@ -158,13 +158,19 @@ impl AgentOptions {
             () = stop.cancelled() => {}
         }
         if self.shutdown_delay > 0 {
-            tracing::info!(delay = self.shutdown_delay, "shutting down: reporting not ready before the drain");
+            tracing::info!(
+                delay = self.shutdown_delay,
+                "shutting down: reporting not ready before the drain"
+            );
         }
         let (marked, ()) = tokio::join!(agent.start_draining(), sleep(Duration::from_secs(self.shutdown_delay)));
         marked.context("marking HAProxy as draining")?;
         tracing::info!(drain = self.drain, "shutting down: draining HAProxy connections");
         // The API stays open, because kept connections still take requests. Probes are served until the end.
-        agent.drain_connections(Duration::from_secs(self.drain)).await.context("draining HAProxy")?;
+        agent
+            .drain_connections(Duration::from_secs(self.drain))
+            .await
+            .context("draining HAProxy")?;
         stop_api.cancel();
         if timeout(SHUTDOWN_GRACE, join_all(&mut api)).await.is_err() {
             tracing::warn!(limit = ?SHUTDOWN_GRACE, "in-flight requests did not finish in time; aborting them");
@@ -188,7 +194,10 @@ fn with_absolute_paths(mut config: AgentConfig) -> AgentConfig {
         config.run_dir = run;
         config.base_dir = base;
         // A bare name is looked up in `PATH`.
-        if let Some(binary) = absolute(&config.haproxy.path).ok().filter(|_| config.haproxy.path.iter().count() > 1) {
+        if let Some(binary) = absolute(&config.haproxy.path)
+            .ok()
+            .filter(|_| config.haproxy.path.iter().count() > 1)
+        {
             config.haproxy.path = binary;
         }
     }

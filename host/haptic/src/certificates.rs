@@ -11,16 +11,36 @@ pub(crate) struct CertificateOptions {
     #[arg(long)]
     issue_certificates: bool,
     /// Secret for the CA (ca.crt and ca.key)
-    #[arg(long, requires = "issue_certificates", value_name = "NAME", default_value = "haptic-authority")]
+    #[arg(
+        long,
+        requires = "issue_certificates",
+        value_name = "NAME",
+        default_value = "haptic-authority"
+    )]
     authority_secret: String,
     /// Secret for the agent certificate (tls.crt, tls.key and ca.crt)
-    #[arg(long, requires = "issue_certificates", value_name = "NAME", default_value = "haptic-agent")]
+    #[arg(
+        long,
+        requires = "issue_certificates",
+        value_name = "NAME",
+        default_value = "haptic-agent"
+    )]
     agent_secret: String,
     /// Secret for the controller certificate (tls.crt, tls.key and ca.crt); must match spec.credentialsSecretRef
-    #[arg(long, requires = "issue_certificates", value_name = "NAME", default_value = "haptic-controller")]
+    #[arg(
+        long,
+        requires = "issue_certificates",
+        value_name = "NAME",
+        default_value = "haptic-controller"
+    )]
     controller_secret: String,
     /// Secret for the webhook certificate (tls.crt, tls.key and ca.crt)
-    #[arg(long, requires = "webhook_service", value_name = "NAME", default_value = "haptic-webhook")]
+    #[arg(
+        long,
+        requires = "webhook_service",
+        value_name = "NAME",
+        default_value = "haptic-webhook"
+    )]
     webhook_secret: String,
     /// Service through which the API server calls the webhook [default: no webhook certificate]
     #[arg(long, requires = "issue_certificates", value_name = "NAME")]
@@ -57,7 +77,11 @@ impl CertificateOptions {
     }
 
     pub(crate) fn settings(self, namespace: &str, lifetimes: Lifetimes) -> anyhow::Result<Option<CertificateSettings>> {
-        let settings = |names| CertificateSettings { namespace: namespace.into(), names, lifetimes };
+        let settings = |names| CertificateSettings {
+            namespace: namespace.into(),
+            names,
+            lifetimes,
+        };
         Ok(self.names()?.map(settings))
     }
 }

@@ -27,8 +27,10 @@ impl CrdsOptions {
         let manifests = haptic_api::manifests().into_iter().chain([route_policy]);
         let Some(dir) = &self.out else {
             let text: String = manifests.flat_map(|(_, text)| ["---\n".to_owned(), text]).collect();
-            let items: Vec<_> =
-                haptic_api::yaml::read(&text)?.iter().map(haptic_api::yaml::Document::to_value).collect();
+            let items: Vec<_> = haptic_api::yaml::read(&text)?
+                .iter()
+                .map(haptic_api::yaml::Document::to_value)
+                .collect();
             self.output.print(&output::to_json_list(&items), || text)?;
             return Ok(ExitCode::SUCCESS);
         };

@@ -22,7 +22,12 @@ pub(crate) struct DiffOptions {
     #[command(flatten)]
     manifests: Manifests,
     /// Compare against the render of this directory or file of manifests; repeat the flag for each further path
-    #[arg(long = "from", value_name = "PATH", conflicts_with = "state", required_unless_present = "state")]
+    #[arg(
+        long = "from",
+        value_name = "PATH",
+        conflicts_with = "state",
+        required_unless_present = "state"
+    )]
     from: Vec<PathBuf>,
     /// Compare against the active configuration of a running `haptic run --state DIR`
     #[arg(long, value_name = "DIR")]
@@ -52,7 +57,9 @@ impl DiffOptions {
             Some(state) => Some(running(state).await?),
             None => None,
         };
-        let known = self.haproxy_version.or_else(|| running.as_ref().and_then(|running| running.haproxy));
+        let known = self
+            .haproxy_version
+            .or_else(|| running.as_ref().and_then(|running| running.haproxy));
         let haproxy = match known {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
@@ -60,12 +67,17 @@ impl DiffOptions {
         let next = self.manifests.render(haproxy)?;
         let running = match running {
             Some(running) => Ok(running),
-            None => Manifests::new(self.from.clone()).render(haproxy)?.map(|rendered| loaded(&rendered)),
+            None => Manifests::new(self.from.clone())
+                .render(haproxy)?
+                .map(|rendered| loaded(&rendered)),
         };
         let (next, running) = match (next, running) {
             (Ok(next), Ok(running)) => (next, running),
             (next, running) => {
-                return self.fail(&offline::merged(next.err().unwrap_or_default(), running.err().unwrap_or_default()));
+                return self.fail(&offline::merged(
+                    next.err().unwrap_or_default(),
+                    running.err().unwrap_or_default(),
+                ));
             }
         };
         let baseline = Baseline {
@@ -90,7 +102,10 @@ impl DiffOptions {
 
     /// Reports that one side does not render, so that there is no verdict.
     fn fail(&self, findings: &[Finding]) -> anyhow::Result<ExitCode> {
-        self.output.print(&serde_json::json!({ "verdict": null, "findings": findings }), String::new)?;
+        self.output.print(
+            &serde_json::json!({ "verdict": null, "findings": findings }),
+            String::new,
+        )?;
         offline::print_findings(findings);
         Ok(failure::exit_code(findings, false))
     }
@@ -99,7 +114,12 @@ impl DiffOptions {
 /// Returns the state of a worker that has loaded this render.
 fn loaded(rendered: &Rendered) -> Running {
     let files_with_kind = |kind: FileKind| {
-        rendered.files.values().filter(move |file| file.kind == kind).map(|file| file.path.clone()).collect()
+        rendered
+            .files
+            .values()
+            .filter(move |file| file.kind == kind)
+            .map(|file| file.path.clone())
+            .collect()
     };
     Running {
         plan: Some(Plan::clone(&rendered.plan)),

@@ -34,7 +34,12 @@ impl DocsOptions {
         if let Some(PageLink { page, anchor }) = topics::resolve(topic) {
             let Some(section) = page.section(anchor) else {
                 let sections = suggestions::similar_sections(page, anchor);
-                bail!("the page `{}` has no section `{}`{}", page.topic(), anchor.escape_debug(), listed(&sections));
+                bail!(
+                    "the page `{}` has no section `{}`{}",
+                    page.topic(),
+                    anchor.escape_debug(),
+                    listed(&sections)
+                );
             };
             self.print_section(&section)?;
         } else if let Some(explanation) = Explanation::find(topic) {
@@ -43,7 +48,11 @@ impl DocsOptions {
             self.print_section(&section)?;
         } else {
             let (name, _) = topics::split_anchor(topic);
-            bail!("unknown topic `{}`{}", topic.escape_debug(), listed(&suggestions::for_topic(name)));
+            bail!(
+                "unknown topic `{}`{}",
+                topic.escape_debug(),
+                listed(&suggestions::for_topic(name))
+            );
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -51,7 +60,8 @@ impl DocsOptions {
     fn print_section(&self, section: &Section) -> Result<()> {
         let Section { page, title, text, .. } = section;
         let result = json!({ "topic": section.topic(), "title": title, "path": page.path, "markdown": text });
-        self.output.print(&result, || format!("{}\n", page.for_terminal(text).trim_end()))
+        self.output
+            .print(&result, || format!("{}\n", page.for_terminal(text).trim_end()))
     }
 
     fn print_contents(&self) -> Result<()> {

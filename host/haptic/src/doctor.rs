@@ -89,8 +89,14 @@ impl DoctorOptions {
         let mut report = Report::default();
         let progress = output::progress("checking");
         if self.cluster || self.kubeconfig.is_some() {
-            let path = self.kubeconfig.or_else(default_kubeconfig).context("found no kubeconfig; use --kubeconfig")?;
-            let access = ClusterAccess::Kubeconfig { path, context: self.context };
+            let path = self
+                .kubeconfig
+                .or_else(default_kubeconfig)
+                .context("found no kubeconfig; use --kubeconfig")?;
+            let access = ClusterAccess::Kubeconfig {
+                path,
+                context: self.context,
+            };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(cluster::check(&access, self.namespace.as_deref(), &mut report));
         } else if !self.providers.is_empty() {
@@ -99,8 +105,16 @@ impl DoctorOptions {
             machine::check(&self.haproxy, &mut report);
         }
         drop(progress);
-        if self.json { output::print_json(&report) } else { self.output.print(&report, || report.text()) }?;
-        Ok(if report.count(Status::Failed) == 0 { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
+        if self.json {
+            output::print_json(&report)
+        } else {
+            self.output.print(&report, || report.text())
+        }?;
+        Ok(if report.count(Status::Failed) == 0 {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        })
     }
 }
 
@@ -116,18 +130,33 @@ fn default_kubeconfig() -> Option<PathBuf> {
 
 impl Report {
     fn ok(&mut self, topic: &'static str, message: impl Into<String>) {
-        self.checks.push(DoctorCheck { topic, status: Status::Ok, message: message.into(), next_step: None });
+        self.checks.push(DoctorCheck {
+            topic,
+            status: Status::Ok,
+            message: message.into(),
+            next_step: None,
+        });
     }
 
     fn warn(&mut self, topic: &'static str, message: impl Into<String>, next_step: impl Into<String>) {
         let next_step = Some(next_step.into());
-        self.checks.push(DoctorCheck { topic, status: Status::Warning, message: message.into(), next_step });
+        self.checks.push(DoctorCheck {
+            topic,
+            status: Status::Warning,
+            message: message.into(),
+            next_step,
+        });
     }
 
     fn fail(&mut self, topic: &'static str, message: impl Into<String>, next_step: impl Into<String>) {
         let next_step = Some(next_step.into());
         let message = failure::without_repeats(&message.into());
-        self.checks.push(DoctorCheck { topic, status: Status::Failed, message, next_step });
+        self.checks.push(DoctorCheck {
+            topic,
+            status: Status::Failed,
+            message,
+            next_step,
+        });
     }
 
     fn count(&self, status: Status) -> usize {
@@ -143,13 +172,20 @@ impl Report {
                 Status::Failed => "FAIL",
             };
             // Messages quote objects of the cluster.
-            text += &format!("{mark} {}: {}\n", check.topic, check.message.replace(char::is_control, " "));
+            text += &format!(
+                "{mark} {}: {}\n",
+                check.topic,
+                check.message.replace(char::is_control, " ")
+            );
             if let Some(next_step) = &check.next_step {
                 text += &format!("     next step: {next_step}\n");
             }
         }
         let warnings = self.count(Status::Warning);
         let failed = self.count(Status::Failed);
-        text + &format!("checks: {}, warnings: {warnings}, failed: {failed}\n", self.checks.len())
+        text + &format!(
+            "checks: {}, warnings: {warnings}, failed: {failed}\n",
+            self.checks.len()
+        )
     }
 }

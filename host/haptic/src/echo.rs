@@ -31,11 +31,16 @@ pub(crate) async fn serve(backends: Vec<EchoBackend>, stop: CancellationToken) -
         let router = Router::new().fallback(respond).with_state(backend.name.clone());
         let stop = stop.clone();
         tracing::info!(address = %backend.address, name = %backend.name, "echo backend listening");
-        servers
-            .spawn(async move { axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await });
+        servers.spawn(async move {
+            axum::serve(listener, router)
+                .with_graceful_shutdown(stop.cancelled_owned())
+                .await
+        });
     }
     while let Some(result) = servers.join_next().await {
-        result.context("an echo backend stopped unexpectedly")?.context("serving")?;
+        result
+            .context("an echo backend stopped unexpectedly")?
+            .context("serving")?;
     }
     Ok(())
 }
@@ -44,7 +49,10 @@ pub(crate) async fn serve(backends: Vec<EchoBackend>, stop: CancellationToken) -
 /// adds a line for each request header of that name.
 async fn respond(State(name): State<String>, request: Request) -> Response {
     let query = request.uri().query().unwrap_or_default();
-    if let Some(delay) = query.split('&').find_map(|pair| pair.strip_prefix("delay_ms=")?.parse::<u64>().ok()) {
+    if let Some(delay) = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("delay_ms=")?.parse::<u64>().ok())
+    {
         tokio::time::sleep(Duration::from_millis(delay.min(10_000))).await;
     }
     let mut body = format!("{name} {} {}\n", request.method(), request.uri().path());
@@ -55,7 +63,14 @@ async fn respond(State(name): State<String>, request: Request) -> Response {
     }
     let served_by = HeaderValue::from_str(&name).unwrap_or(HeaderValue::from_static("invalid"));
     let content_type = HeaderValue::from_static("text/plain");
-    ([(HeaderName::from_static("x-served-by"), served_by), (header::CONTENT_TYPE, content_type)], body).into_response()
+    (
+        [
+            (HeaderName::from_static("x-served-by"), served_by),
+            (header::CONTENT_TYPE, content_type),
+        ],
+        body,
+    )
+        .into_response()
 }
 
 // === impl EchoBackend ===
@@ -65,7 +80,12 @@ impl FromStr for EchoBackend {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (address, name) = text.split_once('=').ok_or("expected ADDRESS:PORT=NAME")?;
-        let address = address.parse().map_err(|error| format!("`{address}` is not ADDRESS:PORT: {error}"))?;
-        Ok(Self { address, name: name.to_owned() })
+        let address = address
+            .parse()
+            .map_err(|error| format!("`{address}` is not ADDRESS:PORT: {error}"))?;
+        Ok(Self {
+            address,
+            name: name.to_owned(),
+        })
     }
 }

@@ -11,10 +11,16 @@ include!(concat!(env!("OUT_DIR"), "/libraries.rs"));
 
 /// Makes the embedded files available to the other crates.
 pub(crate) fn register() -> anyhow::Result<()> {
-    ensure!(!PLUGINS.is_empty(), "this debug build has no built-in plugins; run `make plugins` and build it again");
+    ensure!(
+        !PLUGINS.is_empty(),
+        "this debug build has no built-in plugins; run `make plugins` and build it again"
+    );
     BundledLibrary::register(LIBRARIES);
     builtin::register(|| BuiltinModules {
-        plugins: PLUGINS.iter().map(|&(name, module, image)| (name, EmbeddedModule { module, image })).collect(),
+        plugins: PLUGINS
+            .iter()
+            .map(|&(name, module, image)| (name, EmbeddedModule { module, image }))
+            .collect(),
         request_engine: EngineModule::new(REQUEST_ENGINE),
     });
     Ok(())

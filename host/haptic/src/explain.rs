@@ -72,7 +72,11 @@ impl ExplainOptions {
         };
         let (found, text, json) = if let Some(line) = &self.line {
             let result = explained.lines(line);
-            (result.total > 0, result.to_string(), serde_json::to_string_pretty(&result)?)
+            (
+                result.total > 0,
+                result.to_string(),
+                serde_json::to_string_pretty(&result)?,
+            )
         } else {
             let tracer = RouteTracer::new(&offline::plugin_loader()?);
             let result = explained.route(&tracer, &request);

@@ -23,8 +23,11 @@ pub(crate) fn add<'a>(directory: &Path, paths: impl IntoIterator<Item = &'a str>
         Err(error) => return Err(error).with_context(|| format!("reading {}", file.display())),
     };
     let listed: HashSet<&str> = existing.lines().map(|line| line.trim_start_matches('!')).collect();
-    let mut lines: Vec<String> =
-        paths.into_iter().map(pattern).filter(|line| !listed.contains(line.as_str())).collect();
+    let mut lines: Vec<String> = paths
+        .into_iter()
+        .map(pattern)
+        .filter(|line| !listed.contains(line.as_str()))
+        .collect();
     if lines.is_empty() {
         return Ok(());
     }
@@ -32,10 +35,16 @@ pub(crate) fn add<'a>(directory: &Path, paths: impl IntoIterator<Item = &'a str>
     if !listed.contains(COMMENT) {
         lines.insert(0, COMMENT.to_owned());
     }
-    let separator = if existing.is_empty() || existing.ends_with('\n') { "" } else { "\n" };
+    let separator = if existing.is_empty() || existing.ends_with('\n') {
+        ""
+    } else {
+        "\n"
+    };
     let text = format!("{separator}{}\n", lines.join("\n"));
     let opened = File::options().create(true).append(true).open(&file);
-    opened.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| format!("writing {}", file.display()))
+    opened
+        .and_then(|mut file| file.write_all(text.as_bytes()))
+        .with_context(|| format!("writing {}", file.display()))
 }
 
 /// Returns the pattern that matches only this path.

@@ -22,8 +22,10 @@ use haptic_command::output::OutputOption;
 use haptic_store::VALUES_FILE;
 use serde_json::json;
 
-const FILES: [(&str, &str); 2] =
-    [("config.yaml", include_str!("init/config.yaml")), ("example.yaml", include_str!("init/example.yaml"))];
+const FILES: [(&str, &str); 2] = [
+    ("config.yaml", include_str!("init/config.yaml")),
+    ("example.yaml", include_str!("init/example.yaml")),
+];
 
 #[derive(Args, Debug)]
 pub(crate) struct InitOptions {
@@ -55,7 +57,8 @@ impl InitOptions {
              curl -H 'Host: app.localhost' http://127.0.0.1:8080/\n",
             shell_word(&self.directory.to_string_lossy())
         );
-        self.output.print(&json!({ "written": written }), || list_written(&written) + &next_steps)?;
+        self.output
+            .print(&json!({ "written": written }), || list_written(&written) + &next_steps)?;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -64,7 +67,9 @@ impl InitOptions {
         let values = values::write(&import, &self.namespace)?;
         if values.len() > values::MAX_BYTES {
             let remedy = "for a cluster, mount the largest files, or fetch them (`haptic docs haproxy/templates#external-content`)";
-            import.notes.push(format!("{VALUES_FILE} is larger than a Helm release can be, 1 MiB; {remedy}"));
+            import.notes.push(format!(
+                "{VALUES_FILE} is larger than a Helm release can be, 1 MiB; {remedy}"
+            ));
         }
         let secrets = secrets::write(&import, &self.namespace)?;
         let ignored = format!("/{}\n", secrets::FILE);
@@ -76,7 +81,8 @@ impl InitOptions {
         let next_steps = next_steps::describe(&import, &shell_word(&self.directory.to_string_lossy()), &self.namespace);
         let notes: String = import.notes.iter().flat_map(|note| [note, "\n"]).collect();
         let result = json!({ "written": written, "notes": import.notes, "ports": import.ports });
-        self.output.print(&result, || list_written(&written) + &notes + &next_steps)?;
+        self.output
+            .print(&result, || list_written(&written) + &notes + &next_steps)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -85,7 +91,10 @@ impl InitOptions {
 pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)]) -> anyhow::Result<Vec<String>> {
     let paths: Vec<_> = files.iter().map(|(name, _)| directory.join(name)).collect();
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
-        bail!("{} already exists; remove it, or choose another directory", path.display());
+        bail!(
+            "{} already exists; remove it, or choose another directory",
+            path.display()
+        );
     }
     fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     for (path, (_, text)) in paths.iter().zip(files) {

@@ -77,19 +77,32 @@ impl LibraryCommand {
                 }
                 output.print(&json!({ "libraries": libraries }), || text)?;
             }
-            Self::Show { name, snippet: None, output } => {
+            Self::Show {
+                name,
+                snippet: None,
+                output,
+            } => {
                 let text = find(&name)?.export();
                 output.print(&haptic_store::parse_yaml(&text)?, || text)?;
             }
-            Self::Show { name, snippet: Some(snippet), output } => show_snippet(find(&name)?, &snippet, output)?,
+            Self::Show {
+                name,
+                snippet: Some(snippet),
+                output,
+            } => show_snippet(find(&name)?, &snippet, output)?,
             Self::Pack { directory, output } => pack(&directory, output)?,
-            Self::Export { directory, names, output } => {
+            Self::Export {
+                directory,
+                names,
+                output,
+            } => {
                 names.iter().try_for_each(|name| find(name).map(drop))?;
                 let is_wanted =
                     |library: &&BundledLibrary| names.is_empty() || names.contains(&library.name.to_owned());
                 let wanted = BUNDLED_LIBRARIES.iter().filter(is_wanted);
-                let files: Vec<_> =
-                    wanted.map(|library| (format!("{}.yaml", library.name), library.export())).collect();
+                let files: Vec<_> = wanted
+                    .map(|library| (format!("{}.yaml", library.name), library.export()))
+                    .collect();
                 let files: Vec<_> = files.iter().map(|(path, text)| (path, text.as_str())).collect();
                 let written = init::create_files(&directory, &files)?;
                 output.print(&json!({ "written": written }), || init::list_written(&written))?;
@@ -103,7 +116,11 @@ fn show_snippet(library: &BundledLibrary, name: &str, output: OutputOption) -> a
     let Some(text) = library.snippet(name) else {
         let names = library.spec().template_snippets.keys().map(String::as_str);
         let known: Vec<_> = names.filter(|name| !name.starts_with('_')).collect();
-        bail!("the library {} has no snippet `{name}`; use one of {}", library.name, known.join(", "));
+        bail!(
+            "the library {} has no snippet `{name}`; use one of {}",
+            library.name,
+            known.join(", ")
+        );
     };
 
     let access = Access::for_snippet(name);
@@ -131,7 +148,9 @@ fn create(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
     let next_step = format!(
         "\nAdd `{{name: {name}}}` to spec.libraryRefs of the configuration. `haptic validate` then runs the library's test.\n"
     );
-    output.print(&json!({ "written": written }), || init::list_written(&written) + &next_step)
+    output.print(&json!({ "written": written }), || {
+        init::list_written(&written) + &next_step
+    })
 }
 
 fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
@@ -144,12 +163,19 @@ fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
     let scan = DirectorySource::open([manifest])?.scan();
     let findings = [scan.findings, haptic_config::decode_errors(scan.objects.values())].concat();
     let Some(library) = scan.objects.values().next().filter(|_| findings.is_empty()) else {
-        ensure!(!findings.is_empty(), NegativeResult::new(format!("{} has no library", directory.display())));
+        ensure!(
+            !findings.is_empty(),
+            NegativeResult::new(format!("{} has no library", directory.display()))
+        );
         return Err(NegativeResult::from(findings).into());
     };
     let mut packed = library.value();
     // Reading has added a default namespace, which would conflict with `kubectl apply --namespace`.
-    if let Some(written) = library.manifest.as_ref().and_then(|source| haptic_store::parse_yaml(&source.text).ok()) {
+    if let Some(written) = library
+        .manifest
+        .as_ref()
+        .and_then(|source| haptic_store::parse_yaml(&source.text).ok())
+    {
         packed["metadata"] = written["metadata"].clone();
     }
     let yaml = haptic_api::yaml::write(&packed)?;

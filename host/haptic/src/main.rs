@@ -90,7 +90,9 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "haptic", &mut script);
             let script = String::from_utf8_lossy(&script);
-            output.print(&json!({ "shell": shell.to_string(), "script": script }), || script.to_string())?;
+            output.print(&json!({ "shell": shell.to_string(), "script": script }), || {
+                script.to_string()
+            })?;
             Ok(ExitCode::SUCCESS)
         }
         Command::CompilePlugin => {
@@ -114,8 +116,14 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 fn print_functions(output: output::OutputOption) -> anyhow::Result<ExitCode> {
     let mut result = json!({});
     let mut text = String::new();
-    for (title, entries) in [("functions", haptic_render::functions()), ("filters", haptic_render::filters())] {
-        result[title] = entries.iter().map(|(name, line)| json!({ "name": name, "description": line })).collect();
+    for (title, entries) in [
+        ("functions", haptic_render::functions()),
+        ("filters", haptic_render::filters()),
+    ] {
+        result[title] = entries
+            .iter()
+            .map(|(name, line)| json!({ "name": name, "description": line }))
+            .collect();
         text += &format!("{title}:\n");
         text.extend(entries.iter().map(|(name, line)| format!("  {name:<16} {line}\n")));
     }

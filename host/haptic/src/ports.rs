@@ -51,7 +51,10 @@ pub(crate) fn explain_address_in_use<T>(
     option: &str,
 ) -> anyhow::Result<T> {
     bound.map_err(Into::into).map_err(|error| {
-        let is_in_use = error.chain().filter_map(|cause| cause.downcast_ref()).any(is_address_in_use);
+        let is_in_use = error
+            .chain()
+            .filter_map(|cause| cause.downcast_ref())
+            .any(is_address_in_use);
         match is_in_use.then(|| Listeners::read().conflict(address, None)).flatten() {
             Some(conflict) => anyhow!("{conflict}, or change {option}"),
             None => error,
@@ -65,17 +68,27 @@ pub(crate) fn check_for(run_dir: &Path) -> PortCheck {
     Arc::new(move |addresses: &[SocketAddr]| {
         let mut listeners = None;
         let conflict = |address: &SocketAddr| {
-            let conflict = listeners.get_or_insert_with(Listeners::read).conflict(*address, Some(&run_dir))?;
+            let conflict = listeners
+                .get_or_insert_with(Listeners::read)
+                .conflict(*address, Some(&run_dir))?;
             // The socket may have been that of a process that was exiting.
             is_taken(*address).then(|| (*address, format!("{conflict}, or change the port in the configuration")))
         };
-        addresses.iter().filter(|address| is_taken(**address)).filter_map(conflict).collect()
+        addresses
+            .iter()
+            .filter(|address| is_taken(**address))
+            .filter_map(conflict)
+            .collect()
     })
 }
 
 /// Returns whether the address is unavailable to a socket that does not share its port.
 fn is_taken(address: SocketAddr) -> bool {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    };
     let bound = socket.and_then(|socket| socket.set_reuseaddr(true).and_then(|()| socket.bind(address)));
     bound.is_err_and(|error| is_address_in_use(&error))
 }
@@ -90,7 +103,9 @@ fn listening_sockets(table: &str) -> Vec<TcpNetEntry> {
     let lines = BufReader::new(file).lines().map_while(Result::ok).enumerate();
     let lines = lines.take_while(|(index, line)| *index == 0 || line.split_whitespace().nth(3) == Some(LISTEN));
     let text = haptic_util::join(lines.map(|(_, line)| line), "\n");
-    TcpNetEntries::from_read(text.as_bytes(), procfs::current_system_info()).map(|table| table.0).unwrap_or_default()
+    TcpNetEntries::from_read(text.as_bytes(), procfs::current_system_info())
+        .map(|table| table.0)
+        .unwrap_or_default()
 }
 
 // === impl Listeners ===
@@ -102,7 +117,9 @@ impl Listeners {
             sockets.iter().map(|socket| (socket.inode, None)).collect();
         let mut masters = BTreeMap::<PathBuf, SocketOwner>::new();
         for process in all_processes().into_iter().flatten().flatten() {
-            let Some(owner) = SocketOwner::from_process(&process) else { continue };
+            let Some(owner) = SocketOwner::from_process(&process) else {
+                continue;
+            };
             if let Some(run_dir) = &owner.run_dir
                 && masters.get(run_dir).is_none_or(|known| owner.started < known.started)
             {
@@ -117,14 +134,25 @@ impl Listeners {
                 }
             }
         }
-        let owners = owners.into_iter().filter_map(|(inode, owner)| Some((inode, owner?))).collect();
-        Self { sockets, owners, masters }
+        let owners = owners
+            .into_iter()
+            .filter_map(|(inode, owner)| Some((inode, owner?)))
+            .collect();
+        Self {
+            sockets,
+            owners,
+            masters,
+        }
     }
 
     /// Describes the listener that keeps `address` from being bound, with the step that frees it. The HAProxy with the
     /// run directory `own` does not count.
     fn conflict(&self, address: SocketAddr, own: Option<&Path>) -> Option<String> {
-        let on_port = || self.sockets.iter().filter(|socket| socket.local_address.port() == address.port());
+        let on_port = || {
+            self.sockets
+                .iter()
+                .filter(|socket| socket.local_address.port() == address.port())
+        };
         let overlaps = |socket: &&TcpNetEntry| {
             let ours = address.ip();
             let theirs = socket.local_address.ip().to_canonical();
@@ -141,19 +169,26 @@ impl Listeners {
             sockets.extend(on_port().filter(is_dual_stack));
         }
         let is_running = own.is_some_and(|own| self.masters.contains_key(own));
-        let description = sockets.into_iter().find_map(|socket| match self.owners.get(&socket.inode) {
-            Some(owner) if own.is_some() && owner.run_dir.as_deref() == own => None,
-            Some(owner) => {
-                Some(owner.run_dir.as_ref().and_then(|run_dir| self.masters.get(run_dir)).unwrap_or(owner).describe())
-            }
-            // The descriptors of an HAProxy with file capabilities are not visible either.
-            None if is_running => None,
-            None => Some(format!(
-                "a process of user {}; find it with `sudo ss -ltnp 'sport = {}'` and stop it",
-                socket.uid,
-                address.port()
-            )),
-        })?;
+        let description = sockets
+            .into_iter()
+            .find_map(|socket| match self.owners.get(&socket.inode) {
+                Some(owner) if own.is_some() && owner.run_dir.as_deref() == own => None,
+                Some(owner) => Some(
+                    owner
+                        .run_dir
+                        .as_ref()
+                        .and_then(|run_dir| self.masters.get(run_dir))
+                        .unwrap_or(owner)
+                        .describe(),
+                ),
+                // The descriptors of an HAProxy with file capabilities are not visible either.
+                None if is_running => None,
+                None => Some(format!(
+                    "a process of user {}; find it with `sudo ss -ltnp 'sport = {}'` and stop it",
+                    socket.uid,
+                    address.port()
+                )),
+            })?;
         Some(format!("{address} is in use by {description}"))
     }
 }
@@ -169,13 +204,22 @@ impl SocketOwner {
             .split(|byte| [0, b','].contains(byte))
             .find_map(|argument| argument.strip_suffix(b"/master.sock"));
         let run_dir = run_dir.map(|path| OsStr::from_bytes(path).into());
-        Some(Self { pid: process.pid, name: stat.comm, started: stat.starttime, run_dir })
+        Some(Self {
+            pid: process.pid,
+            name: stat.comm,
+            started: stat.starttime,
+            run_dir,
+        })
     }
 
     /// Names the process and how to stop it. Its arguments are omitted, because they may hold a password.
     fn describe(&self) -> String {
         let process = format!("{} (PID {})", self.name.escape_debug(), self.pid);
-        let Some(state) = self.run_dir.as_deref().filter(|run_dir| run_dir.ends_with("run")).and_then(Path::parent)
+        let Some(state) = self
+            .run_dir
+            .as_deref()
+            .filter(|run_dir| run_dir.ends_with("run"))
+            .and_then(Path::parent)
         else {
             return format!("{process}; stop that process");
         };

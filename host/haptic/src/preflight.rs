@@ -103,8 +103,9 @@ struct OutputSize {
 impl PreflightOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let (objects, warnings) = self.manifests.read()?;
-        let mut candidate =
-            objects.candidate().map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
+        let mut candidate = objects
+            .candidate()
+            .map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
         if let Some(settings) = candidate.templates.extra_context.as_object_mut() {
             settings.insert(PREFLIGHT_SETTING.to_owned(), true.into());
@@ -115,8 +116,16 @@ impl PreflightOptions {
         load_gate::check_haproxy(&candidate, binary.minor, &checkers)
             .map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
 
-        let Scan { changes: objects, findings, .. } = input::scan(&self.resources)?;
-        let loaded = Loaded { objects, candidate, findings: offline::merged(warnings, findings) };
+        let Scan {
+            changes: objects,
+            findings,
+            ..
+        } = input::scan(&self.resources)?;
+        let loaded = Loaded {
+            objects,
+            candidate,
+            findings: offline::merged(warnings, findings),
+        };
         let prepared = loaded.prepare(&offline::plugin_loader()?);
         let mut prepared =
             prepared.map_err(|errors| NegativeResult::from(offline::merged(loaded.findings.clone(), errors)))?;
@@ -128,11 +137,19 @@ impl PreflightOptions {
         };
         let inventory = if let Some(kubeconfig) = self.kubeconfig {
             let _progress = output::progress("reading the cluster's objects");
-            let live = ClusterReader { kubeconfig, context: self.context, timeout: Duration::from_secs(self.patience) };
+            let live = ClusterReader {
+                kubeconfig,
+                context: self.context,
+                timeout: Duration::from_secs(self.patience),
+            };
             live.read(&prepared.resources, &mut prepared.store, &upgrade)?
         } else {
             Inventory {
-                lines: prepared.resources.iter().map(|spec| ResourceLine::from_dump(spec, &prepared.store)).collect(),
+                lines: prepared
+                    .resources
+                    .iter()
+                    .map(|spec| ResourceLine::from_dump(spec, &prepared.store))
+                    .collect(),
                 unreadable: Vec::new(),
                 installation: Installation::from_dump(loaded.objects_for(&prepared).all(), &upgrade),
             }
@@ -175,12 +192,19 @@ fn render(
     let snapshot = prepared.store.snapshot();
     let cancelled = Cancellation::default();
 
-    match prepared.pipeline().execute_strict(&snapshot, haproxy, checkers, offline::now(), &mut memo, &cancelled) {
+    match prepared
+        .pipeline()
+        .execute_strict(&snapshot, haproxy, checkers, offline::now(), &mut memo, &cancelled)
+    {
         Err(error) => (None, error.findings),
         Ok(output) => {
             let size = OutputSize::measure(&output);
             let mut findings = output.findings_with_rejections();
-            findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
+            findings.extend(ignored_class::summaries(
+                &prepared.renderer,
+                &snapshot,
+                &output.rendered,
+            ));
             (Some(size), findings)
         }
     }
@@ -200,14 +224,26 @@ fn take_verified_servers(findings: &mut Vec<Finding>) -> BTreeSet<String> {
 impl fmt::Display for Report<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "checking with HAProxy {}", self.haproxy)?;
-        let comparison = if self.installed { "compared with the installed one" } else { "no installed one was found" };
+        let comparison = if self.installed {
+            "compared with the installed one"
+        } else {
+            "no installed one was found"
+        };
         writeln!(f, "{}: {comparison}", self.config)?;
         self.resources.iter().try_for_each(|line| line.fmt(f))?;
         if !self.verified.is_empty() {
             writeln!(f, "these servers need a certificate from one of the system's CAs:")?;
             self.verified.iter().try_for_each(|server| writeln!(f, "  {server}"))?;
         }
-        let Some(OutputSize { backends, files, config_bytes, skipped_units }) = self.output else { return Ok(()) };
+        let Some(OutputSize {
+            backends,
+            files,
+            config_bytes,
+            skipped_units,
+        }) = self.output
+        else {
+            return Ok(());
+        };
         writeln!(
             f,
             "output: {backends} backends, {files} files, {config_bytes} bytes of haproxy.cfg; {skipped_units} units skipped"
@@ -225,7 +261,12 @@ impl OutputSize {
             files: rendered.files.len() - 1,
             config_bytes: rendered.files.get(CONFIG_PATH).map_or(0, |config| config.content.len()),
             skipped_units: rendered.failed_units.len()
-                + output.rejected.iter().map(|rejected| &rejected.unit).collect::<BTreeSet<_>>().len(),
+                + output
+                    .rejected
+                    .iter()
+                    .map(|rejected| &rejected.unit)
+                    .collect::<BTreeSet<_>>()
+                    .len(),
         }
     }
 }

@@ -52,7 +52,8 @@ impl ProbeOptions {
             match timeout(ATTEMPT_TIMEOUT, self.attempt(&target)).await {
                 Ok(Ok(status)) if self.accepts(status) => {
                     let result = json!({ "url": self.url.to_string(), "status": status });
-                    self.output.print(&result, || format!("{} responded with {status}\n", self.url))?;
+                    self.output
+                        .print(&result, || format!("{} responded with {status}\n", self.url))?;
                     return Ok(ExitCode::SUCCESS);
                 }
                 Ok(Ok(status)) => last = format!("unexpected status {status}"),
@@ -66,16 +67,22 @@ impl ProbeOptions {
     /// Returns the host and port to connect to.
     fn target(&self) -> anyhow::Result<String> {
         if self.url.scheme_str() != Some("http") {
-            bail!("`{}` is not an http:// URL; use one such as http://127.0.0.1:8080/readyz", self.url);
+            bail!(
+                "`{}` is not an http:// URL; use one such as http://127.0.0.1:8080/readyz",
+                self.url
+            );
         }
         let host = self.url.host().with_context(|| format!("`{}` has no host", self.url))?;
         Ok(format!("{host}:{}", self.url.port_u16().unwrap_or(80)))
     }
 
     async fn attempt(&self, target: &str) -> anyhow::Result<u16> {
-        let stream = TcpStream::connect(target).await.with_context(|| format!("connecting to {target}"))?;
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.context("performing the HTTP handshake")?;
+        let stream = TcpStream::connect(target)
+            .await
+            .with_context(|| format!("connecting to {target}"))?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
+            .await
+            .context("performing the HTTP handshake")?;
         // Dropping the set closes the connection at the end of this attempt.
         let mut connections = JoinSet::new();
         connections.spawn(connection);

@@ -19,8 +19,14 @@ struct ProcessCollector;
 pub(crate) fn register(registry: &mut Registry) {
     registry.register_collector(Box::new(ProcessCollector));
     let build: Family<Vec<(&str, &str)>, Gauge> = Family::default();
-    build.get_or_create(&vec![("version", env!("CARGO_PKG_VERSION"))]).set(1);
-    registry.register("haptic_build_info", "Build information, with a constant value of 1", build);
+    build
+        .get_or_create(&vec![("version", env!("CARGO_PKG_VERSION"))])
+        .set(1);
+    registry.register(
+        "haptic_build_info",
+        "Build information, with a constant value of 1",
+        build,
+    );
 }
 
 // === impl ProcessCollector ===
@@ -43,10 +49,13 @@ impl Collector for ProcessCollector {
         let status = process.status().ok();
         let status = status.as_ref();
         let bytes = |kibibytes: Option<u64>| Some(float(kibibytes? * 1024));
-        let max_fds = process.limits().ok().and_then(|limits| match limits.max_open_files.soft_limit {
-            LimitValue::Value(limit) => Some(float(limit)),
-            LimitValue::Unlimited => None,
-        });
+        let max_fds = process
+            .limits()
+            .ok()
+            .and_then(|limits| match limits.max_open_files.soft_limit {
+                LimitValue::Value(limit) => Some(float(limit)),
+                LimitValue::Unlimited => None,
+            });
         let started = || Some(float(procfs::boot_time_secs().ok()?) + seconds(stat.as_ref()?.starttime));
         for (name, help, value) in [
             (
@@ -59,13 +68,27 @@ impl Collector for ProcessCollector {
                 "Virtual memory size in bytes",
                 bytes(status.and_then(|status| status.vmsize)),
             ),
-            ("process_threads", "Number of OS threads", status.map(|status| float(status.threads))),
-            ("process_open_fds", "Open file descriptors", process.fd_count().ok().map(|count| float(count as u64))),
+            (
+                "process_threads",
+                "Number of OS threads",
+                status.map(|status| float(status.threads)),
+            ),
+            (
+                "process_open_fds",
+                "Open file descriptors",
+                process.fd_count().ok().map(|count| float(count as u64)),
+            ),
             ("process_max_fds", "Maximum number of open file descriptors", max_fds),
-            ("process_start_time_seconds", "Start time of the process in seconds since the Unix epoch", started()),
+            (
+                "process_start_time_seconds",
+                "Start time of the process in seconds since the Unix epoch",
+                started(),
+            ),
         ] {
             if let Some(value) = value {
-                encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)?;
+                encoder
+                    .encode_descriptor(name, help, None, MetricType::Gauge)?
+                    .encode_gauge(&value)?;
             }
         }
         Ok(())

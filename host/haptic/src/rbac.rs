@@ -49,7 +49,8 @@ impl RbacOptions {
             webhook_token_for: self.webhook_token_for,
         };
         let access = ControllerPermissions::from_objects(&objects, names).map_err(NegativeResult::from)?;
-        self.output.print(&output::to_json_list(&access.manifests()), || access.yaml())?;
+        self.output
+            .print(&output::to_json_list(&access.manifests()), || access.yaml())?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -64,9 +64,16 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let (rendered, prepared) = self.manifests.render_with(minor, adjust)?.map_err(NegativeResult::from)?;
+        let (rendered, prepared) = self
+            .manifests
+            .render_with(minor, adjust)?
+            .map_err(NegativeResult::from)?;
         let code = offline::report(&rendered.findings);
-        let (mut result, text) = if self.routes { route_list(&rendered, &prepared)? } else { self.select(&rendered)? };
+        let (mut result, text) = if self.routes {
+            route_list(&rendered, &prepared)?
+        } else {
+            self.select(&rendered)?
+        };
         result["findings"] = json!(rendered.findings);
         self.output.print(&result, || text)?;
         Ok(code)
@@ -99,7 +106,10 @@ fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value
     );
     let list = lister.list(rendered, &prepared.store.snapshot(), &prepared.renderer)?;
     let text = String::from_utf8_lossy(&list.file().content).into_owned();
-    let routes = text.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
+    let routes = text
+        .lines()
+        .map(serde_json::from_str)
+        .collect::<Result<Vec<Value>, _>>()?;
     Ok((json!({ "routes": routes }), text))
 }
 
@@ -108,7 +118,14 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
     fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     // Passwords and the values of headers can be in haproxy.cfg and in any map.
     let engine_file = engine::is_needed_by(&rendered.files).then_some(engine::FILE_NAME);
-    gitignore::add(dir, rendered.files.keys().map(haptic_model::FilePath::as_str).chain(engine_file))?;
+    gitignore::add(
+        dir,
+        rendered
+            .files
+            .keys()
+            .map(haptic_model::FilePath::as_str)
+            .chain(engine_file),
+    )?;
 
     let mut paths = Vec::new();
     for file in rendered.files.values() {
@@ -116,10 +133,19 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
         let parent = path.parent().unwrap_or(dir);
         fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
         // Like the agent, make private keys owner-only. Remove an existing file first, so that its mode is not kept.
-        let mode = if file.sensitive || file.kind == FileKind::Cert { 0o600 } else { 0o644 };
+        let mode = if file.sensitive || file.kind == FileKind::Cert {
+            0o600
+        } else {
+            0o644
+        };
         let written = fs::remove_file(&path).or_else(ignore_not_found).and_then(|()| {
             let mut options = fs::OpenOptions::new();
-            options.write(true).create_new(true).mode(mode).open(&path)?.write_all(&file.content)
+            options
+                .write(true)
+                .create_new(true)
+                .mode(mode)
+                .open(&path)?
+                .write_all(&file.content)
         });
         written.with_context(|| format!("writing {}", path.display()))?;
         paths.push(path.display().to_string());
@@ -127,7 +153,9 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
     if engine_file.is_some() {
         let path = builtin::request_engine().write_to(dir);
         paths.push(
-            path.with_context(|| format!("writing {}", dir.join(engine::FILE_NAME).display()))?.display().to_string(),
+            path.with_context(|| format!("writing {}", dir.join(engine::FILE_NAME).display()))?
+                .display()
+                .to_string(),
         );
     }
     Ok(paths)
@@ -137,7 +165,10 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
 fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
     let Some(file) = rendered.files.get(wanted) else {
         let known: Vec<&str> = rendered.files.keys().map(haptic_model::FilePath::as_str).collect();
-        anyhow::bail!("`{wanted}` is not a rendered file; available files: {}", known.join(", "));
+        anyhow::bail!(
+            "`{wanted}` is not a rendered file; available files: {}",
+            known.join(", ")
+        );
     };
     // Never print private keys.
     if file.kind == FileKind::Cert {
@@ -151,5 +182,9 @@ fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
 }
 
 fn ignore_not_found(error: io::Error) -> io::Result<()> {
-    if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
+    if error.kind() == io::ErrorKind::NotFound {
+        Ok(())
+    } else {
+        Err(error)
+    }
 }

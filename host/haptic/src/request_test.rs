@@ -74,7 +74,10 @@ impl RequestRunner for SandboxRunner {
             let directory = std::path::absolute(sandbox.exchange_directory())?;
             write(
                 &directory.join(INPUT),
-                &HelperInput { sandbox: sandbox.spec().clone(), scenario: scenario.clone() },
+                &HelperInput {
+                    sandbox: sandbox.spec().clone(),
+                    scenario: scenario.clone(),
+                },
             )?;
             let time = REQUEST_TIMEOUT.saturating_mul(u32::try_from(scenario.requests.len())?);
             let send = || sandbox.run(&mut command("helper", &directory), time, cancelled);
@@ -82,10 +85,19 @@ impl RequestRunner for SandboxRunner {
             let mut messages = messages?;
             check_errors.truncate(MAX_ALERTS);
             messages.retain(|message| message.severity == ConfigCheckSeverity::Error);
-            let alerts: Vec<_> = messages.into_iter().take(MAX_ALERTS).map(|message| message.text).collect();
+            let alerts: Vec<_> = messages
+                .into_iter()
+                .take(MAX_ALERTS)
+                .map(|message| message.text)
+                .collect();
             let output: anyhow::Result<Output> = read(&directory.join(OUTPUT));
             let mut output = output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))));
-            for exchange in output.iter_mut().flatten().flatten().filter(|result| result.status == CHECK_FAILED) {
+            for exchange in output
+                .iter_mut()
+                .flatten()
+                .flatten()
+                .filter(|result| result.status == CHECK_FAILED)
+            {
                 exchange.check_errors.clone_from(&check_errors);
             }
             Ok(with_alerts(output, &alerts))
@@ -106,7 +118,10 @@ impl SandboxCommand {
             haptic_command::output::print_error(&format!("[ALERT] (1) : {}\n", input.sandbox.exec_haproxy()));
             return Ok(ExitCode::from(EXEC_FAILED));
         }
-        write(&directory.join(OUTPUT), &helper::run(&input, command("haproxy", directory)))?;
+        write(
+            &directory.join(OUTPUT),
+            &helper::run(&input, command("haproxy", directory)),
+        )?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -118,8 +133,14 @@ fn with_alerts(output: Output, alerts: &[String]) -> Output {
         RunError::Unsupported(reason) => RunError::Unsupported(explained(reason)),
         RunError::Failed(reason) => RunError::Failed(explained(reason)),
     })?;
-    let complete = |exchange| Exchange { alerts: alerts.to_vec(), ..exchange };
-    Ok(outcomes.into_iter().map(|outcome| outcome.map(complete).map_err(explained)).collect())
+    let complete = |exchange| Exchange {
+        alerts: alerts.to_vec(),
+        ..exchange
+    };
+    Ok(outcomes
+        .into_iter()
+        .map(|outcome| outcome.map(complete).map_err(explained))
+        .collect())
 }
 
 fn command(role: &str, directory: &Path) -> Command {

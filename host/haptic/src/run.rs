@@ -93,7 +93,11 @@ impl RunOptions {
         self.standalone.check_paths()?;
         let stop = stop::on_signal()?;
         // The volume's root belongs to another user and cannot be made private, so use a subdirectory.
-        let state = if self.cluster.config.is_some() { self.state.join("controller") } else { self.state };
+        let state = if self.cluster.config.is_some() {
+            self.state.join("controller")
+        } else {
+            self.state
+        };
         create_private_dir(&state)?;
         // HAProxy has a different working directory, so every path passed to it must be absolute.
         let state = fs::canonicalize(&state).with_context(|| format!("resolving {}", state.display()))?;
@@ -113,8 +117,11 @@ impl RunOptions {
                 gitignore::add(&state, STATE_ENTRIES)?;
                 let debug = self.debug_listen;
                 let metrics = self.cluster.metrics_listen;
-                Box::pin(self.standalone.run(self.haproxy, debug, metrics, &state, self.otlp_endpoint, self.log, stop))
-                    .await
+                Box::pin(
+                    self.standalone
+                        .run(self.haproxy, debug, metrics, &state, self.otlp_endpoint, self.log, stop),
+                )
+                .await
             }
         }
     }

@@ -33,20 +33,31 @@ impl ShowOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
         let command = format!("show {}", self.words.join(" "));
         // A second command could change the worker without the agent's knowledge.
-        ensure!(!command.contains([';', '\n', '\r']) && !command.contains("<<"), "give one `show` command at a time");
+        ensure!(
+            !command.contains([';', '\n', '\r']) && !command.contains("<<"),
+            "give one `show` command at a time"
+        );
         let directories = match self.run_dir.or(self.state.map(|state| state.join("run"))) {
             Some(directory) => vec![directory],
             None => RUN_DIRECTORIES.map(PathBuf::from).into(),
         };
-        let socket = directories.iter().map(|directory| directory.join("worker.sock")).find(|socket| socket.exists());
+        let socket = directories
+            .iter()
+            .map(|directory| directory.join("worker.sock"))
+            .find(|socket| socket.exists());
         let socket = socket.with_context(|| {
             let searched = haptic_util::join(directories.iter().map(|directory| directory.display()), " or ");
             format!("no HAProxy has its socket in {searched}; pass the --state of `haptic run`")
         })?;
         let response = RuntimeClient::new(&socket, OLDEST, TIMEOUT).send_one(&command).await?;
         let shown = redacted(&response.text);
-        self.output.print(&json!({ "command": command, "output": shown }), || format!("{shown}\n"))?;
+        self.output
+            .print(&json!({ "command": command, "output": shown }), || format!("{shown}\n"))?;
         let has_failed = response.failed() || response.text.starts_with("Unknown command");
-        Ok(if has_failed { ExitCode::from(exit::NEGATIVE_RESULT) } else { ExitCode::SUCCESS })
+        Ok(if has_failed {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        } else {
+            ExitCode::SUCCESS
+        })
     }
 }

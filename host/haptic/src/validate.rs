@@ -82,7 +82,11 @@ impl ValidateOptions {
             &results,
             &findings,
             closed_routes,
-            if self.strict { Severity::Warning } else { Severity::Error },
+            if self.strict {
+                Severity::Warning
+            } else {
+                Severity::Error
+            },
         );
         match self.output {
             Output::Text => output::print(&report.text()),
@@ -136,7 +140,9 @@ impl ValidateOptions {
         progress.set_message("rendering and checking the configuration");
         let snapshot = prepared.store.snapshot();
         let strict =
-            prepared.pipeline().execute_strict(&snapshot, haproxy, &checkers, offline::now(), &mut memo, &cancelled);
+            prepared
+                .pipeline()
+                .execute_strict(&snapshot, haproxy, &checkers, offline::now(), &mut memo, &cancelled);
         let mut closed_routes = None;
         let mut findings = match strict {
             Ok(output) => {
@@ -159,7 +165,10 @@ impl ValidateOptions {
         if self.requests == RequestMode::Auto
             && let Some(reason) = results.tests.iter().find_map(|test| test.skip_reasons().next())
         {
-            let message = format!("{} request assertions were skipped: {reason}", results.skipped_assertions);
+            let message = format!(
+                "{} request assertions were skipped: {reason}",
+                results.skipped_assertions
+            );
             let hint = "run the tests on a machine that allows unprivileged user namespaces, or pass --requests never";
             findings.push(Finding::warning(FindingCode::ConfigInvalid, message).hint(hint));
         }

@@ -64,7 +64,10 @@ impl WebhookConfigurationOptions {
             ca_bundle,
         };
         let configuration = WebhookConfiguration::from_objects(&objects, names).map_err(NegativeResult::from)?;
-        self.output.print(&output::to_json_list(&configuration.manifests()), || configuration.yaml())?;
+        self.output
+            .print(&output::to_json_list(&configuration.manifests()), || {
+                configuration.yaml()
+            })?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -31,5 +31,9 @@ fn size(text: &str) -> Option<u64> {
         "m" | "M" => 1 << 20,
         _ => return None,
     };
-    digits.parse::<u64>().ok()?.checked_mul(factor).filter(|bytes| *bytes >= 1024)
+    digits
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(factor)
+        .filter(|bytes| *bytes >= 1024)
 }

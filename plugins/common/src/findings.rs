@@ -70,7 +70,11 @@ impl Findings {
 
     /// Returns whether further errors are only counted. Check this before building an expensive message.
     pub fn is_full(&self) -> bool {
-        let listed = if self.unused { self.report.warnings() } else { self.report.errors() };
+        let listed = if self.unused {
+            self.report.warnings()
+        } else {
+            self.report.errors()
+        };
         listed.len() >= MAX_FINDINGS
     }
 
@@ -78,11 +82,17 @@ impl Findings {
     pub fn finish(mut self, whole: impl Fn() -> Position) -> Report {
         if self.more_errors > 0 {
             let more = self.more_errors;
-            self.report.error(whole(), format!("{more} more errors are not listed; correct those above first"));
+            self.report.error(
+                whole(),
+                format!("{more} more errors are not listed; correct those above first"),
+            );
         }
         if self.more_warnings > 0 {
             let more = self.more_warnings;
-            self.report.warn(whole(), format!("{more} more warnings are not listed; look at those above first"));
+            self.report.warn(
+                whole(),
+                format!("{more} more warnings are not listed; look at those above first"),
+            );
         }
         self.report
     }
@@ -97,7 +107,13 @@ fn printable(message: String) -> String {
     let mut printable: String = message
         .chars()
         .take(MAX_MESSAGE_CHARS)
-        .map(|c| if is_printable(c) { c } else { char::REPLACEMENT_CHARACTER })
+        .map(|c| {
+            if is_printable(c) {
+                c
+            } else {
+                char::REPLACEMENT_CHARACTER
+            }
+        })
         .collect();
     if message.chars().nth(MAX_MESSAGE_CHARS).is_some() {
         printable.push('…');

@@ -23,10 +23,21 @@ mod tests {
 
     #[test]
     fn decoding_a_prefix_equals_decoding_everything() {
-        for unit in ["a".as_bytes(), "ä".as_bytes(), "😀".as_bytes(), b"\xff", b"\xf0\x9f\x98", "a😀".as_bytes()] {
+        for unit in [
+            "a".as_bytes(),
+            "ä".as_bytes(),
+            "😀".as_bytes(),
+            b"\xff",
+            b"\xf0\x9f\x98",
+            "a😀".as_bytes(),
+        ] {
             for count in 0..300 {
                 let bytes = unit.repeat(count);
-                assert_eq!(cut_bytes(&bytes), cut(&String::from_utf8_lossy(&bytes)), "{count} × {unit:?}");
+                assert_eq!(
+                    cut_bytes(&bytes),
+                    cut(&String::from_utf8_lossy(&bytes)),
+                    "{count} × {unit:?}"
+                );
             }
         }
     }

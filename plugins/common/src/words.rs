@@ -39,9 +39,15 @@ pub enum FirstWord<'a> {
 /// Returns the first word of a line, without scanning past it.
 pub fn first(text: &[u8]) -> FirstWord<'_> {
     let mut word = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
-    let Some(Token { kind, span }) = word.next() else { return FirstWord::Nothing };
+    let Some(Token { kind, span }) = word.next() else {
+        return FirstWord::Nothing;
+    };
     let is_plain = kind == TokenKind::Text && word.next().is_none_or(|next| next.kind == TokenKind::Blank);
-    if is_plain { FirstWord::Plain(&text[span]) } else { FirstWord::Quoted }
+    if is_plain {
+        FirstWord::Plain(&text[span])
+    } else {
+        FirstWord::Quoted
+    }
 }
 
 // === impl Words ===
@@ -86,7 +92,9 @@ impl Words {
             // Dropping it is stricter than HAProxy, which keeps it and then fails to recognize the keyword. HAProxy rejects
             // `\x` without two hexadecimal digits.
             TokenKind::Backslash
-                if line.get(span.end).is_some_and(|next| next.is_ascii_alphanumeric() && *next != b'x') => {}
+                if line
+                    .get(span.end)
+                    .is_some_and(|next| next.is_ascii_alphanumeric() && *next != b'x') => {}
             TokenKind::Backslash | TokenKind::Text | TokenKind::Variable => self.bytes.extend_from_slice(&line[span]),
         }
     }
@@ -129,7 +137,10 @@ impl Words {
     /// Returns the column of the word at `index`. If there are fewer words, returns the column of the last one, so that
     /// a missing argument is reported at the end of the line.
     pub fn column(&self, index: usize) -> u32 {
-        self.words.get(index).or(self.words.last()).map_or(1, |word| word.column)
+        self.words
+            .get(index)
+            .or(self.words.last())
+            .map_or(1, |word| word.column)
     }
 
     /// Returns the position of the word at `index`, with the same fallback as [`Words::column`].
@@ -145,7 +156,9 @@ mod tests {
     fn split(text: &str) -> Vec<(u32, String)> {
         let mut words = Words::default();
         words.split(1, text.as_bytes());
-        (0..words.len()).map(|index| (words.column(index), words.text(index))).collect()
+        (0..words.len())
+            .map(|index| (words.column(index), words.text(index)))
+            .collect()
     }
 
     fn word(column: u32, text: &str) -> (u32, String) {
@@ -154,7 +167,10 @@ mod tests {
 
     #[test]
     fn words_end_at_blanks_and_comments() {
-        assert_eq!(split("  bind :80\tssl # x"), [word(3, "bind"), word(8, ":80"), word(12, "ssl")]);
+        assert_eq!(
+            split("  bind :80\tssl # x"),
+            [word(3, "bind"), word(8, ":80"), word(12, "ssl")]
+        );
         assert_eq!(split("a#b"), [word(1, "a")]);
         assert_eq!(split(" \t"), []);
         assert_eq!(split("a b\r"), [word(1, "a"), word(3, "b")]);
@@ -162,14 +178,23 @@ mod tests {
 
     #[test]
     fn quotes_and_escapes_are_resolved() {
-        assert_eq!(split(r#"a "b c"'d "e'f g\ h"#), [word(1, "a"), word(3, "b cd \"ef"), word(16, "g h")]);
-        assert_eq!(split(r#"'a\b' "c\"d" \#e"#), [word(1, r"a\b"), word(7, "c\"d"), word(14, "#e")]);
+        assert_eq!(
+            split(r#"a "b c"'d "e'f g\ h"#),
+            [word(1, "a"), word(3, "b cd \"ef"), word(16, "g h")]
+        );
+        assert_eq!(
+            split(r#"'a\b' "c\"d" \#e"#),
+            [word(1, r"a\b"), word(7, "c\"d"), word(14, "#e")]
+        );
         assert_eq!(split(r#""never closed #"#), [word(1, "never closed #")]);
     }
 
     #[test]
     fn splits_on_all_haproxy_whitespace() {
-        assert_eq!(split("\x0b\x0cbind\x0b:80\x0c\r ssl"), [word(3, "bind"), word(8, ":80"), word(14, "ssl")]);
+        assert_eq!(
+            split("\x0b\x0cbind\x0b:80\x0c\r ssl"),
+            [word(3, "bind"), word(8, ":80"), word(14, "ssl")]
+        );
         assert_eq!(split("\rbind \r:80"), [word(2, "bind"), word(8, ":80")]);
         assert_eq!(split("'a\x0bb' \"c\x0cd\""), [word(1, "a\x0bb"), word(7, "c\x0cd")]);
         // A CR directly after a word ends the line.
@@ -182,20 +207,29 @@ mod tests {
             split(r#"\x6daxconn "max\x63Onn" '\x6d'"#),
             [word(1, "maxconn"), word(12, "maxcOnn"), word(25, r"\x6d")]
         );
-        assert_eq!(split(r#"a\tb "a\nb\rc" \\"#), [word(1, "a\tb"), word(6, "a\nb\rc"), word(16, "\\")]);
+        assert_eq!(
+            split(r#"a\tb "a\nb\rc" \\"#),
+            [word(1, "a\tb"), word(6, "a\nb\rc"), word(16, "\\")]
+        );
         assert_eq!(split(r#"\$a "\$a""#), [word(1, r"\$a"), word(5, "$a")]);
     }
 
     #[test]
     fn keeps_backslash_that_starts_no_escape() {
         assert_eq!(split(r#"b\.d "b\.d""#), [word(1, r"b\.d"), word(6, r"b\.d")]);
-        assert_eq!(split(r"a\x6 a\x6g a\"), [word(1, r"a\x6"), word(6, r"a\x6g"), word(12, r"a\")]);
+        assert_eq!(
+            split(r"a\x6 a\x6g a\"),
+            [word(1, r"a\x6"), word(6, r"a\x6g"), word(12, r"a\")]
+        );
         assert_eq!(split("a\\\tb"), [word(1, "a\\"), word(4, "b")]);
     }
 
     #[test]
     fn drops_backslash_before_unknown_letter() {
-        assert_eq!(split(r#"b\ind "b\ind" 'b\ind'"#), [word(1, "bind"), word(7, "bind"), word(15, r"b\ind")]);
+        assert_eq!(
+            split(r#"b\ind "b\ind" 'b\ind'"#),
+            [word(1, "bind"), word(7, "bind"), word(15, r"b\ind")]
+        );
     }
 
     #[test]

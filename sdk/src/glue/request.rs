@@ -15,7 +15,10 @@ pub fn configure<T: RequestHandler>(plugin: &OnceCell<RefCell<T>>, config: &str,
 
 pub(crate) fn create<T: RequestHandler>(config: &str, settings: &str) -> Result<T, String> {
     let config = serde_json::from_str(config).map_err(|error| config_error(&error))?;
-    T::new(config, serde_json::from_str(settings).map_err(|error| config_error(&error))?)
+    T::new(
+        config,
+        serde_json::from_str(settings).map_err(|error| config_error(&error))?,
+    )
 }
 
 pub fn handle<T: RequestHandler>(
@@ -23,7 +26,10 @@ pub fn handle<T: RequestHandler>(
     request: contract::Request,
 ) -> Result<contract::Decision, contract::PluginError> {
     let plugin = plugin.get().ok_or_else(unconfigured)?;
-    parse(request).and_then(|request| plugin.borrow_mut().handle(&request)).map(decision).map_err(error)
+    parse(request)
+        .and_then(|request| plugin.borrow_mut().handle(&request))
+        .map(decision)
+        .map_err(error)
 }
 
 pub fn has_response_phase<T: RequestHandler>(plugin: &OnceCell<RefCell<T>>) -> bool {
@@ -35,8 +41,17 @@ pub fn handle_response<T: RequestHandler>(
     response: response_handler::ResponseHead,
 ) -> Result<contract::Decision, contract::PluginError> {
     let plugin = plugin.get().ok_or_else(unconfigured)?;
-    let response_handler::ResponseHead { status, headers, context, method, scheme, authority, target, client, route } =
-        response;
+    let response_handler::ResponseHead {
+        status,
+        headers,
+        context,
+        method,
+        scheme,
+        authority,
+        target,
+        client,
+        route,
+    } = response;
     let request = contract::Request {
         method,
         scheme,
@@ -49,26 +64,59 @@ pub fn handle_response<T: RequestHandler>(
         body_complete: false,
         claims: None,
     };
-    let response = ResponseHead { status, headers, context, request: parse(request).map_err(error)? };
-    plugin.borrow_mut().handle_response(&response).map(decision).map_err(error)
+    let response = ResponseHead {
+        status,
+        headers,
+        context,
+        request: parse(request).map_err(error)?,
+    };
+    plugin
+        .borrow_mut()
+        .handle_response(&response)
+        .map(decision)
+        .map_err(error)
 }
 
 fn parse(request: contract::Request) -> Result<Request, PluginError> {
-    let contract::Request { method, scheme, authority, target, headers, client, route, body, body_complete, claims } =
-        request;
-    let client = client.parse().map_err(|_| PluginError::new("the client's address is invalid"))?;
+    let contract::Request {
+        method,
+        scheme,
+        authority,
+        target,
+        headers,
+        client,
+        route,
+        body,
+        body_complete,
+        claims,
+    } = request;
+    let client = client
+        .parse()
+        .map_err(|_| PluginError::new("the client's address is invalid"))?;
     let claims = claims.as_deref().map(serde_json::from_str).transpose();
     let claims = claims.map_err(|_| PluginError::new("the claims are not a JSON object"))?;
     let is_body_complete = body_complete;
-    Ok(Request { method, scheme, authority, target, headers, client, route, body, is_body_complete, claims })
+    Ok(Request {
+        method,
+        scheme,
+        authority,
+        target,
+        headers,
+        client,
+        route,
+        body,
+        is_body_complete,
+        claims,
+    })
 }
 
 fn decision(decision: Decision) -> contract::Decision {
     let edits = |edits: Vec<HeaderEdit>| edits.into_iter().map(edit).collect();
     match decision {
-        Decision::Continue(Edits { request, response }) => {
-            contract::Decision::Continue(contract::Edits { request: edits(request), response: edits(response) })
-        }
+        Decision::Continue(Edits { request, response }) => contract::Decision::Continue(contract::Edits {
+            request: edits(request),
+            response: edits(response),
+        }),
         Decision::Respond(Response { status, headers, body }) => {
             contract::Decision::Respond(contract::Response { status, headers, body })
         }

@@ -6,7 +6,13 @@ use crate::testing;
 const FULL: &str = include_str!("../../templates/cases/routes/every-field/files/routes.v1.jsonl");
 
 fn with_route<T>(line: &str, read: impl FnOnce(Route) -> T) -> T {
-    read(Routes::of(&testing::routes(line)).unwrap().next_route().unwrap().unwrap())
+    read(
+        Routes::of(&testing::routes(line))
+            .unwrap()
+            .next_route()
+            .unwrap()
+            .unwrap(),
+    )
 }
 
 #[test]
@@ -29,13 +35,28 @@ fn reads_every_part_of_a_route() {
         };
         assert_eq!(route.metadata(), Ok(metadata));
         assert_eq!(route.labels().unwrap()["team"], "payments");
-        assert_eq!((route.has_label("team", "payments"), route.has_label("team", "")), (Ok(true), Ok(false)));
-        let listener = Listener { name: "shop/edge/web".into(), gateway: "shop/edge".into(), port: Port::Number(8443) };
+        assert_eq!(
+            (route.has_label("team", "payments"), route.has_label("team", "")),
+            (Ok(true), Ok(false))
+        );
+        let listener = Listener {
+            name: "shop/edge/web".into(),
+            gateway: "shop/edge".into(),
+            port: Port::Number(8443),
+        };
         assert_eq!(route.listener, Some(listener));
-        assert_eq!((&*route.class, route.protocol, route.action), ("public", Protocol::Http, Action::Forward));
+        assert_eq!(
+            (&*route.class, route.protocol, route.action),
+            ("public", Protocol::Http, Action::Forward)
+        );
         assert_eq!(
             route.tls,
-            Tls { certificate: Some(Certificate::Default), pending: true, required: true, passthrough: true }
+            Tls {
+                certificate: Some(Certificate::Default),
+                pending: true,
+                required: true,
+                passthrough: true
+            }
         );
         let matches = Match {
             kind: MatchType::Regex,
@@ -53,7 +74,10 @@ fn reads_every_part_of_a_route() {
         };
         assert_eq!(route.access, access);
         let limits = Limits {
-            rates: vec![Rate { per_second: 0.5, burst: 5 }],
+            rates: vec![Rate {
+                per_second: 0.5,
+                burst: 5,
+            }],
             shared_rate: true,
             connections: Some(2),
             body_bytes: Some(1024),
@@ -79,9 +103,15 @@ fn tolerates_unknown_fields_and_values() {
         r#""listener":{"port":"new"},"tls":{"certificate":"new"},"access":{"methods":["new"],"new":{}}}"#,
     );
     with_route(line, |route| {
-        assert_eq!((route.action, route.matches.kind), (Action::Unknown, MatchType::Unknown));
+        assert_eq!(
+            (route.action, route.matches.kind),
+            (Action::Unknown, MatchType::Unknown)
+        );
         assert_eq!(route.access.methods, [LoginMethod::Unknown]);
-        assert_eq!((route.has_label("a", "b"), route.backends()), (Ok(false), Ok(Vec::new())));
+        assert_eq!(
+            (route.has_label("a", "b"), route.backends()),
+            (Ok(false), Ok(Vec::new()))
+        );
     });
 }
 
@@ -89,7 +119,10 @@ fn tolerates_unknown_fields_and_values() {
 fn route_is_public_if_it_forwards_without_login_or_networks() {
     for (line, expected) in [
         (r#"{"action":"forward"}"#, true),
-        (r#"{"action":"forward","access":{"methods":["jwt"],"plugins":["ban"]}}"#, true),
+        (
+            r#"{"action":"forward","access":{"methods":["jwt"],"plugins":["ban"]}}"#,
+            true,
+        ),
         (r#"{"action":"forward","access":{"login":true}}"#, false),
         (r#"{"action":"forward","access":{"networks":["10.0.0.0/8"]}}"#, false),
         (r#"{"action":"redirect"}"#, false),
@@ -117,7 +150,10 @@ fn route_is_under_a_directory_only_if_all_its_paths_are() {
 #[test]
 fn name_is_short_and_has_no_control_characters() {
     let name = |path: &str| {
-        with_route(&format!(r#"{{"action":"forward","match":{{"path":"{path}"}}}}"#), |route| route.to_string())
+        with_route(
+            &format!(r#"{{"action":"forward","match":{{"path":"{path}"}}}}"#),
+            |route| route.to_string(),
+        )
     };
     assert_eq!(name(r"/a\n"), "*/a\u{fffd}");
     assert_eq!(name(&"ä".repeat(500)), format!("*{}…", "ä".repeat(119)));
@@ -128,17 +164,29 @@ fn position_is_the_line_of_the_route_across_chunks() {
     let request = testing::routes(FULL.repeat(500));
     let mut routes = Routes::of(&request).unwrap();
     for line in 1..=500 {
-        assert_eq!(routes.next_route().unwrap().unwrap().position(), Position::at(PATH, line, 1));
+        assert_eq!(
+            routes.next_route().unwrap().unwrap().position(),
+            Position::at(PATH, line, 1)
+        );
     }
     assert_eq!(routes.next_route(), Ok(None));
 }
 
 #[test]
 fn missing_or_damaged_list_is_a_plugin_error() {
-    assert!(Routes::of(&testing::rendered_output("")).err().unwrap().message().contains("`routes: v1`"));
+    assert!(
+        Routes::of(&testing::rendered_output(""))
+            .err()
+            .unwrap()
+            .message()
+            .contains("`routes: v1`")
+    );
     assert_eq!(Routes::of(&testing::routes("")).unwrap().next_route(), Ok(None));
     for line in [&b"\n"[..], b"{}", b"[]", b"{\"action\":\"forw", b"\xff"] {
-        assert_eq!(Routes::of(&testing::routes(line)).unwrap().next_route(), Err(invalid_line(1)));
+        assert_eq!(
+            Routes::of(&testing::routes(line)).unwrap().next_route(),
+            Err(invalid_line(1))
+        );
     }
 }
 

@@ -43,7 +43,11 @@ pub fn request(method: &str, url: &str) -> Request {
         method: method.to_owned(),
         scheme: scheme.to_owned(),
         authority: authority.to_owned(),
-        target: if target.starts_with('/') { target.to_owned() } else { format!("/{target}") },
+        target: if target.starts_with('/') {
+            target.to_owned()
+        } else {
+            format!("/{target}")
+        },
         headers: vec![("host".to_owned(), authority.into())],
         client: Ipv4Addr::new(192, 0, 2, 1).into(),
         route: "test".to_owned(),
@@ -55,9 +59,19 @@ pub fn request(method: &str, url: &str) -> Request {
 
 /// Creates the input of the response phase, without headers or a context.
 pub fn response(request: &Request, status: u16) -> ResponseHead {
-    let request =
-        Request { headers: Vec::new(), body: Vec::new(), is_body_complete: false, claims: None, ..request.clone() };
-    ResponseHead { status, headers: Vec::new(), context: Vec::new(), request }
+    let request = Request {
+        headers: Vec::new(),
+        body: Vec::new(),
+        is_body_complete: false,
+        claims: None,
+        ..request.clone()
+    };
+    ResponseHead {
+        status,
+        headers: Vec::new(),
+        context: Vec::new(),
+        request,
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -83,8 +97,17 @@ pub(crate) fn send(request: &HttpRequest) -> Result<Response, String> {
 impl<H: RequestHandler> Handler<H> {
     /// Creates the handler without grants. `null` is passed as `{}`. The error is the plugin's message.
     pub fn new(config: Value, settings: Value) -> Result<Self, String> {
-        let text = |value: Value| if value.is_null() { "{}".to_owned() } else { value.to_string() };
-        Ok(Self { plugin: glue::request::create(&text(config), &text(settings))?, grants: Rc::default() })
+        let text = |value: Value| {
+            if value.is_null() {
+                "{}".to_owned()
+            } else {
+                value.to_string()
+            }
+        };
+        Ok(Self {
+            plugin: glue::request::create(&text(config), &text(settings))?,
+            grants: Rc::default(),
+        })
     }
 
     /// Grants one value of a Secret. `name` is `NAME/KEY`.
@@ -116,7 +139,9 @@ impl<H: RequestHandler> Handler<H> {
     /// Handles one response. Fails if the plugin has no response phase.
     pub fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
         if !self.plugin.has_response_phase() {
-            return Err(PluginError::new("the plugin has no response phase; implement `has_response_phase`"));
+            return Err(PluginError::new(
+                "the plugin has no response phase; implement `has_response_phase`",
+            ));
         }
         self.call(|plugin| plugin.handle_response(response))
     }
@@ -167,7 +192,10 @@ mod tests {
 
         fn handle(&mut self, _: &Request) -> Result<Decision, PluginError> {
             let token = crate::secret("api/token").ok_or_else(|| PluginError::new("no token"))?;
-            Ok(HttpRequest::new("POST", "https://api.example/").with_body(token).send()?.into())
+            Ok(HttpRequest::new("POST", "https://api.example/")
+                .with_body(token)
+                .send()?
+                .into())
         }
     }
 
@@ -188,10 +216,16 @@ mod tests {
     #[test]
     fn reads_the_parts_of_a_request() {
         let request = request("GET", "http://shop.example:8080?a=b?c").with_header("X-One", "1");
-        assert_eq!((request.authority.as_str(), request.path(), request.query()), ("shop.example:8080", "/", "a=b?c"));
+        assert_eq!(
+            (request.authority.as_str(), request.path(), request.query()),
+            ("shop.example:8080", "/", "a=b?c")
+        );
         assert_eq!(request.header("x-ONE"), Some("1"));
         let request = request.with_header("x-one", "2").with_header("x-bytes", [0xff]);
-        assert_eq!(["x-one", "x-bytes", "x-none"].map(|name| request.header(name)), [None; 3]);
+        assert_eq!(
+            ["x-one", "x-bytes", "x-none"].map(|name| request.header(name)),
+            [None; 3]
+        );
         assert_eq!(request.header_values("x-one").count(), 2);
     }
 }

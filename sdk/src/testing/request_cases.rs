@@ -110,19 +110,38 @@ struct ResponseText {
 pub fn check_request_cases<H: RequestHandler>(cases: impl AsRef<Path>) {
     let cases = cases.as_ref();
     let entries = fs::read_dir(cases).unwrap_or_else(|error| panic!("reading {}: {error}", cases.display()));
-    let mut paths: Vec<_> =
-        entries.flatten().map(|entry| entry.path().join("case.json")).filter(|path| path.is_file()).collect();
+    let mut paths: Vec<_> = entries
+        .flatten()
+        .map(|entry| entry.path().join("case.json"))
+        .filter(|path| path.is_file())
+        .collect();
     paths.sort();
     assert!(!paths.is_empty(), "there are no cases in {}", cases.display());
-    let check = |path: &Path| check_case::<H>(path).err().map(|error| format!("{}: {error}", path.display()));
+    let check = |path: &Path| {
+        check_case::<H>(path)
+            .err()
+            .map(|error| format!("{}: {error}", path.display()))
+    };
     let failures: Vec<String> = paths.iter().filter_map(|path| check(path)).collect();
-    assert!(failures.is_empty(), "{} of {} cases failed:\n{}", failures.len(), paths.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{} of {} cases failed:\n{}",
+        failures.len(),
+        paths.len(),
+        failures.join("\n")
+    );
 }
 
 fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
     let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-    let Case { config, settings, secrets, http, requests, expect } =
-        serde_json::from_str(&text).map_err(|error| error.to_string())?;
+    let Case {
+        config,
+        settings,
+        secrets,
+        http,
+        requests,
+        expect,
+    } = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let started = Handler::<H>::new(config, settings);
     let expected = expect.map(|rejection| rejection.config_refused);
     let actual = started.as_ref().err();
@@ -130,9 +149,15 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
         return Err(format!("expected the rejection {expected:?}\n  but got {actual:?}"));
     }
     let Ok(handler) = started else { return Ok(()) };
-    let handler = secrets.into_iter().fold(handler, |handler, (name, value)| handler.with_secret(name, value));
+    let handler = secrets
+        .into_iter()
+        .fold(handler, |handler, (name, value)| handler.with_secret(name, value));
     let mut handler = handler.with_http(move |sent| canned_response(&http, sent));
-    for file in fs::read_dir(path.with_file_name("../../data")).into_iter().flatten().flatten() {
+    for file in fs::read_dir(path.with_file_name("../../data"))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
         let content = fs::read(file.path()).map_err(|error| format!("{}: {error}", file.path().display()))?;
         handler = handler.with_data(file.file_name().to_string_lossy(), content);
     }
@@ -140,8 +165,15 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
     let mut contexts: BTreeMap<_, Vec<Vec<u8>>> = BTreeMap::new();
     for (text, number) in requests.iter().zip(1..) {
         let request = text.to_request();
-        let pending = contexts.entry((request.client, request.authority.clone(), request.target.clone())).or_default();
-        let result = if let Some(HeadText { status, headers, context }) = &text.response {
+        let pending = contexts
+            .entry((request.client, request.authority.clone(), request.target.clone()))
+            .or_default();
+        let result = if let Some(HeadText {
+            status,
+            headers,
+            context,
+        }) = &text.response
+        {
             let kept = pending.pop().unwrap_or_default();
             handler.handle_response(&ResponseHead {
                 headers: headers.iter().map(|line| field(line)).collect(),
@@ -155,18 +187,26 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
         };
         let actual = result.map_or_else(|error| DecisionText::Failed(error.to_string()), DecisionText::from);
         if text.expect.as_ref() != Some(&actual) {
-            return Err(format!("request {number}\n  expected {:?}\n  but got  {actual:?}", text.expect));
+            return Err(format!(
+                "request {number}\n  expected {:?}\n  but got  {actual:?}",
+                text.expect
+            ));
         }
         let effects = BTreeSet::from_iter(handler.effects());
         if effects != text.effects {
-            return Err(format!("request {number}\n  expected the effects {:?}\n  but got {effects:?}", text.effects));
+            return Err(format!(
+                "request {number}\n  expected the effects {:?}\n  but got {effects:?}",
+                text.effects
+            ));
         }
     }
     Ok(())
 }
 
 fn canned_response(calls: &[CannedCall], HttpRequest { method, url, .. }: &HttpRequest) -> Result<Response, String> {
-    let call = calls.iter().find(|call| call.url == *url && call.method.as_deref().unwrap_or("GET") == method);
+    let call = calls
+        .iter()
+        .find(|call| call.url == *url && call.method.as_deref().unwrap_or("GET") == method);
     let call = call.ok_or_else(|| format!("the case has no response for `{method} {url}`"))?;
     let ResponseText { status, headers, body } = call.response.as_ref().ok_or_else(|| call.error.clone())?;
     Ok(Response {
@@ -178,7 +218,10 @@ fn canned_response(calls: &[CannedCall], HttpRequest { method, url, .. }: &HttpR
 
 fn field(line: &str) -> (String, Vec<u8>) {
     let (name, value) = line.split_once(':').expect("a header is written as `name: value`");
-    (name.to_ascii_lowercase(), value.strip_prefix(' ').unwrap_or(value).into())
+    (
+        name.to_ascii_lowercase(),
+        value.strip_prefix(' ').unwrap_or(value).into(),
+    )
 }
 
 fn line(name: &str, value: &[u8]) -> String {

@@ -52,7 +52,13 @@ pub(super) fn check(place: &str, text: &str, run: &impl Fn(&Case, Vec<File>) -> 
     let mut failures = Vec::new();
     for (index, exchange) in exchanges.into_iter().enumerate() {
         let number = index + 1;
-        let Some(Response { result, warnings, errors, .. }) = exchange.response else {
+        let Some(Response {
+            result,
+            warnings,
+            errors,
+            ..
+        }) = exchange.response
+        else {
             failures.push(format!(
                 "{place}: exchange {number} has no response; run `haptic plugin test --bless` to record it"
             ));
@@ -62,16 +68,29 @@ pub(super) fn check(place: &str, text: &str, run: &impl Fn(&Case, Vec<File>) -> 
             continue;
         }
         let to_check = |file: &&RequestFile| file.kind.is_none();
-        let config = exchange.request.files.iter().filter(to_check).find(|file| file.path == "haproxy.cfg");
+        let config = exchange
+            .request
+            .files
+            .iter()
+            .filter(to_check)
+            .find(|file| file.path == "haproxy.cfg");
         let Some(checked) = config.or_else(|| exchange.request.files.iter().find(to_check)) else {
             failures.push(format!("{place}: exchange {number} has no file to check"));
             continue;
         };
         let case = Case::from_exchange(exchange.config, checked.path.clone(), exchange.now);
-        let mut files: Vec<File> =
-            exchange.request.files.into_iter().map(|RequestFile { path, content, .. }| file(&path, content)).collect();
+        let mut files: Vec<File> = exchange
+            .request
+            .files
+            .into_iter()
+            .map(|RequestFile { path, content, .. }| file(&path, content))
+            .collect();
         files.sort_by(|a, b| a.path().cmp(b.path()));
-        let expected = Expected::Report { result, warnings, errors };
+        let expected = Expected::Report {
+            result,
+            warnings,
+            errors,
+        };
         match run(&case, files) {
             Outcome::Report(outcome) => match outcome.map(to_expected) {
                 Ok(actual) if actual == expected => {}
@@ -89,5 +108,9 @@ pub(super) fn check(place: &str, text: &str, run: &impl Fn(&Case, Vec<File>) -> 
 fn to_expected(report: Report) -> Expected {
     let result = report.verdict();
     let (warnings, errors) = report.into_findings();
-    Expected::Report { result, warnings, errors }
+    Expected::Report {
+        result,
+        warnings,
+        errors,
+    }
 }

@@ -35,8 +35,13 @@ impl<'a> Arguments<'a> {
 
     /// Returns the items that the arguments name, in the order of `all`, or `None` if they name none.
     pub(crate) fn select<T: Copy>(&mut self, all: &[T], name: impl Fn(&T) -> &str) -> Option<Vec<T>> {
-        let selected: Vec<T> = all.iter().filter(|item| self.0.contains(&name(item))).copied().collect();
-        self.0.retain(|argument| selected.iter().all(|item| name(item) != *argument));
+        let selected: Vec<T> = all
+            .iter()
+            .filter(|item| self.0.contains(&name(item)))
+            .copied()
+            .collect();
+        self.0
+            .retain(|argument| selected.iter().all(|item| name(item) != *argument));
         (!selected.is_empty()).then_some(selected)
     }
 

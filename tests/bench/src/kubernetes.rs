@@ -33,7 +33,12 @@ pub(crate) async fn measure(arguments: &[&str]) -> Result<()> {
     let mut failed = Vec::new();
     let start = Instant::now();
     for scenario in &options.scenarios {
-        println!("\n== {}: {} (after {} s)", scenario.name, scenario.label(), start.elapsed().as_secs());
+        println!(
+            "\n== {}: {} (after {} s)",
+            scenario.name,
+            scenario.label(),
+            start.elapsed().as_secs()
+        );
         if let Err(error) = run(&mut testbed, scenario, &options, &mut results).await {
             println!("FAILED: {error:#}");
             failed.push(scenario.name);

@@ -65,7 +65,11 @@ fn main() -> Result<()> {
 
 /// Finds the binaries, and prints their versions and the hardware.
 fn announce() -> Result<Subject> {
-    let env_path = |name: &str| env::var_os(name).map(PathBuf::from).with_context(|| format!("{name} is not set"));
+    let env_path = |name: &str| {
+        env::var_os(name)
+            .map(PathBuf::from)
+            .with_context(|| format!("{name} is not set"))
+    };
     let haproxies = env_path("HAPTIC_HAPROXY_DIR")?;
     let haproxy = HaproxyBinary::all_in(&haproxies).pop();
     let subject = Subject {
@@ -75,9 +79,14 @@ fn announce() -> Result<Subject> {
         haproxy: haproxy.with_context(|| format!("no HAProxy in {}: run `make haproxies`", haproxies.display()))?,
     };
     let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = processors
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let cores = processors.lines().filter(|line| line.starts_with("processor")).count();
     println!("{}, HAProxy {}", subject.haptic.display(), subject.haproxy.version);
-    println!("{cores} cores, {}", model.map_or("unknown processor", |(_, model)| model));
+    println!(
+        "{cores} cores, {}",
+        model.map_or("unknown processor", |(_, model)| model)
+    );
     Ok(subject)
 }

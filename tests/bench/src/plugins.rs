@@ -28,7 +28,10 @@ pub(crate) fn measure(subject: &Subject, section: Option<&str>) -> Result<()> {
         ("neighbours", &|| neighbours::measure(subject, &host)),
         ("idle", &|| idle::measure(subject)),
     ];
-    let chosen: Vec<_> = sections.iter().filter(|(name, _)| section.is_none_or(|section| section == *name)).collect();
+    let chosen: Vec<_> = sections
+        .iter()
+        .filter(|(name, _)| section.is_none_or(|section| section == *name))
+        .collect();
     let known = sections.map(|(name, _)| name).join(", ");
     ensure!(!chosen.is_empty(), "unknown section; expected one of: {known}");
     chosen.into_iter().try_for_each(|(_, measure)| measure())
@@ -43,7 +46,15 @@ pub(crate) fn plugin(
 ) -> Result<Arc<LoadedPlugin>> {
     let path = subject.plugins.join(format!("{name}.wasm"));
     let bytes = fs::read(&path).with_context(|| format!("reading {}: run `make plugins`", path.display()))?;
-    Ok(host.load(name, &bytes, None, &PluginSettings { config, ..PluginSettings::default() })?)
+    Ok(host.load(
+        name,
+        &bytes,
+        None,
+        &PluginSettings {
+            config,
+            ..PluginSettings::default()
+        },
+    )?)
 }
 
 /// Lists the modules of all first-party plugins, sorted by name.
@@ -56,13 +67,22 @@ fn modules(subject: &Subject) -> Result<Vec<PathBuf>> {
 }
 
 fn name(module: &std::path::Path) -> String {
-    module.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
+    module
+        .file_stem()
+        .map(|stem| stem.to_string_lossy().into_owned())
+        .unwrap_or_default()
 }
 
 /// Returns a file set with one file, and a plugin set that validates it.
 fn validation_inputs(plugin: &Arc<LoadedPlugin>, path: &str, content: &str) -> Result<(PluginSet, FileSet)> {
     let file = File::new(FilePath::new(path)?, FileKind::General, content.to_owned());
-    let scope = ValidatorScope { files: vec![path.to_owned()], ..ValidatorScope::default() };
-    let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(plugin), validators: vec![scope] }])?;
+    let scope = ValidatorScope {
+        files: vec![path.to_owned()],
+        ..ValidatorScope::default()
+    };
+    let set = PluginSet::new(vec![PluginUse {
+        plugin: Arc::clone(plugin),
+        validators: vec![scope],
+    }])?;
     Ok((set, FileSet::from_iter([(file.path.clone(), file)])))
 }

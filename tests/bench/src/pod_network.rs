@@ -30,7 +30,10 @@ use tokio::{
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// Polling interval while waiting for a response. Busy polling would take CPU from the system under test, and a longer
 /// interval would dominate the measurement.
-const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 500_000 };
+const POLL_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 500_000,
+};
 const MAX_PAUSE: Duration = Duration::from_millis(2);
 
 /// A runtime whose threads all run in one pod's network namespace.
@@ -78,8 +81,15 @@ impl PodNetwork {
             move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
                 .expect("root can enter any network namespace");
         };
-        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().on_thread_start(enter).build()?;
-        Ok(Self { runtime: Some(runtime), http })
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .on_thread_start(enter)
+            .build()?;
+        Ok(Self {
+            runtime: Some(runtime),
+            http,
+        })
     }
 
     pub(crate) fn client(&self) -> Result<Client> {
@@ -88,7 +98,11 @@ impl PodNetwork {
             let _guard = runtime.enter();
             PollTimer::new()?
         };
-        let poller = Poller { address: self.http, timer, connection: Arc::default() };
+        let poller = Poller {
+            address: self.http,
+            timer,
+            connection: Arc::default(),
+        };
         Ok(Client { runtime, poller })
     }
 
@@ -99,7 +113,11 @@ impl PodNetwork {
     }
 
     fn handle(&self) -> Handle {
-        self.runtime.as_ref().expect("the runtime is present until drop").handle().clone()
+        self.runtime
+            .as_ref()
+            .expect("the runtime is present until drop")
+            .handle()
+            .clone()
     }
 }
 
@@ -116,12 +134,18 @@ impl Drop for PodNetwork {
 impl PollTimer {
     /// Creates the timer. Must be called in a runtime context.
     fn new() -> Result<Self> {
-        let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        let timer = timerfd_create(
+            TimerfdClockId::Monotonic,
+            TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
+        )?;
         Ok(Self(Arc::new(pipe::Receiver::from_owned_fd_unchecked(timer)?)))
     }
 
     async fn wait(&self) -> Result<()> {
-        let once = Itimerspec { it_interval: Timespec::default(), it_value: POLL_INTERVAL };
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: POLL_INTERVAL,
+        };
         timerfd_settime(&*self.0, TimerfdTimerFlags::empty(), &once)?;
         loop {
             self.0.readable().await?;
@@ -140,7 +164,9 @@ impl Client {
     pub(crate) async fn wait_for(&self, host: &str, expected: Expected) -> Result<Instant> {
         let poller = self.poller.clone();
         let host = host.to_owned();
-        self.runtime.spawn(async move { poller.wait_for(&host, &expected).await }).await?
+        self.runtime
+            .spawn(async move { poller.wait_for(&host, &expected).await })
+            .await?
     }
 }
 
@@ -151,7 +177,9 @@ impl Poller {
         let start = Instant::now();
         loop {
             let sent = Instant::now();
-            let Err(error) = self.check(host, expected).await else { return Ok(Instant::now()) };
+            let Err(error) = self.check(host, expected).await else {
+                return Ok(Instant::now());
+            };
             let elapsed = start.elapsed();
             if elapsed > TIMEOUT {
                 return Err(error.context(format!("{host} was not served as expected within {TIMEOUT:?}")));
@@ -175,7 +203,9 @@ impl Poller {
                 response
             }
         };
-        let pod = response.pod().with_context(|| format!("the response has status {}", response.status))?;
+        let pod = response
+            .pod()
+            .with_context(|| format!("the response has status {}", response.status))?;
         if let Expected::Pod(name) = expected {
             ensure!(pod == *name, "{pod} responded instead of {name}");
         }
@@ -188,7 +218,9 @@ impl Poller {
             Some(connection) if !connection.closed_while_idle() => connection,
             _ => Connection::open(self.address).await?,
         };
-        let response = connection.request(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n")).await?;
+        let response = connection
+            .request(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
+            .await?;
         if !response.wants_close() {
             *cached = Some(connection);
         }

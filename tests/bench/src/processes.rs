@@ -18,7 +18,12 @@ pub(crate) fn tree(root: i32) -> Vec<i32> {
     let mut tree = vec![root];
     let mut next = 0;
     while let Some(&pid) = tree.get(next) {
-        tree.extend(parents.iter().filter(|(_, parent)| *parent == Some(pid)).map(|(child, _)| *child));
+        tree.extend(
+            parents
+                .iter()
+                .filter(|(_, parent)| *parent == Some(pid))
+                .map(|(child, _)| *child),
+        );
         next += 1;
     }
     tree
@@ -26,11 +31,18 @@ pub(crate) fn tree(root: i32) -> Vec<i32> {
 
 /// Returns the CPU time of a process and all its running and finished descendants, in steps of 10 ms.
 pub(crate) fn total_cpu_time(root: i32) -> Duration {
-    tree(root).into_iter().filter_map(|pid| usage::cpu_time(pid).ok()).map(|time| time.own + time.children).sum()
+    tree(root)
+        .into_iter()
+        .filter_map(|pid| usage::cpu_time(pid).ok())
+        .map(|time| time.own + time.children)
+        .sum()
 }
 
 fn ids_in(directory: &str) -> impl Iterator<Item = i32> + use<> {
-    fs::read_dir(directory).into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
 // === impl ThreadTimes ===
@@ -52,11 +64,19 @@ impl ThreadTimes {
             let text = fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
             Some((thread, Duration::from_nanos(text.split(' ').next()?.parse().ok()?)))
         };
-        Self(pids.into_iter().flat_map(|pid| ids_in(&format!("/proc/{pid}/task"))).filter_map(time).collect())
+        Self(
+            pids.into_iter()
+                .flat_map(|pid| ids_in(&format!("/proc/{pid}/task")))
+                .filter_map(time)
+                .collect(),
+        )
     }
 
     pub(crate) fn since(&self, earlier: &Self) -> Duration {
         let before = |thread| earlier.0.get(thread).copied().unwrap_or_default();
-        self.0.iter().map(|(thread, time)| time.saturating_sub(before(thread))).sum()
+        self.0
+            .iter()
+            .map(|(thread, time)| time.saturating_sub(before(thread)))
+            .sum()
     }
 }

@@ -34,7 +34,11 @@ pub(crate) fn ratio(time: Option<Duration>, reference: Option<Duration>) -> Opti
 
 /// Formats a number with a comma before its last three digits.
 pub(crate) fn thousands(number: u128) -> String {
-    if number < 1_000 { number.to_string() } else { format!("{},{:03}", number / 1_000, number % 1_000) }
+    if number < 1_000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", number / 1_000, number % 1_000)
+    }
 }
 
 // === impl Target ===
@@ -55,15 +59,24 @@ impl Target {
 
 impl Table {
     pub(crate) fn new(name: &'static str, headings: &[&str]) -> Self {
-        Self { name, text: format!("| {} |\n|---|{}\n", headings.join(" | "), "--:|".repeat(headings.len() - 1)) }
+        Self {
+            name,
+            text: format!(
+                "| {} |\n|---|{}\n",
+                headings.join(" | "),
+                "--:|".repeat(headings.len() - 1)
+            ),
+        }
     }
 
     /// Adds a row, unless it has no figures.
     pub(crate) fn push(&mut self, label: &str, cells: impl IntoIterator<Item = Option<String>>) {
         let cells: Vec<_> = cells.into_iter().collect();
         if cells.iter().any(Option::is_some) {
-            let cells: String =
-                cells.iter().map(|cell| cell.as_ref().map_or(" |".to_owned(), |text| format!(" {text} |"))).collect();
+            let cells: String = cells
+                .iter()
+                .map(|cell| cell.as_ref().map_or(" |".to_owned(), |text| format!(" {text} |")))
+                .collect();
             self.text += &format!("| {label} |{cells}\n");
         }
     }

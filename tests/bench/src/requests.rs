@@ -78,10 +78,18 @@ struct Case {
 
 pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()> {
     let mut arguments = Arguments::new(arguments);
-    let kinds = arguments.select(&Kind::ALL, |kind| kind.name()).unwrap_or(Kind::ALL.to_vec());
-    let mut proxies = arguments.select(&Proxy::ALL, |proxy| proxy.name()).unwrap_or(Proxy::ALL.to_vec());
-    let variants = arguments.select(&Variant::ALL, |variant| variant.name()).unwrap_or(Variant::ALL.to_vec());
-    let protocols = arguments.select(&Protocol::ALL, |protocol| protocol.name()).unwrap_or(Protocol::ALL.to_vec());
+    let kinds = arguments
+        .select(&Kind::ALL, |kind| kind.name())
+        .unwrap_or(Kind::ALL.to_vec());
+    let mut proxies = arguments
+        .select(&Proxy::ALL, |proxy| proxy.name())
+        .unwrap_or(Proxy::ALL.to_vec());
+    let variants = arguments
+        .select(&Variant::ALL, |variant| variant.name())
+        .unwrap_or(Variant::ALL.to_vec());
+    let protocols = arguments
+        .select(&Protocol::ALL, |protocol| protocol.name())
+        .unwrap_or(Protocol::ALL.to_vec());
     let rounds = arguments.number("--rounds", 7, 1)?;
     let requests = arguments.number("--requests", 2_000, WARM_UP)?;
     let routes = arguments.number("--routes", 1_000, 0)?;
@@ -95,8 +103,16 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
     let mut cases = Vec::new();
     for protocol in protocols {
         for &variant in &variants {
-            for kind in Kind::ALL.into_iter().filter(|kind| *kind == Kind::Plain || kinds.contains(kind)) {
-                cases.extend(proxies.iter().map(|&proxy| Case { protocol, variant, kind, proxy }));
+            for kind in Kind::ALL
+                .into_iter()
+                .filter(|kind| *kind == Kind::Plain || kinds.contains(kind))
+            {
+                cases.extend(proxies.iter().map(|&proxy| Case {
+                    protocol,
+                    variant,
+                    kind,
+                    proxy,
+                }));
             }
         }
     }
@@ -118,7 +134,9 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
         // The direction alternates, so that no case always follows the same one.
         cases.reverse();
         for case in &cases {
-            let Some(samples) = results.0.get_mut(case) else { continue };
+            let Some(samples) = results.0.get_mut(case) else {
+                continue;
+            };
             match load::run(&testbed, *case, requests).await {
                 Ok(sample) => samples.push(sample),
                 Err(error) => {
@@ -134,7 +152,11 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
         results.write_to(Path::new(page))?;
         chart::write(&results, &Path::new(page).with_file_name("images/requests.svg"))?;
     }
-    ensure!(results.0.len() == all, "{} of {all} cases failed", all - results.0.len());
+    ensure!(
+        results.0.len() == all,
+        "{} of {all} cases failed",
+        all - results.0.len()
+    );
     Ok(())
 }
 
@@ -155,7 +177,10 @@ async fn prepare(testbed: &Testbed, case: Case) -> Result<()> {
 
 impl Case {
     fn instance(self) -> Instance {
-        Instance { proxy: self.proxy, variant: self.variant }
+        Instance {
+            proxy: self.proxy,
+            variant: self.variant,
+        }
     }
 
     fn is_measured(self) -> bool {
@@ -167,6 +192,13 @@ impl Case {
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {} {}", self.kind.name(), self.proxy.name(), self.variant.name(), self.protocol.name())
+        write!(
+            f,
+            "{} {} {} {}",
+            self.kind.name(),
+            self.proxy.name(),
+            self.variant.name(),
+            self.protocol.name()
+        )
     }
 }

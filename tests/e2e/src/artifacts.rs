@@ -52,7 +52,10 @@ pub fn alerts() -> Result<BTreeSet<String>> {
         for rule in group["rules"].as_array().context("a group has no rules")? {
             let name = rule["alert"].as_str().context("an alert has no name")?;
             let anchor = format!("docs/operations/runbooks.md#{}", name.to_lowercase());
-            ensure!(rule["annotations"]["runbook"] == anchor, "the runbook of {name} must be {anchor}");
+            ensure!(
+                rule["annotations"]["runbook"] == anchor,
+                "the runbook of {name} must be {anchor}"
+            );
             ensure!(rule["labels"]["severity"].is_string(), "{name} has no severity");
             ensure!(names.insert(name.to_owned()), "{name} is listed twice");
         }
@@ -63,7 +66,9 @@ pub fn alerts() -> Result<BTreeSet<String>> {
 /// Parses the metrics table under `heading`.
 pub fn documented(heading: &str) -> Result<BTreeMap<String, DocumentedMetric>> {
     let page = read("docs/reference/metrics.md")?;
-    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).with_context(|| format!("no heading {heading}"))?;
+    let (_, rest) = page
+        .split_once(&format!("\n## {heading}\n"))
+        .with_context(|| format!("no heading {heading}"))?;
     metrics_table(rest)
 }
 
@@ -78,10 +83,22 @@ fn metrics_table(rest: &str) -> Result<BTreeMap<String, DocumentedMetric>> {
     let mut rows = BTreeMap::new();
     for line in section.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<_> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [name, kind, labels, ..] = cells.as_slice() else { anyhow::bail!("`{line}` has too few cells") };
-        let labels = labels.split(", ").filter(|label| !label.is_empty()).map(str::to_owned).collect();
-        let row = DocumentedMetric { kind: (*kind).to_owned(), labels };
-        ensure!(rows.insert(name.trim_matches('`').to_owned(), row).is_none(), "{name} is listed twice");
+        let [name, kind, labels, ..] = cells.as_slice() else {
+            anyhow::bail!("`{line}` has too few cells")
+        };
+        let labels = labels
+            .split(", ")
+            .filter(|label| !label.is_empty())
+            .map(str::to_owned)
+            .collect();
+        let row = DocumentedMetric {
+            kind: (*kind).to_owned(),
+            labels,
+        };
+        ensure!(
+            rows.insert(name.trim_matches('`').to_owned(), row).is_none(),
+            "{name} is listed twice"
+        );
     }
     Ok(rows)
 }

@@ -55,7 +55,10 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         let key = KeyPair::generate()?;
         let pem = params.self_signed(&key)?.pem();
-        Ok(Self { issuer: Issuer::new(params, key), pem })
+        Ok(Self {
+            issuer: Issuer::new(params, key),
+            pem,
+        })
     }
 
     /// Returns the CA certificate.
@@ -74,7 +77,10 @@ impl Authority {
         }
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        Ok(Issued { certificate, key: key.serialize_pem() })
+        Ok(Issued {
+            certificate,
+            key: key.serialize_pem(),
+        })
     }
 }
 
@@ -82,11 +88,19 @@ impl Authority {
 
 impl Subject {
     pub fn agent() -> Self {
-        Self { name: "haptic-agent", usages: vec![ExtendedKeyUsagePurpose::ServerAuth], validity: Validity::Valid }
+        Self {
+            name: "haptic-agent",
+            usages: vec![ExtendedKeyUsagePurpose::ServerAuth],
+            validity: Validity::Valid,
+        }
     }
 
     pub fn controller() -> Self {
-        Self { name: "haptic-controller", usages: vec![ExtendedKeyUsagePurpose::ClientAuth], validity: Validity::Valid }
+        Self {
+            name: "haptic-controller",
+            usages: vec![ExtendedKeyUsagePurpose::ClientAuth],
+            validity: Validity::Valid,
+        }
     }
 
     #[must_use]
@@ -96,7 +110,10 @@ impl Subject {
 
     #[must_use]
     pub fn usable_for(self, usages: &[ExtendedKeyUsagePurpose]) -> Self {
-        Self { usages: usages.to_vec(), ..self }
+        Self {
+            usages: usages.to_vec(),
+            ..self
+        }
     }
 
     #[must_use]
@@ -111,7 +128,10 @@ impl SecretVolume {
     /// Creates the directory with its first revision.
     pub fn mount(directory: &Path, pair: &Issued, ca: &str) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
-        let mut volume = Self { directory: directory.to_owned(), revision: 0 };
+        let mut volume = Self {
+            directory: directory.to_owned(),
+            revision: 0,
+        };
         volume.update(pair, ca)?;
         for name in ["tls.crt", "tls.key", "ca.crt"] {
             std::os::unix::fs::symlink(Path::new("..data").join(name), directory.join(name))?;

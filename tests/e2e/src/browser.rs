@@ -82,7 +82,10 @@ fn start_driver() -> Result<(Child, u16)> {
             last = line;
         }
         let status = driver.wait()?;
-        ensure!(last.contains("port not available") && attempts.next().is_some(), "chromedriver: {last} ({status})");
+        ensure!(
+            last.contains("port not available") && attempts.next().is_some(),
+            "chromedriver: {last} ({status})"
+        );
     }
 }
 
@@ -92,9 +95,16 @@ impl Browser {
     /// Starts a browser with a new profile.
     pub async fn start(scripts: Scripts) -> Result<Self> {
         let profile = tempfile::tempdir().context("create a temporary directory")?;
-        let (driver, port) = tokio::task::spawn_blocking(start_driver).await.context("wait for chromedriver")??;
+        let (driver, port) = tokio::task::spawn_blocking(start_driver)
+            .await
+            .context("wait for chromedriver")??;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        let mut browser = Self { driver, address, session: String::new(), profile };
+        let mut browser = Self {
+            driver,
+            address,
+            session: String::new(),
+            profile,
+        };
         let mut arguments: Vec<String> = ARGUMENTS.map(str::to_owned).into();
         arguments.push(format!("--user-data-dir={}", browser.profile.path().display()));
         let allowed = if scripts == Scripts::On { 1 } else { 2 };
@@ -104,8 +114,14 @@ impl Browser {
         });
         let capabilities =
             json!({ "capabilities": { "alwaysMatch": { "browserName": "chrome", "goog:chromeOptions": options } } });
-        let session = browser.request("POST", "/session", Some(&capabilities)).await.context("start chromium")?;
-        session["sessionId"].as_str().context("the session has no ID")?.clone_into(&mut browser.session);
+        let session = browser
+            .request("POST", "/session", Some(&capabilities))
+            .await
+            .context("start chromium")?;
+        session["sessionId"]
+            .as_str()
+            .context("the session has no ID")?
+            .clone_into(&mut browser.session);
         Ok(browser)
     }
 
@@ -141,17 +157,22 @@ impl Browser {
     pub async fn fill(&self, selector: &str, input: &str) -> Result<()> {
         let element = self.element(selector).await?;
         self.post(&format!("/element/{element}/clear"), &json!({})).await?;
-        self.post(&format!("/element/{element}/value"), &json!({ "text": input })).await.map(|_| ())
+        self.post(&format!("/element/{element}/value"), &json!({ "text": input }))
+            .await
+            .map(|_| ())
     }
 
     pub async fn click(&self, selector: &str) -> Result<()> {
         let element = self.element(selector).await?;
-        self.post(&format!("/element/{element}/click"), &json!({})).await.map(|_| ())
+        self.post(&format!("/element/{element}/click"), &json!({}))
+            .await
+            .map(|_| ())
     }
 
     /// Runs a function body in the page and returns its result.
     pub async fn execute(&self, script: &str) -> Result<Value> {
-        self.post("/execute/sync", &json!({ "script": script, "args": [] })).await
+        self.post("/execute/sync", &json!({ "script": script, "args": [] }))
+            .await
     }
 
     /// Emulates a mobile screen of this size in CSS pixels.
@@ -195,51 +216,79 @@ impl Browser {
     pub async fn cookies(&self) -> Result<String> {
         let cookies = self.get("/cookie").await?;
         let pair = |cookie: &Value| Some(format!("{}={}", cookie["name"].as_str()?, cookie["value"].as_str()?));
-        Ok(cookies.as_array().into_iter().flatten().filter_map(pair).collect::<Vec<_>>().join("; "))
+        Ok(cookies
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(pair)
+            .collect::<Vec<_>>()
+            .join("; "))
     }
 
     async fn element(&self, selector: &str) -> Result<String> {
-        self.elements(selector).await?.into_iter().next().with_context(|| format!("no element matches `{selector}`"))
+        self.elements(selector)
+            .await?
+            .into_iter()
+            .next()
+            .with_context(|| format!("no element matches `{selector}`"))
     }
 
     async fn elements(&self, selector: &str) -> Result<Vec<String>> {
-        let found = self.post("/elements", &json!({ "using": "css selector", "value": selector })).await?;
+        let found = self
+            .post("/elements", &json!({ "using": "css selector", "value": selector }))
+            .await?;
         let found = found.as_array().context("the elements are not a list")?;
         found.iter().map(|element| text(element[ELEMENT].clone())).collect()
     }
 
     async fn get(&self, path: &str) -> Result<Value> {
-        self.request("GET", &format!("/session/{}{path}", self.session), None).await
+        self.request("GET", &format!("/session/{}{path}", self.session), None)
+            .await
     }
 
     async fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        self.request("POST", &format!("/session/{}{path}", self.session), Some(body)).await
+        self.request("POST", &format!("/session/{}{path}", self.session), Some(body))
+            .await
     }
 
     async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
         let pending = timeout(TIMEOUT, self.exchange(method, path, body));
-        pending.await.with_context(|| format!("no response to {method} {path} within {TIMEOUT:?}"))?
+        pending
+            .await
+            .with_context(|| format!("no response to {method} {path} within {TIMEOUT:?}"))?
     }
 
     async fn exchange(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        let mut stream = TcpStream::connect(self.address).await.context("connect to chromedriver")?;
+        let mut stream = TcpStream::connect(self.address)
+            .await
+            .context("connect to chromedriver")?;
         let request = format!(
             "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json; charset=utf-8\r\n\
              Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
             self.address,
             body.len()
         );
-        stream.write_all(request.as_bytes()).await.context("send a request to chromedriver")?;
+        stream
+            .write_all(request.as_bytes())
+            .await
+            .context("send a request to chromedriver")?;
         let mut bytes = Vec::new();
         let response = loop {
-            let read = stream.read_buf(&mut bytes).await.context("read chromedriver's response")?;
+            let read = stream
+                .read_buf(&mut bytes)
+                .await
+                .context("read chromedriver's response")?;
             if let Some(response) = parse_response(&mut bytes, read == 0)? {
                 break response;
             }
         };
         let parsed: Value = serde_json::from_str(&response.body).context("read chromedriver's response")?;
-        ensure!(response.status == 200, "{method} {path}: {}", parsed["value"]["message"]);
+        ensure!(
+            response.status == 200,
+            "{method} {path}: {}",
+            parsed["value"]["message"]
+        );
         Ok(parsed["value"].clone())
     }
 }

@@ -169,7 +169,13 @@ impl Cluster {
             )
         })?;
         let proxy = ready.proxy.strip_prefix("http://").unwrap_or(&ready.proxy).to_owned();
-        Ok(Self { program, directory, kubeconfig: ready.kubeconfig, proxy, _stdin: stdin })
+        Ok(Self {
+            program,
+            directory,
+            kubeconfig: ready.kubeconfig,
+            proxy,
+            _stdin: stdin,
+        })
     }
 
     /// Creates a client with admin rights. The client is tied to the runtime that creates it.
@@ -246,12 +252,16 @@ impl Cluster {
     async fn query(&self, path: &str) -> Result<String> {
         let exchange = async {
             let mut socket = UnixStream::connect(self.directory().join("control.sock")).await?;
-            socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
+            socket
+                .write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())
+                .await?;
             let mut response = String::new();
             socket.read_to_string(&mut response).await?;
             anyhow::Ok(response)
         };
-        let response = timeout(REQUEST_TIMEOUT, exchange).await?.with_context(|| format!("request {path}"))?;
+        let response = timeout(REQUEST_TIMEOUT, exchange)
+            .await?
+            .with_context(|| format!("request {path}"))?;
         let (head, body) = response.split_once("\r\n\r\n").context("the response has no body")?;
         ensure!(head.starts_with("HTTP/1.0 200 "), "request {path}: {body}");
         Ok(body.to_owned())
@@ -275,15 +285,25 @@ impl Component {
 }
 
 async fn run(mut command: tokio::process::Command, description: &str) -> Result<String> {
-    let output = command.kill_on_drop(true).output().await.with_context(|| format!("run {description}"))?;
-    ensure!(output.status.success(), "{description}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .kill_on_drop(true)
+        .output()
+        .await
+        .with_context(|| format!("run {description}"))?;
+    ensure!(
+        output.status.success(),
+        "{description}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).with_context(|| format!("decode the output of {description}"))
 }
 
 fn ready(supervisor: &mut Child) -> Result<Ready> {
     let mut line = String::new();
     let output = supervisor.stdout.take().context("the cluster process has no pipe")?;
-    BufReader::new(output).read_line(&mut line).context("wait for the cluster")?;
+    BufReader::new(output)
+        .read_line(&mut line)
+        .context("wait for the cluster")?;
     serde_json::from_str(&line).context("parse the cluster's ready message")
 }
 

@@ -15,9 +15,27 @@ pub struct Curl {
 
 impl Curl {
     pub fn new(address: SocketAddr, url: &str) -> Self {
-        let common = ["--disable", "--silent", "--show-error", "--include", "--insecure", "--globoff", "--path-as-is"];
-        let target = ["--noproxy", "*", "--max-time", "10", "--connect-to", &format!("::{address}"), url];
-        Self { arguments: common.into_iter().chain(target).map(OsString::from).collect() }
+        let common = [
+            "--disable",
+            "--silent",
+            "--show-error",
+            "--include",
+            "--insecure",
+            "--globoff",
+            "--path-as-is",
+        ];
+        let target = [
+            "--noproxy",
+            "*",
+            "--max-time",
+            "10",
+            "--connect-to",
+            &format!("::{address}"),
+            url,
+        ];
+        Self {
+            arguments: common.into_iter().chain(target).map(OsString::from).collect(),
+        }
     }
 
     #[must_use]
@@ -38,30 +56,50 @@ impl Curl {
     }
 
     pub async fn send(&self) -> Result<HttpResponse> {
-        let output = Command::new("curl").args(&self.arguments).output().await.context("run curl")?;
+        let output = Command::new("curl")
+            .args(&self.arguments)
+            .output()
+            .await
+            .context("run curl")?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let text = String::from_utf8_lossy(&output.stdout);
         let text = text.strip_prefix("HTTP/1.1 100 Continue\r\n\r\n").unwrap_or(&text);
         let (head, body) = text.split_once("\r\n\r\n").context("the response has no head")?;
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).context("no status line")?;
-        Ok(HttpResponse { status, headers: headers(head), body: body.to_owned() })
+        let status = head
+            .split(' ')
+            .nth(1)
+            .and_then(|status| status.parse().ok())
+            .context("no status line")?;
+        Ok(HttpResponse {
+            status,
+            headers: headers(head),
+            body: body.to_owned(),
+        })
     }
 
     /// Repeats the request until it returns this status.
     pub async fn until(&self, status: u16) -> HttpResponse {
         let description = format!("status {status} from curl {:?}", &self.arguments[11..]);
-        eventually(&description, async || self.send().await.ok().filter(|response| response.status == status)).await
+        eventually(&description, async || {
+            self.send().await.ok().filter(|response| response.status == status)
+        })
+        .await
     }
 
     /// Returns the request as an [`Echo`](crate::Echo) backend received it: a response with the request's headers.
     pub async fn reflect(self) -> Result<HttpResponse> {
         let response = self.header("X-Reflect: 1").send().await?;
         ensure!(response.status == 200, "{response:?}");
-        Ok(HttpResponse { headers: headers(&response.body), ..response })
+        Ok(HttpResponse {
+            headers: headers(&response.body),
+            ..response
+        })
     }
 }
 
 fn headers(head: &str) -> Vec<(String, String)> {
     let fields = head.lines().skip(1).filter_map(|line| line.split_once(':'));
-    fields.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned())).collect()
+    fields
+        .map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()))
+        .collect()
 }

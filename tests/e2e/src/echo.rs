@@ -31,11 +31,16 @@ struct AbortOnDrop(tokio::task::JoinHandle<()>);
 
 impl Echo {
     pub async fn start(name: &str, address: SocketAddr) -> Result<Self> {
-        let listener =
-            TcpListener::bind(address).await.with_context(|| format!("start backend {name} on {address}"))?;
+        let listener = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("start backend {name} on {address}"))?;
         let served = Arc::new(AtomicU64::new(0));
         let task = tokio::spawn(accept(listener, name.into(), served.clone()));
-        Ok(Self { name: name.to_owned(), served, _task: AbortOnDrop(task) })
+        Ok(Self {
+            name: name.to_owned(),
+            served,
+            _task: AbortOnDrop(task),
+        })
     }
 
     /// Returns the number of requests served so far.
@@ -74,7 +79,11 @@ async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
             let head: Vec<u8> = pending.drain(..end + 4).collect();
             let head = String::from_utf8_lossy(&head);
             let reflected = head.contains("x-reflect:").then(|| response(&name, &head));
-            let reply = if head.contains("upgrade: echo") { UPGRADED } else { reflected.as_ref().unwrap_or(&reply) };
+            let reply = if head.contains("upgrade: echo") {
+                UPGRADED
+            } else {
+                reflected.as_ref().unwrap_or(&reply)
+            };
             // Count first, so that a client that has its response also sees the count.
             served.fetch_add(1, Ordering::Relaxed);
             if stream.write_all(reply.as_bytes()).await.is_err() {

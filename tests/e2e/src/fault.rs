@@ -2,8 +2,16 @@
 //! reaches the step.
 
 /// The steps of an apply, in order.
-pub const STEPS: [&str; 8] =
-    ["staged", "journaled", "file_renamed", "config_renamed", "ops_running", "ops_ran", "reloading", "committed"];
+pub const STEPS: [&str; 8] = [
+    "staged",
+    "journaled",
+    "file_renamed",
+    "config_renamed",
+    "ops_running",
+    "ops_ran",
+    "reloading",
+    "committed",
+];
 
 /// The process that a fault kills.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -31,7 +31,12 @@ impl Guide {
     pub fn read(path: &Path) -> Result<Self> {
         let text = fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;
         let guide = Self::parse(path, &text)?;
-        ensure!(guide.steps.len() > 5, "{} has only {} command blocks", path.display(), guide.steps.len());
+        ensure!(
+            guide.steps.len() > 5,
+            "{} has only {} command blocks",
+            path.display(),
+            guide.steps.len()
+        );
         Ok(guide)
     }
 
@@ -40,20 +45,37 @@ impl Guide {
         let mut steps: Vec<Step> = Vec::new();
         let mut lines = text.lines().enumerate();
         while let Some((number, line)) = lines.next() {
-            let Some(language) = line.strip_prefix("```") else { continue };
-            let block: Vec<&str> = lines.by_ref().map(|(_, line)| line).take_while(|line| *line != "```").collect();
+            let Some(language) = line.strip_prefix("```") else {
+                continue;
+            };
+            let block: Vec<&str> = lines
+                .by_ref()
+                .map(|(_, line)| line)
+                .take_while(|line| *line != "```")
+                .collect();
             match language {
-                "sh" => steps.push(Step { line: number + 1, commands: block.join("\n"), expected_output: Vec::new() }),
+                "sh" => steps.push(Step {
+                    line: number + 1,
+                    commands: block.join("\n"),
+                    expected_output: Vec::new(),
+                }),
                 "text" => {
                     let step = steps
                         .last_mut()
                         .with_context(|| format!("line {}: output without a preceding command", number + 1))?;
                     step.expected_output = block.iter().map(|line| (*line).to_owned()).collect();
                 }
-                other => anyhow::bail!("{}:{}: unsupported block language `{other}`", path.display(), number + 1),
+                other => anyhow::bail!(
+                    "{}:{}: unsupported block language `{other}`",
+                    path.display(),
+                    number + 1
+                ),
             }
         }
-        Ok(Self { path: path.to_owned(), steps })
+        Ok(Self {
+            path: path.to_owned(),
+            steps,
+        })
     }
 
     /// Runs all commands in one shell, which exits at the first failure and then stops its background jobs.
@@ -71,11 +93,19 @@ impl Guide {
         configure(&mut shell);
         let output = shell.output().context("run the guide in a shell")?;
         let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-        ensure!(output.status.success(), "{}: a command failed:\n{printed}", self.path.display());
+        ensure!(
+            output.status.success(),
+            "{}: a command failed:\n{printed}",
+            self.path.display()
+        );
         for (index, step) in self.steps.iter().enumerate() {
-            let after = printed.split_once(&format!("{MARK} {index}\n")).context("the step's marker is missing")?.1;
+            let after = printed
+                .split_once(&format!("{MARK} {index}\n"))
+                .context("the step's marker is missing")?
+                .1;
             let step_output = after.split(MARK).next().unwrap_or_default();
-            step.check(step_output).with_context(|| format!("{}:{}", self.path.display(), step.line))?;
+            step.check(step_output)
+                .with_context(|| format!("{}:{}", self.path.display(), step.line))?;
         }
         Ok(())
     }

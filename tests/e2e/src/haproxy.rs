@@ -34,7 +34,13 @@ const SOCKET_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Panics
 /// Panics if a build is missing, so that tests are never skipped silently.
 pub fn builds(versions: &[&'static str]) -> Vec<HaproxyBuild> {
-    versions.iter().map(|version| HaproxyBuild { version, path: tools::haproxy(version) }).collect()
+    versions
+        .iter()
+        .map(|version| HaproxyBuild {
+            version,
+            path: tools::haproxy(version),
+        })
+        .collect()
 }
 
 // === impl HaproxyBuild ===
@@ -78,12 +84,20 @@ impl ProcessTable {
 /// Sends one command to an HAProxy socket and reads until the socket closes.
 pub(crate) fn run_command(socket: &Path, command: &str) -> Result<String> {
     let mut stream = UnixStream::connect(socket).with_context(|| format!("connect to {}", socket.display()))?;
-    stream.set_read_timeout(Some(SOCKET_TIMEOUT)).context("set the read timeout on the HAProxy socket")?;
-    stream.write_all(format!("{command}\n").as_bytes()).context("send a command to HAProxy")?;
+    stream
+        .set_read_timeout(Some(SOCKET_TIMEOUT))
+        .context("set the read timeout on the HAProxy socket")?;
+    stream
+        .write_all(format!("{command}\n").as_bytes())
+        .context("send a command to HAProxy")?;
     // Without this half-close, the master keeps the socket open and waits for another command.
-    stream.shutdown(Shutdown::Write).context("half-close the HAProxy socket")?;
+    stream
+        .shutdown(Shutdown::Write)
+        .context("half-close the HAProxy socket")?;
     let mut response = String::new();
-    stream.read_to_string(&mut response).context("read HAProxy's response")?;
+    stream
+        .read_to_string(&mut response)
+        .context("read HAProxy's response")?;
     ensure!(!response.is_empty(), "HAProxy sent no response to `{command}`");
     Ok(response)
 }
@@ -104,6 +118,13 @@ mod tests {
                       110             worker          1               0d00h00m30s     3.2.1\n\
                       # programs\n\n";
         let table = ProcessTable::parse(response).unwrap();
-        assert_eq!(table, ProcessTable { master: 100, reloads: 2, worker: 120 });
+        assert_eq!(
+            table,
+            ProcessTable {
+                master: 100,
+                reloads: 2,
+                worker: 120
+            }
+        );
     }
 }

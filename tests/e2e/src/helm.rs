@@ -43,7 +43,12 @@ impl Helm {
 
     fn open(name: &'static str) -> Result<Self> {
         let program = tools::program(name, "helm-tools");
-        Ok(Self { name, program, home: tempfile::tempdir().context("create a temporary directory")?, kubeconfig: None })
+        Ok(Self {
+            name,
+            program,
+            home: tempfile::tempdir().context("create a temporary directory")?,
+            kubeconfig: None,
+        })
     }
 
     /// Points Helm at the cluster in `kubeconfig`.
@@ -57,12 +62,16 @@ impl Helm {
         let mut command = Command::new(&self.program);
         // Never fall back to the developer's own kubeconfig.
         let missing = self.home.path().join("kubeconfig");
-        command.args(arguments).env("KUBECONFIG", self.kubeconfig.as_ref().unwrap_or(&missing));
+        command
+            .args(arguments)
+            .env("KUBECONFIG", self.kubeconfig.as_ref().unwrap_or(&missing));
         // Garbage collection takes a fifth of the time of a render.
         command.env("GOGC", "400");
-        for (variable, directory) in
-            [("HELM_CACHE_HOME", "cache"), ("HELM_CONFIG_HOME", "config"), ("HELM_DATA_HOME", "data")]
-        {
+        for (variable, directory) in [
+            ("HELM_CACHE_HOME", "cache"),
+            ("HELM_CONFIG_HOME", "config"),
+            ("HELM_DATA_HOME", "data"),
+        ] {
             command.env(variable, self.home.path().join(directory));
         }
         command
@@ -72,19 +81,31 @@ impl Helm {
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = self.output(arguments)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{} {}: {stderr}", self.name, arguments.join(" "));
+        ensure!(
+            output.status.success(),
+            "{} {}: {stderr}",
+            self.name,
+            arguments.join(" ")
+        );
         String::from_utf8(output.stdout).context("decode Helm's output")
     }
 
     /// Runs a command that must fail and returns its stderr.
     pub fn run_to_failure(&self, arguments: &[&str]) -> Result<String> {
         let output = self.output(arguments)?;
-        ensure!(!output.status.success(), "{} {} unexpectedly succeeded", self.name, arguments.join(" "));
+        ensure!(
+            !output.status.success(),
+            "{} {} unexpectedly succeeded",
+            self.name,
+            arguments.join(" ")
+        );
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
     fn output(&self, arguments: &[&str]) -> Result<Output> {
-        self.command(arguments).output().with_context(|| format!("run {} {}", self.name, arguments.join(" ")))
+        self.command(arguments)
+            .output()
+            .with_context(|| format!("run {} {}", self.name, arguments.join(" ")))
     }
 
     /// Renders the chart with `values` and returns the sorted objects.
@@ -96,7 +117,15 @@ impl Helm {
     pub fn render_with(&self, values: &Path, flags: &[&str]) -> Result<Vec<Value>> {
         let chart = chart("haptic");
         let values = values.to_string_lossy().into_owned();
-        let arguments = ["template", RELEASE, &chart, "--namespace", NAMESPACE, "--values", &values];
+        let arguments = [
+            "template",
+            RELEASE,
+            &chart,
+            "--namespace",
+            NAMESPACE,
+            "--values",
+            &values,
+        ];
         documents(&self.run(&[&arguments, flags].concat())?)
     }
 }
@@ -108,10 +137,14 @@ pub async fn install_crds(helm: &Helm, env: &TestEnv, chart: &str) -> Result<()>
         helm.run(&arguments).map(|_| ())
     })?;
     let established = |found: &Value| {
-        condition(found, "Established").is_some_and(|established| established["status"] == "True").then_some(())
+        condition(found, "Established")
+            .is_some_and(|established| established["status"] == "True")
+            .then_some(())
     };
     let description = (CUSTOM_RESOURCE_DEFINITION, "", "haproxytemplateconfigs.haptic.rs");
-    env.objects.until(description, "the CRD to be established", established).await
+    env.objects
+        .until(description, "the CRD to be established", established)
+        .await
 }
 
 /// Returns the directory of a chart.
@@ -141,5 +174,9 @@ pub fn documents(text: &str) -> Result<Vec<Value>> {
 /// Returns an object's kind, namespace and name.
 pub fn identity(object: &Value) -> [String; 3] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    [text(&object["kind"]), text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"])]
+    [
+        text(&object["kind"]),
+        text(&object["metadata"]["namespace"]),
+        text(&object["metadata"]["name"]),
+    ]
 }

@@ -49,10 +49,16 @@ pub(crate) fn request_text(host: &str, path: &str, persistence: Persistence) -> 
 /// Parses one response and removes it from the front of `bytes`. Returns `None` if the response is incomplete.
 pub(crate) fn parse_response(bytes: &mut Vec<u8>, end_of_stream: bool) -> Result<Option<HttpResponse>> {
     let Some(head_end) = bytes.windows(4).position(|window| window == b"\r\n\r\n") else {
-        ensure!(!end_of_stream, "connection closed after {} bytes, within the response head", bytes.len());
+        ensure!(
+            !end_of_stream,
+            "connection closed after {} bytes, within the response head",
+            bytes.len()
+        );
         return Ok(None);
     };
-    let head = std::str::from_utf8(&bytes[..head_end]).context("decode the response head")?.to_owned();
+    let head = std::str::from_utf8(&bytes[..head_end])
+        .context("decode the response head")?
+        .to_owned();
     let mut lines = head.split("\r\n");
     let status_line = lines.next().unwrap_or_default();
     let status = status_line.split(' ').nth(1).and_then(|status| status.parse().ok());
@@ -61,8 +67,15 @@ pub(crate) fn parse_response(bytes: &mut Vec<u8>, end_of_stream: bool) -> Result
         .filter_map(|line| line.split_once(':'))
         .map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()))
         .collect();
-    let mut response = HttpResponse { status, headers, body: String::new() };
-    ensure!(response.header("transfer-encoding").is_none(), "unexpected chunked response");
+    let mut response = HttpResponse {
+        status,
+        headers,
+        body: String::new(),
+    };
+    ensure!(
+        response.header("transfer-encoding").is_none(),
+        "unexpected chunked response"
+    );
     let start = head_end + 4;
     let end = match response.header("content-length") {
         Some(length) => start + length.parse::<usize>().context("parse Content-Length")?,
@@ -83,15 +96,22 @@ pub(crate) fn parse_response(bytes: &mut Vec<u8>, end_of_stream: bool) -> Result
 
 impl Connection {
     pub async fn open(address: SocketAddr) -> Result<Self> {
-        let connecting = timeout(TIMEOUT, TcpStream::connect(address)).await.context("connect timed out")?;
+        let connecting = timeout(TIMEOUT, TcpStream::connect(address))
+            .await
+            .context("connect timed out")?;
         let stream = connecting.with_context(|| format!("connect to {address}"))?;
         stream.set_nodelay(true).context("set TCP_NODELAY")?;
-        Ok(Self { stream, buffer: Vec::new() })
+        Ok(Self {
+            stream,
+            buffer: Vec::new(),
+        })
     }
 
     /// Sends one request and reads the response.
     pub async fn request(&mut self, text: &str) -> Result<HttpResponse> {
-        timeout(TIMEOUT, self.exchange(text)).await.with_context(|| format!("no response within {TIMEOUT:?}"))?
+        timeout(TIMEOUT, self.exchange(text))
+            .await
+            .with_context(|| format!("no response within {TIMEOUT:?}"))?
     }
 
     /// Returns whether the peer closed this idle connection. That is not a failure: the client opens a new one.
@@ -107,7 +127,11 @@ impl Connection {
         self.stream.write_all(text.as_bytes()).await.context("send a request")?;
         loop {
             let before = self.buffer.len();
-            let read = self.stream.read_buf(&mut self.buffer).await.context("read the response")?;
+            let read = self
+                .stream
+                .read_buf(&mut self.buffer)
+                .await
+                .context("read the response")?;
             if self.buffer.len() > MAX_RESPONSE_BYTES {
                 bail!("the response exceeds {MAX_RESPONSE_BYTES} bytes");
             }
@@ -123,12 +147,16 @@ impl Connection {
 
 impl HttpResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.headers
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// Returns the backend's name if this is a successful response from an echo backend.
     pub fn served_by(&self) -> Option<&str> {
-        self.header("x-served-by").filter(|name| self.status == 200 && self.body.trim_end() == *name)
+        self.header("x-served-by")
+            .filter(|name| self.status == 200 && self.body.trim_end() == *name)
     }
 
     /// Returns the pod's name if this is a successful response from a `demo` pod.
@@ -138,7 +166,8 @@ impl HttpResponse {
     }
 
     pub fn wants_close(&self) -> bool {
-        self.header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close"))
+        self.header("connection")
+            .is_some_and(|value| value.eq_ignore_ascii_case("close"))
     }
 }
 

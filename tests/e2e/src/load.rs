@@ -77,7 +77,12 @@ impl Load {
                 clients.spawn(client.run(started + period * number / count, period));
             }
         }
-        Self { stop, succeeded, clients, started }
+        Self {
+            stop,
+            succeeded,
+            clients,
+            started,
+        }
     }
 
     /// Waits until `count` more requests have succeeded, so that a change is exposed to traffic.
@@ -92,7 +97,10 @@ impl Load {
     pub async fn finish(mut self) -> LoadReport {
         let elapsed = self.started.elapsed();
         self.stop.store(true, Ordering::Relaxed);
-        let mut total = LoadReport { elapsed, ..LoadReport::default() };
+        let mut total = LoadReport {
+            elapsed,
+            ..LoadReport::default()
+        };
         while let Some(report) = self.clients.join_next().await {
             total.add(report.expect("load clients do not panic"));
         }
@@ -105,14 +113,21 @@ impl Load {
 impl LoadReport {
     /// Panics if any request failed.
     pub fn assert_clean(&self) {
-        assert_eq!(self.failed, 0, "{} of {} requests failed: {:#?}", self.failed, self.requests, self.samples);
+        assert_eq!(
+            self.failed, 0,
+            "{} of {} requests failed: {:#?}",
+            self.failed, self.requests, self.samples
+        );
     }
 
     /// Panics if the request rate was too low. This depends on the CPU, so it is only for tests that run alone.
     pub fn assert_steady(&self) {
         #[allow(clippy::cast_precision_loss, reason = "the request count is far below 2^52")]
         let rate = self.requests as f64 / self.elapsed.as_secs_f64();
-        assert!(rate >= MIN_RATE, "only {rate:.0} requests per second; expected at least {MIN_RATE}");
+        assert!(
+            rate >= MIN_RATE,
+            "only {rate:.0} requests per second; expected at least {MIN_RATE}"
+        );
     }
 
     fn add(&mut self, other: Self) {
@@ -183,7 +198,9 @@ impl Client {
             Some(connection) => connection,
             None => Connection::open(self.address).await?,
         };
-        let response = connection.request(&request_text(host, "/", Persistence::KeepAlive)).await?;
+        let response = connection
+            .request(&request_text(host, "/", Persistence::KeepAlive))
+            .await?;
         if !response.wants_close() {
             self.connection = Some(connection);
         }

@@ -32,7 +32,10 @@ impl Network {
             let prefix = [127, 64 + high, low];
             let claim = Ipv4Addr::new(prefix[0], prefix[1], prefix[2], 254);
             if let Ok(listener) = TcpListener::bind((claim, CLAIM_PORT)) {
-                return Ok(Self { prefix, _claim: listener });
+                return Ok(Self {
+                    prefix,
+                    _claim: listener,
+                });
             }
         }
         None.context("no loopback network is free: other tests hold all of 127.64.0.0 to 127.191.255.0")

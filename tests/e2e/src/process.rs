@@ -54,7 +54,10 @@ const LOG_TAIL_LINES: usize = 120;
 impl RunOptions {
     /// Returns the options that start the binary from `make previous-release`.
     pub fn previous_release() -> Self {
-        Self { program: Some(tools::directory("previous-release").join("haptic")), ..Self::default() }
+        Self {
+            program: Some(tools::directory("previous-release").join("haptic")),
+            ..Self::default()
+        }
     }
 }
 
@@ -73,7 +76,12 @@ impl Haptic {
         for directory in ["common", "standalone"] {
             command.arg("--standalone").arg(shop.manifests().join(directory));
         }
-        command.arg("--haproxy").arg(&haproxy.path).arg("--state").arg(shop.state()).args(["--log-format", "json"]);
+        command
+            .arg("--haproxy")
+            .arg(&haproxy.path)
+            .arg("--state")
+            .arg(shop.state())
+            .args(["--log-format", "json"]);
         if run.once {
             command.arg("--once");
         }
@@ -81,11 +89,17 @@ impl Haptic {
             command.arg("--debug-listen").arg(address.to_string());
         }
         command.args(run.arguments);
-        command.envs(run.environment).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .envs(run.environment)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("start {}", haptic.display()))?;
         let lines = Arc::new(Mutex::new(Vec::new()));
-        let outputs: [Option<Box<dyn Read + Send>>; 2] =
-            [child.stdout.take().map(|pipe| Box::new(pipe) as _), child.stderr.take().map(|pipe| Box::new(pipe) as _)];
+        let outputs: [Option<Box<dyn Read + Send>>; 2] = [
+            child.stdout.take().map(|pipe| Box::new(pipe) as _),
+            child.stderr.take().map(|pipe| Box::new(pipe) as _),
+        ];
         for output in outputs.into_iter().flatten() {
             let lines = lines.clone();
             // The thread exits when the pipe closes.
@@ -95,7 +109,12 @@ impl Haptic {
                 }
             });
         }
-        Ok(Self { child, state: shop.state(), lines, leave_haproxy: false })
+        Ok(Self {
+            child,
+            state: shop.state(),
+            lines,
+            leave_haproxy: false,
+        })
     }
 
     /// Starts haptic and waits until both of the shop's services respond.
@@ -110,10 +129,16 @@ impl Haptic {
             let description = format!("a response from {} on {}", target.host, shop.http());
             within(Duration::from_mins(1), &description, async || {
                 if let Ok(Some(status)) = self.child.try_wait() {
-                    panic!("haptic exited with {status} before serving traffic:\n{}", self.lines().join("\n"));
+                    panic!(
+                        "haptic exited with {status} before serving traffic:\n{}",
+                        self.lines().join("\n")
+                    );
                 }
                 let response = get(shop.http(), &target.host, "/").await.ok()?;
-                response.served_by().filter(|name| name.starts_with(&target.served_by)).map(|_| ())
+                response
+                    .served_by()
+                    .filter(|name| name.starts_with(&target.served_by))
+                    .map(|_| ())
             })
             .await;
         }
@@ -141,7 +166,12 @@ impl Haptic {
     /// Returns the output lines, after the first `skip`, that contain all the given strings.
     pub fn lines_with(&self, skip: usize, needles: &[&str]) -> Vec<String> {
         let lines = self.lines.lock();
-        lines.iter().skip(skip).filter(|line| needles.iter().all(|word| line.contains(word))).cloned().collect()
+        lines
+            .iter()
+            .skip(skip)
+            .filter(|line| needles.iter().all(|word| line.contains(word)))
+            .cloned()
+            .collect()
     }
 
     /// Waits for a log line after the first `skip`, or an entry of a status file, that contains all the given strings,
@@ -185,7 +215,10 @@ impl Haptic {
     /// Waits until HAProxy runs the newest render, and returns its plan. `previous` is the plan before a change.
     pub async fn wait_until_deployed(&self, previous: Option<&str>) -> String {
         let is_new = |plan: &String| Some(plan.as_str()) != previous;
-        eventually("the newest render to be deployed", async || self.deployed_plan().filter(is_new)).await
+        eventually("the newest render to be deployed", async || {
+            self.deployed_plan().filter(is_new)
+        })
+        .await
     }
 
     /// Returns every file of the set that HAProxy loads, by path.
@@ -208,7 +241,9 @@ impl Haptic {
 
     pub async fn wait_for_exit(&mut self) -> ExitStatus {
         let child = &mut self.child;
-        within(STOP_TIMEOUT, "haptic to exit", async || child.try_wait().ok().flatten()).await.0
+        within(STOP_TIMEOUT, "haptic to exit", async || child.try_wait().ok().flatten())
+            .await
+            .0
     }
 
     /// Kills haptic with SIGKILL. HAProxy keeps running, so that the next haptic process can adopt it.
@@ -235,7 +270,11 @@ impl Drop for Haptic {
             let _ = self.child.wait();
         }
         // HAProxy survives a killed haptic by design, so stop it when the test is over.
-        let haproxy = if self.leave_haproxy && !thread::panicking() { Vec::new() } else { find_processes(&self.state) };
+        let haproxy = if self.leave_haproxy && !thread::panicking() {
+            Vec::new()
+        } else {
+            find_processes(&self.state)
+        };
         for pid in haproxy {
             signal(pid, Signal::KILL);
         }
@@ -244,8 +283,14 @@ impl Drop for Haptic {
 
 /// Returns whether the process exists and is not a zombie.
 pub fn is_alive(pid: i32) -> bool {
-    fs::read_to_string(format!("/proc/{pid}/stat"))
-        .is_ok_and(|stat| !stat.rsplit(')').next().unwrap_or_default().trim_start().starts_with('Z'))
+    fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| {
+        !stat
+            .rsplit(')')
+            .next()
+            .unwrap_or_default()
+            .trim_start()
+            .starts_with('Z')
+    })
 }
 
 /// Kills the processes, such as a leftover HAProxy, whose command line contains a directory that only one test uses.
@@ -265,7 +310,9 @@ fn signal(pid: i32, signal: Signal) {
 /// Finds the processes whose command line contains the state directory, which is unique to the test.
 fn find_processes(state: &Path) -> Vec<i32> {
     let needle = state.to_string_lossy().into_owned();
-    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
+    let Ok(entries) = fs::read_dir("/proc") else {
+        return Vec::new();
+    };
     entries
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok())
@@ -293,9 +340,15 @@ fn list_entries(text: &str) -> Vec<String> {
 fn collect(base: &Path, directory: &Path, set: &mut BTreeMap<PathBuf, Vec<u8>>) -> Result<()> {
     for entry in fs::read_dir(directory).with_context(|| format!("list {}", directory.display()))? {
         let path = entry.with_context(|| format!("list {}", directory.display()))?.path();
-        let relative = path.strip_prefix(base).expect("the path is under the base directory").to_owned();
+        let relative = path
+            .strip_prefix(base)
+            .expect("the path is under the base directory")
+            .to_owned();
         // Skip the agent's own records. Their names start with a dot, unlike any file of the set.
-        if relative.components().any(|part| part.as_os_str().to_string_lossy().starts_with('.')) {
+        if relative
+            .components()
+            .any(|part| part.as_os_str().to_string_lossy().starts_with('.'))
+        {
             continue;
         }
         if path.is_dir() {

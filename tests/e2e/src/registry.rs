@@ -61,7 +61,11 @@ impl RegistryStorage {
     pub fn new(address: SocketAddr, access: RegistryAccess) -> Result<Self> {
         let directory = tempfile::tempdir().context("create the registry directory")?;
         fs::write(directory.path().join("htpasswd"), HTPASSWD).context("write the registry's htpasswd file")?;
-        Ok(Self { directory, address, access })
+        Ok(Self {
+            directory,
+            address,
+            access,
+        })
     }
 
     pub fn path(&self) -> &Path {
@@ -83,19 +87,34 @@ impl RegistryStorage {
             self.address
         );
         if self.access == RegistryAccess::Private {
-            config.push_str(&format!("auth: {{htpasswd: {{realm: tests, path: {}}}}}\n", path("htpasswd").display()));
+            config.push_str(&format!(
+                "auth: {{htpasswd: {{realm: tests, path: {}}}}}\n",
+                path("htpasswd").display()
+            ));
         }
         fs::write(path("config.yml"), config).context("write the registry configuration")?;
         let log = fs::File::create(path("log")).context("create the registry log")?;
         let binary = tool("registry");
         let mut command = Command::new(&binary);
-        command.arg("serve").arg(path("config.yml")).env("OTEL_TRACES_EXPORTER", "none").stdin(Stdio::null());
-        command.stdout(log.try_clone().context("clone the log file handle")?).stderr(log);
+        command
+            .arg("serve")
+            .arg(path("config.yml"))
+            .env("OTEL_TRACES_EXPORTER", "none")
+            .stdin(Stdio::null());
+        command
+            .stdout(log.try_clone().context("clone the log file handle")?)
+            .stderr(log);
         let child = command.spawn().with_context(|| format!("start {}", binary.display()))?;
-        let mut registry = Registry { child, address: self.address };
+        let mut registry = Registry {
+            child,
+            address: self.address,
+        };
         eventually("the registry to accept connections", async || {
             if let Ok(Some(status)) = registry.child.try_wait() {
-                panic!("the registry exited with {status}: {}", fs::read_to_string(path("log")).unwrap_or_default());
+                panic!(
+                    "the registry exited with {status}: {}",
+                    fs::read_to_string(path("log")).unwrap_or_default()
+                );
             }
             TcpStream::connect(registry.address).ok()
         })
@@ -128,8 +147,16 @@ impl Registry {
                 .lines()
                 .find_map(|line| line.strip_prefix("Location: "))
                 .context("the response has no upload location")?;
-            let upload_path = location.trim().split_once(&self.address.to_string()).map_or(location, |(_, path)| path);
-            self.exchange("PUT", &format!("{upload_path}&digest={}", digest(blob)), "application/octet-stream", blob)?;
+            let upload_path = location
+                .trim()
+                .split_once(&self.address.to_string())
+                .map_or(location, |(_, path)| path);
+            self.exchange(
+                "PUT",
+                &format!("{upload_path}&digest={}", digest(blob)),
+                "application/octet-stream",
+                blob,
+            )?;
         }
         let manifest = manifest.to_string().into_bytes();
         self.exchange("PUT", &format!("/v2/{repository}/manifests/{tag}"), kind, &manifest)?;
@@ -145,7 +172,10 @@ impl Registry {
             self.address,
             body.len()
         );
-        stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body)).context("write to the registry")?;
+        stream
+            .write_all(head.as_bytes())
+            .and_then(|()| stream.write_all(body))
+            .context("write to the registry")?;
         let mut response = Vec::new();
         stream.read_to_end(&mut response).context("read from the registry")?;
         let response = String::from_utf8_lossy(&response).into_owned();
@@ -166,18 +196,29 @@ impl Drop for Registry {
 impl Cosign {
     /// Generates a key pair with cosign's default algorithm, ECDSA P-256.
     pub fn with_new_key() -> Result<Self> {
-        let cosign =
-            Self { home: tempfile::tempdir().context("create a home directory for cosign")?, registry_user: None };
+        let cosign = Self {
+            home: tempfile::tempdir().context("create a home directory for cosign")?,
+            registry_user: None,
+        };
         cosign.run(&["generate-key-pair"])?;
         Ok(cosign)
     }
 
     /// Imports a private key in PKCS #8 PEM.
     pub fn with_key(pem: &str) -> Result<Self> {
-        let cosign =
-            Self { home: tempfile::tempdir().context("create a home directory for cosign")?, registry_user: None };
+        let cosign = Self {
+            home: tempfile::tempdir().context("create a home directory for cosign")?,
+            registry_user: None,
+        };
         fs::write(cosign.home.path().join("own.pem"), pem).context("write a private key")?;
-        cosign.run(&["import-key-pair", "--key", "own.pem", "--output-key-prefix", "cosign", "--yes"])?;
+        cosign.run(&[
+            "import-key-pair",
+            "--key",
+            "own.pem",
+            "--output-key-prefix",
+            "cosign",
+            "--yes",
+        ])?;
         Ok(cosign)
     }
 
@@ -196,12 +237,19 @@ impl Cosign {
     /// Signs an image by digest without contacting any Sigstore service.
     pub fn sign(&self, image: &str, format: SignatureFormat) -> Result<()> {
         let config = self.home.path().join("signing-config.json");
-        fs::write(&config, r#"{"mediaType":"application/vnd.dev.sigstore.signingconfig.v0.2+json"}"#)
-            .context("write a signing configuration with no services")?;
+        fs::write(
+            &config,
+            r#"{"mediaType":"application/vnd.dev.sigstore.signingconfig.v0.2+json"}"#,
+        )
+        .context("write a signing configuration with no services")?;
         let mut arguments = vec!["sign", "--key", "cosign.key", "--yes", "--allow-http-registry"];
         match format {
             SignatureFormat::Tag => {
-                arguments.extend(["--new-bundle-format=false", "--use-signing-config=false", "--tlog-upload=false"]);
+                arguments.extend([
+                    "--new-bundle-format=false",
+                    "--use-signing-config=false",
+                    "--tlog-upload=false",
+                ]);
             }
             SignatureFormat::Bundle => arguments.extend(["--signing-config", "signing-config.json"]),
         }
@@ -240,7 +288,10 @@ impl Cosign {
         }
         let mut command = Command::new(tool("cosign"));
         command.args(arguments).current_dir(home).stdin(Stdio::null());
-        command.env("HOME", home).env("DOCKER_CONFIG", home).env("COSIGN_PASSWORD", "tests");
+        command
+            .env("HOME", home)
+            .env("DOCKER_CONFIG", home)
+            .env("COSIGN_PASSWORD", "tests");
         let output = command.output().context("run cosign")?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "cosign {}: {stderr}", arguments.join(" "));

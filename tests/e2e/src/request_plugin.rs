@@ -23,7 +23,10 @@ impl RequestPlugin {
             "module": { "file": { "path": path } }, "sha256": hex::encode(Sha256::digest(module)),
             "limits": { "timeout": "5s" }, "request": { "timeout": "5s" },
         });
-        Ok(Self { name: name.to_owned(), spec })
+        Ok(Self {
+            name: name.to_owned(),
+            spec,
+        })
     }
 
     /// Sets these fields of `spec.request`.

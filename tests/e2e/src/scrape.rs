@@ -51,13 +51,18 @@ impl Scrape {
 
     /// Returns the body of `/metrics`.
     pub async fn text(address: SocketAddr) -> Result<String> {
-        let fetched =
-            timeout(TIMEOUT, fetch(address)).await.with_context(|| format!("no metrics within {TIMEOUT:?}"))?;
+        let fetched = timeout(TIMEOUT, fetch(address))
+            .await
+            .with_context(|| format!("no metrics within {TIMEOUT:?}"))?;
         let text = fetched.with_context(|| format!("scrape {address}"))?;
         let (head, body) = text.split_once("\r\n\r\n").context("the response head is incomplete")?;
         ensure!(head.contains(" 200 "), "{head}");
         let chunked = head.to_ascii_lowercase().contains("transfer-encoding: chunked");
-        if chunked { decode_chunked(body) } else { Ok(body.to_owned()) }
+        if chunked {
+            decode_chunked(body)
+        } else {
+            Ok(body.to_owned())
+        }
     }
 
     pub fn parse(text: &str) -> Result<Self> {
@@ -93,7 +98,9 @@ impl Scrape {
                 .find(|base| kinds.get(base) == Some(&"histogram"))
                 .unwrap_or(&sample.name)
                 .to_owned();
-            let Some(metric) = families.get_mut(&base) else { bail!("`{line}` has no TYPE declaration") };
+            let Some(metric) = families.get_mut(&base) else {
+                bail!("`{line}` has no TYPE declaration")
+            };
             metric.samples.push(sample);
         }
         Ok(Self { families })
@@ -111,12 +118,18 @@ impl Scrape {
 
     /// Returns the samples with this full name, which may include a histogram suffix.
     pub fn samples<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Sample> {
-        self.families.values().flat_map(|metric| &metric.samples).filter(move |sample| sample.name == name)
+        self.families
+            .values()
+            .flat_map(|metric| &metric.samples)
+            .filter(move |sample| sample.name == name)
     }
 
     /// Sums the series that have these labels.
     pub fn sum(&self, name: &str, labels: &[(&str, &str)]) -> f64 {
-        self.samples(name).filter(|sample| sample.has(labels)).map(|sample| sample.value).sum()
+        self.samples(name)
+            .filter(|sample| sample.has(labels))
+            .map(|sample| sample.value)
+            .sum()
     }
 }
 
@@ -125,7 +138,12 @@ impl Scrape {
 impl Metric {
     /// Returns the label names of the samples, without the histogram label `le`.
     pub fn labels(&self) -> BTreeSet<String> {
-        self.samples.iter().flat_map(|sample| sample.labels.keys()).filter(|label| *label != "le").cloned().collect()
+        self.samples
+            .iter()
+            .flat_map(|sample| sample.labels.keys())
+            .filter(|label| *label != "le")
+            .cloned()
+            .collect()
     }
 }
 
@@ -153,18 +171,26 @@ impl Sample {
         };
         let value = value.split_whitespace().next().with_context(invalid)?;
         let value = value.parse().with_context(invalid)?;
-        Ok(Self { name: name.to_owned(), labels, value })
+        Ok(Self {
+            name: name.to_owned(),
+            labels,
+            value,
+        })
     }
 
     fn has(&self, labels: &[(&str, &str)]) -> bool {
-        labels.iter().all(|(name, value)| self.labels.get(*name).is_some_and(|own| own == value))
+        labels
+            .iter()
+            .all(|(name, value)| self.labels.get(*name).is_some_and(|own| own == value))
     }
 }
 
 /// Reads a response until the connection closes. [`crate::get`] cannot be used, because HAProxy sends chunked metrics.
 async fn fetch(address: SocketAddr) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n").await?;
+    stream
+        .write_all(b"GET /metrics HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n")
+        .await?;
     let mut text = String::new();
     stream.read_to_string(&mut text).await?;
     Ok(text)

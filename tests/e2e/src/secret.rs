@@ -27,13 +27,20 @@ impl Certificate {
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.not_after = rcgen::date_time_ymd(2021, 1, 1);
         let certificate = params.self_signed(&key)?;
-        Ok(Self { der: certificate.der().clone(), pem: certificate.pem(), key: key.serialize_pem() })
+        Ok(Self {
+            der: certificate.der().clone(),
+            pem: certificate.pem(),
+            key: key.serialize_pem(),
+        })
     }
 
     /// Replaces the key with that of `other`, so that it no longer matches the certificate.
     #[must_use]
     pub fn with_key_from(self, other: &Self) -> Self {
-        Self { key: other.key.clone(), ..self }
+        Self {
+            key: other.key.clone(),
+            ..self
+        }
     }
 
     /// Returns the key in PEM.

@@ -54,13 +54,22 @@ impl Shop {
     pub async fn open() -> Result<Self> {
         let network = Network::claim()?;
         // Keep the path short: a Unix socket path is limited to 97 characters.
-        let directory =
-            tempfile::Builder::new().prefix("h").rand_bytes(6).tempdir_in("/tmp").context("create a directory")?;
+        let directory = tempfile::Builder::new()
+            .prefix("h")
+            .rand_bytes(6)
+            .tempdir_in("/tmp")
+            .context("create a directory")?;
         for part in ["common", "standalone"] {
             copy(&example().join(part), &directory.path().join("m").join(part))?;
         }
         let plugin_cache = Some(scratch_path("plugin-cache"));
-        let mut shop = Self { directory, network, backends: Vec::new(), written: AtomicU64::new(0), plugin_cache };
+        let mut shop = Self {
+            directory,
+            network,
+            backends: Vec::new(),
+            written: AtomicU64::new(0),
+            plugin_cache,
+        };
         let address = shop.network.address(1);
         shop.edit(CONFIG, "bind_address: 127.0.0.1", &format!("bind_address: {address}"))?;
         // Most tests need no annotations, and load their configuration faster without that library.
@@ -75,7 +84,8 @@ impl Shop {
         }
         for (name, last, port) in BACKENDS {
             let address = shop.network.address(last);
-            shop.backends.push(Echo::start(name, SocketAddr::new(address.into(), port)).await?);
+            shop.backends
+                .push(Echo::start(name, SocketAddr::new(address.into(), port)).await?);
         }
         Ok(shop)
     }
@@ -99,7 +109,9 @@ impl Shop {
     /// plugins takes more CPU time than the rest of a typical test.
     pub(crate) fn link_plugin_cache(&self) -> Result<()> {
         let link = self.state().join("plugin-cache");
-        let Some(shared) = self.plugin_cache.as_ref().filter(|_| !link.exists()) else { return Ok(()) };
+        let Some(shared) = self.plugin_cache.as_ref().filter(|_| !link.exists()) else {
+            return Ok(());
+        };
         for directory in [shared, &self.state()] {
             let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
             created.with_context(|| format!("create {}", directory.display()))?;
@@ -135,7 +147,10 @@ impl Shop {
     }
 
     pub fn backend(&self, name: &str) -> &Echo {
-        self.backends.iter().find(|backend| backend.name == name).expect("the shop has a backend with this name")
+        self.backends
+            .iter()
+            .find(|backend| backend.name == name)
+            .expect("the shop has a backend with this name")
     }
 
     /// Returns the number of requests that all backends have served.
@@ -145,8 +160,10 @@ impl Shop {
 
     /// Returns a load target for each of the example's two services.
     pub fn targets() -> [Target; 2] {
-        [("shop.localhost", "web-"), ("api.shop.localhost", "api-")]
-            .map(|(host, served_by)| Target { host: host.to_owned(), served_by: served_by.to_owned() })
+        [("shop.localhost", "web-"), ("api.shop.localhost", "api-")].map(|(host, served_by)| Target {
+            host: host.to_owned(),
+            served_by: served_by.to_owned(),
+        })
     }
 
     /// Creates or replaces a manifest atomically. `path` is relative to [`Self::manifests`].
@@ -186,7 +203,9 @@ impl Shop {
 
     /// Adds these bundled libraries to the configuration, unless it already refers to them.
     pub fn add_libraries(&self, names: &[&str]) -> Result<()> {
-        names.iter().try_for_each(|name| self.add_reference("libraryRefs", json!({ "name": name, "bundled": true })))
+        names
+            .iter()
+            .try_for_each(|name| self.add_reference("libraryRefs", json!({ "name": name, "bundled": true })))
     }
 
     /// Writes a library as `haptic library export` does, so that a test may edit it, and returns the manifest's path.
@@ -209,7 +228,9 @@ impl Shop {
         let mut manifest: serde_json::Value = serde_norway::from_str(&self.read(&path)?)?;
         for snippet in snippets {
             let template = &mut manifest["spec"]["templateSnippets"][snippet]["template"];
-            let original = template.as_str().with_context(|| format!("{library} has no snippet `{snippet}`"))?;
+            let original = template
+                .as_str()
+                .with_context(|| format!("{library} has no snippet `{snippet}`"))?;
             let edited = edit(original);
             anyhow::ensure!(edited != original, "the edit of `{snippet}` changes nothing");
             *template = edited.into();
@@ -261,8 +282,9 @@ impl Shop {
 
     fn add_reference(&self, field: &str, reference: serde_json::Value) -> Result<()> {
         let mut config: serde_json::Value = serde_norway::from_str(&self.read(CONFIG)?)?;
-        let references =
-            config["spec"][field].as_array_mut().with_context(|| format!("the configuration has no {field}"))?;
+        let references = config["spec"][field]
+            .as_array_mut()
+            .with_context(|| format!("the configuration has no {field}"))?;
         if references.iter().all(|other| other["name"] != reference["name"]) {
             references.push(reference);
         }
@@ -325,8 +347,10 @@ endpoints:
 /// Returns the manifest of an Ingress in the shop. Values are written as JSON strings, so they may contain any
 /// character.
 pub fn ingress(name: &str, host: &str, path: &str, annotations: &[(&str, &str)], service: &str) -> String {
-    let annotations: serde_json::Map<_, _> =
-        annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).into())).collect();
+    let annotations: serde_json::Map<_, _> = annotations
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).into()))
+        .collect();
     let object = json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "Ingress",
@@ -362,7 +386,10 @@ pub fn service(name: &str, endpoint: SocketAddr, app_protocol: Option<&str>) -> 
 pub fn http2_request(shop: &Shop, headers: &serde_json::Value, timing: &[&str]) -> tokio::process::Command {
     let mut command = tokio::process::Command::new("node");
     command.arg(repository_path("tests/tools/http2-request.mjs"));
-    command.args([shop.http().to_string(), headers.to_string()]).args(timing).kill_on_drop(true);
+    command
+        .args([shop.http().to_string(), headers.to_string()])
+        .args(timing)
+        .kill_on_drop(true);
     command
 }
 

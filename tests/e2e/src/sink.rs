@@ -56,7 +56,9 @@ pub struct ReceivedSpan {
 
 impl OtlpSink {
     pub async fn start() -> Result<Self> {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.context("start the OTLP receiver")?;
+        let listener = TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .context("start the OTLP receiver")?;
         let address = listener.local_addr().context("read the OTLP receiver's address")?;
         let received: Arc<Mutex<Received>> = Arc::default();
         let shared = received.clone();
@@ -65,7 +67,11 @@ impl OtlpSink {
                 tokio::spawn(serve(stream, shared.clone()));
             }
         });
-        Ok(Self { address, received, task })
+        Ok(Self {
+            address,
+            received,
+            task,
+        })
     }
 
     /// Returns the value for `--otlp-endpoint` or `OTEL_EXPORTER_OTLP_ENDPOINT`.
@@ -100,7 +106,10 @@ impl Received {
 
 impl ReceivedSpan {
     pub fn attribute(&self, key: &str) -> Option<&str> {
-        self.attributes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+        self.attributes
+            .iter()
+            .find(|(name, _)| name == key)
+            .map(|(_, value)| value.as_str())
     }
 
     fn from_protobuf(service: &str, span: &Span) -> Self {
@@ -119,30 +128,51 @@ impl ReceivedSpan {
                 .iter()
                 .map(|attribute| (attribute.key.clone(), attribute_text(attribute)))
                 .collect(),
-            failed: span.status.as_ref().is_some_and(|status| status.code() == StatusCode::Error),
+            failed: span
+                .status
+                .as_ref()
+                .is_some_and(|status| status.code() == StatusCode::Error),
         }
     }
 
     fn from_json(service: &str, span: &Value) -> Result<Self> {
-        let text = |key: &str| span[key].as_str().with_context(|| format!("`{key}` of {span}")).map(str::to_owned);
+        let text = |key: &str| {
+            span[key]
+                .as_str()
+                .with_context(|| format!("`{key}` of {span}"))
+                .map(str::to_owned)
+        };
         let id = |key: &str, digits| {
             let id = text(key)?;
-            anyhow::ensure!(id.len() == digits && id.bytes().all(|byte| byte.is_ascii_hexdigit()), "`{key}`: {id}");
+            anyhow::ensure!(
+                id.len() == digits && id.bytes().all(|byte| byte.is_ascii_hexdigit()),
+                "`{key}`: {id}"
+            );
             Ok(id)
         };
         let nanos = |key: &str| text(key)?.parse().with_context(|| format!("`{key}` of {span}"));
-        let attributes = span["attributes"].as_array().context("attributes")?.iter().map(|attribute| {
-            let key = attribute["key"].as_str().context("the attribute has no key")?;
-            let value = &attribute["value"];
-            let value =
-                value["stringValue"].as_str().or(value["intValue"].as_str()).context("the attribute has no value")?;
-            Ok((key.to_owned(), value.to_owned()))
-        });
+        let attributes = span["attributes"]
+            .as_array()
+            .context("attributes")?
+            .iter()
+            .map(|attribute| {
+                let key = attribute["key"].as_str().context("the attribute has no key")?;
+                let value = &attribute["value"];
+                let value = value["stringValue"]
+                    .as_str()
+                    .or(value["intValue"].as_str())
+                    .context("the attribute has no value")?;
+                Ok((key.to_owned(), value.to_owned()))
+            });
         Ok(Self {
             service: service.to_owned(),
             trace: id("traceId", 32)?,
             id: id("spanId", 16)?,
-            parent: span.get("parentSpanId").filter(|id| *id != "").map(|_| id("parentSpanId", 16)).transpose()?,
+            parent: span
+                .get("parentSpanId")
+                .filter(|id| *id != "")
+                .map(|_| id("parentSpanId", 16))
+                .transpose()?,
             state: text("traceState").unwrap_or_default(),
             name: text("name")?,
             server: span["kind"] == 2,
@@ -161,7 +191,11 @@ async fn serve(mut stream: TcpStream, received: Arc<Mutex<Received>>) {
         if let Some((head, body)) = first_request(&bytes) {
             received.lock().record(head, body);
             bytes.drain(..head.len() + body.len());
-            if stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await.is_err() {
+            if stream
+                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+                .await
+                .is_err()
+            {
                 return;
             }
             continue;
@@ -177,7 +211,9 @@ async fn serve(mut stream: TcpStream, received: Arc<Mutex<Received>>) {
 fn first_request(bytes: &[u8]) -> Option<(&str, &[u8])> {
     let (head, rest) = bytes.split_at(bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4);
     let head = std::str::from_utf8(head).ok()?;
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse::<usize>().ok())?;
+    let length = head
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length:")?.trim().parse::<usize>().ok())?;
     Some((head, rest.get(..length)?))
 }
 
@@ -190,8 +226,13 @@ fn decode_spans(head: &str, body: &[u8]) -> Result<Vec<ReceivedSpan>> {
     let body: Value = serde_json::from_slice(body).context("parse the body")?;
     let mut spans = Vec::new();
     for resource in body["resourceSpans"].as_array().context("resourceSpans")? {
-        let mut attributes = resource["resource"]["attributes"].as_array().context("attributes")?.iter();
-        let service = attributes.find(|attribute| attribute["key"] == "service.name").context("service.name")?;
+        let mut attributes = resource["resource"]["attributes"]
+            .as_array()
+            .context("attributes")?
+            .iter();
+        let service = attributes
+            .find(|attribute| attribute["key"] == "service.name")
+            .context("service.name")?;
         let service = service["value"]["stringValue"].as_str().context("service.name")?;
         for scope in resource["scopeSpans"].as_array().context("scopeSpans")? {
             for span in scope["spans"].as_array().context("spans")? {
@@ -204,9 +245,15 @@ fn decode_spans(head: &str, body: &[u8]) -> Result<Vec<ReceivedSpan>> {
 
 fn protobuf_spans(body: &[u8]) -> Result<Vec<ReceivedSpan>> {
     let mut spans = Vec::new();
-    for resource in ExportTraceServiceRequest::decode(body).context("decode the body")?.resource_spans {
+    for resource in ExportTraceServiceRequest::decode(body)
+        .context("decode the body")?
+        .resource_spans
+    {
         let attributes = resource.resource.context("resource")?.attributes;
-        let service = attributes.iter().find(|attribute| attribute.key == "service.name").context("service.name")?;
+        let service = attributes
+            .iter()
+            .find(|attribute| attribute.key == "service.name")
+            .context("service.name")?;
         let own = resource.scope_spans.iter().flat_map(|scope| &scope.spans);
         spans.extend(own.map(|span| ReceivedSpan::from_protobuf(&attribute_text(service), span)));
     }

@@ -32,7 +32,10 @@ pub enum Sni<'a> {
 /// Fetches `/` from `host` over TLS. Also returns the server's leaf certificate.
 pub async fn get(address: SocketAddr, sni: Sni<'_>, host: &str) -> Result<(HttpResponse, CertificateDer<'static>)> {
     let (name, enable_sni) = match sni {
-        Sni::Name(name) => (ServerName::try_from(name.to_owned()).context("parse the server name")?, true),
+        Sni::Name(name) => (
+            ServerName::try_from(name.to_owned()).context("parse the server name")?,
+            true,
+        ),
         Sni::Absent => (ServerName::from(address.ip()), false),
     };
     let text = request_text(host, "/", Persistence::Close);
@@ -46,7 +49,10 @@ pub async fn get_as(address: SocketAddr, identity: &Issued, path: &str) -> Resul
     let identity = identity.clone();
     let text = request_text("localhost", path, Persistence::Close);
     let exchange = move || exchange(address, name, false, Some(&identity), &text);
-    tokio::task::spawn_blocking(exchange).await.context("run a request")?.map(|(response, _)| response)
+    tokio::task::spawn_blocking(exchange)
+        .await
+        .context("run a request")?
+        .map(|(response, _)| response)
 }
 
 /// Returns the leaf certificate of a server that requires mTLS.
@@ -55,14 +61,20 @@ pub async fn server_certificate(address: SocketAddr, identity: &Issued) -> Resul
     let identity = identity.clone();
     let text = request_text("localhost", "/v1/state", Persistence::Close);
     let exchange = move || exchange(address, name, false, Some(&identity), &text);
-    tokio::task::spawn_blocking(exchange).await.context("run a request")?.map(|(_, leaf)| leaf)
+    tokio::task::spawn_blocking(exchange)
+        .await
+        .context("run a request")?
+        .map(|(_, leaf)| leaf)
 }
 
 /// Returns a client configuration that accepts any server certificate and presents `identity`.
 pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
     // A system's OpenSSL configuration can make HAProxy prefer P-384, which takes several times as much CPU time.
     let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
-    let provider = Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() });
+    let provider = Arc::new(CryptoProvider {
+        kx_groups,
+        ..ring::default_provider()
+    });
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .context("choose TLS versions")?
@@ -74,7 +86,9 @@ pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
             let certificate =
                 CertificateDer::from_pem_slice(pair.certificate.as_bytes()).context("parse the client certificate")?;
             let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).context("parse the client key")?;
-            config.with_client_auth_cert(vec![certificate], key).context("configure the client certificate")?
+            config
+                .with_client_auth_cert(vec![certificate], key)
+                .context("configure the client certificate")?
         }
     })
 }
@@ -103,7 +117,11 @@ fn exchange(
             break response;
         }
     };
-    let leaf = stream.conn.peer_certificates().and_then(<[_]>::first).context("the server presented no certificate")?;
+    let leaf = stream
+        .conn
+        .peer_certificates()
+        .and_then(<[_]>::first)
+        .context("the server presented no certificate")?;
     Ok((response, leaf.clone().into_owned()))
 }
 
@@ -131,7 +149,12 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
+        verify_tls12_signature(
+            message,
+            certificate,
+            signature,
+            &self.0.signature_verification_algorithms,
+        )
     }
 
     fn verify_tls13_signature(
@@ -140,7 +163,12 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
+        verify_tls13_signature(
+            message,
+            certificate,
+            signature,
+            &self.0.signature_verification_algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

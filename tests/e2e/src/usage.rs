@@ -20,15 +20,21 @@ pub fn cpu_time(pid: i32) -> Result<CpuTime> {
     // The program name is in parentheses and may contain spaces.
     let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
     let ticks: Vec<u32> = fields.skip(11).take(4).filter_map(|field| field.parse().ok()).collect();
-    let [user, system, children_user, children_system] =
-        <[u32; 4]>::try_from(ticks).ok().with_context(|| format!("parse `{stat}`"))?;
-    Ok(CpuTime { own: TICK * (user + system), children: TICK * (children_user + children_system) })
+    let [user, system, children_user, children_system] = <[u32; 4]>::try_from(ticks)
+        .ok()
+        .with_context(|| format!("parse `{stat}`"))?;
+    Ok(CpuTime {
+        own: TICK * (user + system),
+        children: TICK * (children_user + children_system),
+    })
 }
 
 /// Returns the resident set size in KiB.
 pub fn memory_kib(pid: i32) -> Result<u32> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).with_context(|| format!("read process {pid}"))?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix(" kB")?.trim().parse().ok());
+    let kib = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix(" kB")?.trim().parse().ok());
     kib.with_context(|| format!("process {pid} has no VmRSS"))
 }
 
@@ -44,5 +50,7 @@ pub fn haproxy_memory_kib(agent: i32) -> Result<u32> {
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     // An old worker may exit at any time.
     let sizes = pids.filter(is_haproxy).filter_map(|pid| memory_kib(pid).ok());
-    sizes.reduce(|total, size| total + size).with_context(|| format!("no HAProxy runs beside process {agent}"))
+    sizes
+        .reduce(|total, size| total + size)
+        .with_context(|| format!("no HAProxy runs beside process {agent}"))
 }

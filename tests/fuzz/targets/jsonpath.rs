@@ -16,7 +16,10 @@ use store::jsonpath::JsonPath;
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let quoted = format!("a['{}']", text.replace('\\', "\\\\").replace('\'', "\\'"));
     let path: JsonPath = quoted.parse().expect("every name can be quoted");
-    assert_eq!(path.find(&json!({ "a": { text: 1, format!("{text}x"): 2 } })), [&json!(1)]);
+    assert_eq!(
+        path.find(&json!({ "a": { text: 1, format!("{text}x"): 2 } })),
+        [&json!(1)]
+    );
 
     let Ok(path) = text.parse::<JsonPath>() else { return };
     assert_eq!(path.to_string().parse::<JsonPath>().ok().as_ref(), Some(&path));
@@ -26,7 +29,11 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     assert!(!path.is_single() || found.len() <= 1);
     let remaining = count(&object) - found.into_iter().map(count).sum::<usize>();
     path.remove(&mut object);
-    assert_eq!(count(&object), remaining, "`remove` must remove exactly what `find` finds");
+    assert_eq!(
+        count(&object),
+        remaining,
+        "`remove` must remove exactly what `find` finds"
+    );
 });
 
 fn count(value: &Value) -> usize {

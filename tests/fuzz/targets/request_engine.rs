@@ -32,14 +32,33 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         relays_forwarded_host: true,
         stages: request_engine::StageSettings::default(),
     });
-    let maps = &mut Maps { value, headers: headers.to_fields() };
+    let maps = &mut Maps {
+        value,
+        headers: headers.to_fields(),
+    };
     let target = target.as_bytes();
-    for listener in [None, Some(Listener { socket: "s", server_name: None })] {
+    for listener in [
+        None,
+        Some(Listener {
+            socket: "s",
+            server_name: None,
+        }),
+    ] {
         let method = Some(&b"GET"[..]);
         let host = b"a.test";
         let headers = headers.clone();
-        let _ =
-            engine.find_route(maps, &RouteQuery { method, target, headers, host, path: target, listener, found: None });
+        let _ = engine.find_route(
+            maps,
+            &RouteQuery {
+                method,
+                target,
+                headers,
+                host,
+                path: target,
+                listener,
+                found: None,
+            },
+        );
     }
     let request = Request {
         route: "a/b",
@@ -74,7 +93,14 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             assert!(!forward.target.as_deref().is_some_and(breaks_line));
         }
         Action::Reply(reply) => {
-            assert!(!decision.response.edits_of_reply(reply).added.iter().any(|added| breaks_line(&added.1)))
+            assert!(
+                !decision
+                    .response
+                    .edits_of_reply(reply)
+                    .added
+                    .iter()
+                    .any(|added| breaks_line(&added.1))
+            )
         }
         Action::Close | Action::Upload { .. } => {}
     }
@@ -91,7 +117,11 @@ impl Environment for Maps<'_> {
 
     /// A pattern of even length matches, and its first group is the subject.
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
-        Ok(search.source().len().is_multiple_of(2).then(|| vec![Some(0..search.subject.len()); 2]))
+        Ok(search
+            .source()
+            .len()
+            .is_multiple_of(2)
+            .then(|| vec![Some(0..search.subject.len()); 2]))
     }
 
     fn charge(&mut self, _: &str) -> Result<(), Interrupt> {
@@ -107,7 +137,10 @@ impl Environment for Maps<'_> {
     }
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
-        Ok(Rc::new(TlsSession { is_verified_by_listener: true, ..TlsSession::default() }))
+        Ok(Rc::new(TlsSession {
+            is_verified_by_listener: true,
+            ..TlsSession::default()
+        }))
     }
 
     fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
@@ -124,19 +157,34 @@ impl Environment for Maps<'_> {
 
     fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
         let is_valid = matches!(attempt.hash, StoredHash::Quick(hash) if verify_quick(hash, attempt.password));
-        Ok(if is_valid { PasswordVerdict::Valid } else { PasswordVerdict::Invalid })
+        Ok(if is_valid {
+            PasswordVerdict::Valid
+        } else {
+            PasswordVerdict::Invalid
+        })
     }
 
     fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
         let status = [200, 302, 401][request.target.len() % 3];
-        Ok(Some(Rc::new(Subresponse { status, headers: self.headers.clone(), body: None })))
+        Ok(Some(Rc::new(Subresponse {
+            status,
+            headers: self.headers.clone(),
+            body: None,
+        })))
     }
 
     fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
-        let edits = HeaderEdits { removed: vec![b"a".to_vec()], added: self.headers.clone() };
+        let edits = HeaderEdits {
+            removed: vec![b"a".to_vec()],
+            added: self.headers.clone(),
+        };
         let path = (self.value.starts_with('/') && !self.value.contains('\n')).then(|| self.value.into());
         let target = request_engine::TargetEdit { path, query: None };
-        Ok(Some(Rc::new(CheckResult::Continue { request: edits.clone(), response: edits, target })))
+        Ok(Some(Rc::new(CheckResult::Continue {
+            request: edits.clone(),
+            response: edits,
+            target,
+        })))
     }
 
     fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {

@@ -25,13 +25,27 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             "the API server would receive a different selector"
         );
     }
-    for combined in [format!("{text},absent=1"), format!("absent=1,{text}"), format!("absent=1{text}")] {
+    for combined in [
+        format!("{text},absent=1"),
+        format!("absent=1,{text}"),
+        format!("absent=1{text}"),
+    ] {
         if let Ok(selector) = combined.parse::<LabelSelector>() {
-            assert!(!selector.matches(&object), "a label requirement was lost in `{combined}`");
+            assert!(
+                !selector.matches(&object),
+                "a label requirement was lost in `{combined}`"
+            );
         }
         if let Ok(selector) = combined.parse::<FieldSelector>() {
-            assert!(!selector.matches(&object), "a field requirement was lost in `{combined}`");
-            assert!(selector.server_requirements().all(|(path, requirement)| requirement.starts_with(&path)));
+            assert!(
+                !selector.matches(&object),
+                "a field requirement was lost in `{combined}`"
+            );
+            assert!(
+                selector
+                    .server_requirements()
+                    .all(|(path, requirement)| requirement.starts_with(&path))
+            );
         }
     }
 });

@@ -46,10 +46,17 @@ fn check_words(value: &str) {
     for (printed, expected) in sinks {
         let Ok(printed) = printed else { continue };
         for line in [format!("before {printed} after"), format!("before \"{printed}\" after")] {
-            assert_eq!(words(&line), ["before", &expected, "after"], "not exactly one word: {line}");
+            assert_eq!(
+                words(&line),
+                ["before", &expected, "after"],
+                "not exactly one word: {line}"
+            );
         }
     }
-    assert!(sink::token(value).is_err() || !value.contains('%'), "a token can be a log-format variable");
+    assert!(
+        sink::token(value).is_err() || !value.contains('%'),
+        "a token can be a log-format variable"
+    );
     if sink::name(value).is_ok() {
         assert_eq!(words(value), [value]);
     }
@@ -63,7 +70,11 @@ fn check_words(value: &str) {
 fn check_word_count(value: &str, count: usize) {
     let Ok(printed) = sink::literal(value) else { return };
     let line = vec![printed; count].join(" ");
-    assert_eq!(sink::config_lines(&line).is_ok(), count <= CONFIG_LINE_WORDS, "{count} words: {line}");
+    assert_eq!(
+        sink::config_lines(&line).is_ok(),
+        count <= CONFIG_LINE_WORDS,
+        "{count} words: {line}"
+    );
 }
 
 fn check_crt_list(options: &str, name: &str, count: usize) {
@@ -78,21 +89,38 @@ fn check_crt_list(options: &str, name: &str, count: usize) {
             line.len() < CRT_LIST_LINE_BYTES
                 && line.split([' ', '\t']).filter(|word| !word.is_empty()).count() < CRT_LIST_LINE_WORDS
         );
-        assert!(!line.contains(['\n', '\r', '\0', '#']) && line.matches(['[', ']']).count() == 2, "{line:?}");
+        assert!(
+            !line.contains(['\n', '\r', '\0', '#']) && line.matches(['[', ']']).count() == 2,
+            "{line:?}"
+        );
         written += names.len();
     }
     assert_eq!(written, count, "names were lost");
 }
 
 fn check_map_line(key: &str, value: &str) {
-    if sink::map_key(key).and(sink::map_value(value)).and(sink::map_line(key, value, sink::MAX_MAP_LINE)).is_err() {
+    if sink::map_key(key)
+        .and(sink::map_value(value))
+        .and(sink::map_line(key, value, sink::MAX_MAP_LINE))
+        .is_err()
+    {
         return;
     }
     let line = format!("{key} {value}");
-    assert!(line.len() <= MAP_LINE_BYTES, "HAProxy would read {} bytes as two entries", line.len());
-    assert!(!line.starts_with('#') && !line.contains(['\n', '\r', '\0']), "not one map line: {line:?}");
+    assert!(
+        line.len() <= MAP_LINE_BYTES,
+        "HAProxy would read {} bytes as two entries",
+        line.len()
+    );
+    assert!(
+        !line.starts_with('#') && !line.contains(['\n', '\r', '\0']),
+        "not one map line: {line:?}"
+    );
     let blank = [' ', '\t'];
-    let entry = line.trim_start_matches(blank).split_once(blank).map(|(key, rest)| (key, rest.trim_matches(blank)));
+    let entry = line
+        .trim_start_matches(blank)
+        .split_once(blank)
+        .map(|(key, rest)| (key, rest.trim_matches(blank)));
     assert_eq!(entry, Some((key, value)));
 }
 

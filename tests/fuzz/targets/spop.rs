@@ -20,14 +20,27 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
 });
 
 fn framed(frame: &[u8]) -> Vec<u8> {
-    [&u32::try_from(frame.len()).expect("the input is small").to_be_bytes(), frame].concat()
+    [
+        &u32::try_from(frame.len()).expect("the input is small").to_be_bytes(),
+        frame,
+    ]
+    .concat()
 }
 
 fn check_frame(input: &[u8]) {
-    let Ok(Some((frame, length))) = spop::parse(input) else { return };
-    assert_eq!(spop::parse(&input[..length - 1]), Ok(None), "a truncated frame was treated as complete");
+    let Ok(Some((frame, length))) = spop::parse(input) else {
+        return;
+    };
+    assert_eq!(
+        spop::parse(&input[..length - 1]),
+        Ok(None),
+        "a truncated frame was treated as complete"
+    );
     let followed = [&input[..length], &[0xff; 8]].concat();
-    let (same, _) = spop::parse(&followed).ok().flatten().expect("later bytes do not affect a frame");
+    let (same, _) = spop::parse(&followed)
+        .ok()
+        .flatten()
+        .expect("later bytes do not affect a frame");
     assert_eq!(same, frame);
     if let Frame::Notify { id, arguments } = frame {
         arguments.into_iter().for_each(|(_, value)| check_value(id, value));
@@ -41,6 +54,9 @@ fn check_value(id: spop::FrameId, value: Value<'_>) {
     ack.set("name", value);
     let ack = ack.finish().split_off(4);
     let notify = framed(&[&[3], &ack[1..start], &[0, 1], &ack[start + 3..]].concat());
-    let expected = Frame::Notify { id, arguments: vec![(b"name", value)] };
+    let expected = Frame::Notify {
+        id,
+        arguments: vec![(b"name", value)],
+    };
     assert_eq!(spop::parse(&notify), Ok(Some((expected, notify.len()))));
 }

@@ -6,8 +6,16 @@ use haptic_model::translation::{Aborted, Action, Block, Lookup, TranslationError
 use haptic_translator::BundledTranslator;
 use serde_json::{Value, json};
 
-const OPTIONS: [&str; 8] =
-    ["auth-url", "mirror-url", "rewrite-target", "replace-prefix", "redirect", "app-root", "affinity-cookie", "hsts"];
+const OPTIONS: [&str; 8] = [
+    "auth-url",
+    "mirror-url",
+    "rewrite-target",
+    "replace-prefix",
+    "redirect",
+    "app-root",
+    "affinity-cookie",
+    "hsts",
+];
 
 /// A unit that has one Gateway and every Service, and discards all declarations.
 struct Host<'a> {
@@ -42,7 +50,11 @@ libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
     let targets = json!([{ "backend": text, "weight": number }]);
     let route =
         json!({ "name": "shop/web", "hosts": [host], "match": { "type": kind, "path": path }, "targets": targets });
-    run("haptic_route", &json!({ "route": route, "checks": [], "on_error": "close" }), &options);
+    run(
+        "haptic_route",
+        &json!({ "route": route, "checks": [], "on_error": "close" }),
+        &options,
+    );
 });
 
 fn run(function: &str, item: &Value, options: &Value) {

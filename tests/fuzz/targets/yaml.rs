@@ -22,8 +22,15 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         Err(error) => return assert!((1..=bytes.len() + 1).contains(&(error.line as usize))),
     };
     assert!(!text.contains('\r'));
-    let utf16 = format!("\u{feff}#{text}").encode_utf16().flat_map(u16::to_be_bytes).collect();
-    assert_eq!(encoding::decode(utf16).ok(), Some(format!("#{text}")), "UTF-16 decodes to different text");
+    let utf16 = format!("\u{feff}#{text}")
+        .encode_utf16()
+        .flat_map(u16::to_be_bytes)
+        .collect();
+    assert_eq!(
+        encoding::decode(utf16).ok(),
+        Some(format!("#{text}")),
+        "UTF-16 decodes to different text"
+    );
 
     // The parser may report the end of the text as the start of one more line.
     let lines = 1..=text.split('\n').count() + 1;

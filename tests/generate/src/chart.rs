@@ -30,18 +30,38 @@ mod tests {
     fn every_value_in_the_schema_has_a_default() -> Result<()> {
         let schema = values_schema(&repository())?;
         let values = default_values(&repository())?;
-        let described =
-            |schema: &Value| schema["properties"].as_object().map(|all| all.keys().cloned().collect::<Vec<_>>());
+        let described = |schema: &Value| {
+            schema["properties"]
+                .as_object()
+                .map(|all| all.keys().cloned().collect::<Vec<_>>())
+        };
         // Only parent charts set these.
         let is_own = |name: &&String| !["global", "enabled"].contains(&name.as_str());
         let names = described(&schema).context("the values schema has no properties")?;
-        let missing: Vec<_> = names.iter().filter(is_own).filter(|name| values.get(name).is_none()).collect();
+        let missing: Vec<_> = names
+            .iter()
+            .filter(is_own)
+            .filter(|name| values.get(name).is_none())
+            .collect();
         assert!(missing.is_empty(), "values.yaml has no default for {missing:?}");
-        for group in ["controller", "haproxy", "webhook", "certificates", "metrics", "networkPolicies", "ingressClass"]
-        {
+        for group in [
+            "controller",
+            "haproxy",
+            "webhook",
+            "certificates",
+            "metrics",
+            "networkPolicies",
+            "ingressClass",
+        ] {
             let names = described(&schema["properties"][group]).context("the group has no properties")?;
-            let missing: Vec<_> = names.iter().filter(|name| values[group][name.as_str()].is_null()).collect();
-            assert!(missing.is_empty(), "values.yaml has no default for {missing:?} in {group}");
+            let missing: Vec<_> = names
+                .iter()
+                .filter(|name| values[group][name.as_str()].is_null())
+                .collect();
+            assert!(
+                missing.is_empty(),
+                "values.yaml has no default for {missing:?} in {group}"
+            );
         }
         Ok(())
     }

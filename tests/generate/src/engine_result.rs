@@ -21,14 +21,19 @@ pub(crate) fn generate() -> String {
     text += &format!("{{% set edit_offsets = {{{}}} %}}\n", offsets.join(", "));
     text += &list("named_headers", &NAMED_HEADERS.map(|name| format!("{name:?}")));
     text += &list("result_variables", &variable_rows(&VARIABLES, first_field));
-    text += &list("later_variables", &variable_rows(&LATER_VARIABLES, first_field + VARIABLES.len()));
+    text += &list(
+        "later_variables",
+        &variable_rows(&LATER_VARIABLES, first_field + VARIABLES.len()),
+    );
     text
 }
 
 fn variable_rows(variables: &[ResultVariable], first_field: usize) -> Vec<String> {
     let mut rows = Vec::new();
     for (field, ResultVariable { name, is_escaped, .. }) in (first_field..).zip(variables) {
-        rows.push(format!(r#"{{"name": "{name}", "field": {field}, "is_escaped": {is_escaped}}}"#));
+        rows.push(format!(
+            r#"{{"name": "{name}", "field": {field}, "is_escaped": {is_escaped}}}"#
+        ));
     }
     rows
 }

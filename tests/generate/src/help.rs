@@ -41,7 +41,13 @@ pub fn commands(binary: &Path) -> Result<Vec<CommandHelp>> {
     while let Some(name) = pending.pop() {
         let arguments: Vec<_> = name.split(' ').skip(1).chain(["--help"]).collect();
         let command = CommandHelp::parse(&name, &run(binary, &arguments)?)?;
-        pending.extend(command.subcommands.iter().rev().map(|subcommand| format!("{name} {subcommand}")));
+        pending.extend(
+            command
+                .subcommands
+                .iter()
+                .rev()
+                .map(|subcommand| format!("{name} {subcommand}")),
+        );
         found.push(command);
     }
     Ok(found)
@@ -51,11 +57,25 @@ pub fn commands(binary: &Path) -> Result<Vec<CommandHelp>> {
 
 impl CommandHelp {
     fn parse(name: &str, text: &str) -> Result<Self> {
-        let (about, rest) = text.split_once("Usage: ").with_context(|| format!("{name} has no usage"))?;
-        let (usage, rest) = rest.split_once("\n\n").with_context(|| format!("{name} has no options"))?;
-        let lines =
-            |text: &str| text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
-        let mut command = Self { name: name.to_owned(), about: lines(about), usage: lines(usage), ..Self::default() };
+        let (about, rest) = text
+            .split_once("Usage: ")
+            .with_context(|| format!("{name} has no usage"))?;
+        let (usage, rest) = rest
+            .split_once("\n\n")
+            .with_context(|| format!("{name} has no options"))?;
+        let lines = |text: &str| {
+            text.lines()
+                .map(str::trim)
+                .filter(|line| !line.is_empty())
+                .map(str::to_owned)
+                .collect()
+        };
+        let mut command = Self {
+            name: name.to_owned(),
+            about: lines(about),
+            usage: lines(usage),
+            ..Self::default()
+        };
         let mut heading = "";
         for line in rest.lines().filter(|line| !line.trim().is_empty()) {
             if !line.starts_with(' ') {
@@ -66,7 +86,10 @@ impl CommandHelp {
             } else if heading == "Examples" {
                 command.examples.push(line.trim().to_owned());
             } else if line.starts_with(DESCRIPTION_INDENT) {
-                let argument = command.arguments.last_mut().with_context(|| format!("{name}: unexpected `{line}`"))?;
+                let argument = command
+                    .arguments
+                    .last_mut()
+                    .with_context(|| format!("{name}: unexpected `{line}`"))?;
                 argument.describe(line.trim());
             } else {
                 let (term, text) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
@@ -74,7 +97,10 @@ impl CommandHelp {
                 if term.starts_with(char::is_alphabetic) {
                     command.subcommands.push(term.to_owned());
                 } else {
-                    let mut argument = Argument { syntax: term.to_owned(), ..Argument::default() };
+                    let mut argument = Argument {
+                        syntax: term.to_owned(),
+                        ..Argument::default()
+                    };
                     argument.describe(text.trim());
                     command.arguments.push(argument);
                 }
@@ -89,7 +115,10 @@ impl CommandHelp {
 impl Argument {
     /// Returns the short and long flags, or nothing for a positional argument.
     pub fn flags(&self) -> impl Iterator<Item = &str> {
-        self.syntax.split([' ', ',']).filter(|word| word.starts_with('-')).map(|flag| flag.trim_end_matches('.'))
+        self.syntax
+            .split([' ', ','])
+            .filter(|word| word.starts_with('-'))
+            .map(|flag| flag.trim_end_matches('.'))
     }
 
     pub fn has_flag(&self, name: &str) -> bool {
@@ -107,7 +136,8 @@ impl Argument {
             return;
         }
         if let Some(values) = take_suffix(&mut line, "[possible values: ") {
-            self.values.extend(values.split(", ").map(|value| (value.to_owned(), String::new())));
+            self.values
+                .extend(values.split(", ").map(|value| (value.to_owned(), String::new())));
         }
         if let Some(default) = take_suffix(&mut line, "[default: ") {
             self.default = Some(default.to_owned());

@@ -33,6 +33,8 @@ pub struct Inputs {
 
 impl Inputs {
     fn binary(&self) -> Result<&Path> {
-        self.binary.as_deref().context("the file needs the haptic binary: pass `--haptic BINARY`")
+        self.binary
+            .as_deref()
+            .context("the file needs the haptic binary: pass `--haptic BINARY`")
     }
 }

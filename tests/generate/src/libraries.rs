@@ -21,14 +21,25 @@ pub fn libraries_in(directory: &Path) -> Result<Vec<Value>> {
     let mut libraries = BTreeMap::new();
     for path in list(directory)? {
         let library: Value = read_yaml(&path)?;
-        let position = LOAD_ORDER.split(' ').position(|name| library["metadata"]["name"] == name);
-        libraries.insert(position.with_context(|| format!("add {} to LOAD_ORDER", path.display()))?, library);
+        let position = LOAD_ORDER
+            .split(' ')
+            .position(|name| library["metadata"]["name"] == name);
+        libraries.insert(
+            position.with_context(|| format!("add {} to LOAD_ORDER", path.display()))?,
+            library,
+        );
     }
     Ok(libraries.into_values().collect())
 }
 
 /// Returns the text of all templates in a library that make up haproxy.cfg.
 pub fn template_text(library: &Value) -> String {
-    let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(serde_json::Map::values);
-    snippets.chain([&library["spec"]["haproxyConfig"]]).filter_map(|entry| entry["template"].as_str()).collect()
+    let snippets = library["spec"]["templateSnippets"]
+        .as_object()
+        .into_iter()
+        .flat_map(serde_json::Map::values);
+    snippets
+        .chain([&library["spec"]["haproxyConfig"]])
+        .filter_map(|entry| entry["template"].as_str())
+        .collect()
 }

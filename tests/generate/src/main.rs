@@ -15,7 +15,10 @@ Run it in the root of the repository. Each PATH selects a generated file, or tho
   --haptic BINARY  the binary that describes the commands, the CRDs and the template functions";
 
 fn main() -> Result<()> {
-    let mut inputs = Inputs { root: PathBuf::new(), binary: None };
+    let mut inputs = Inputs {
+        root: PathBuf::new(),
+        binary: None,
+    };
     let mut action: fn(&[Output], &Inputs) -> Result<()> = outputs::write;
     let mut paths = Vec::new();
     let mut arguments = env::args().skip(1);

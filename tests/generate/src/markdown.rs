@@ -14,8 +14,14 @@ pub(crate) fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<I
 /// Formats a table without the columns that are empty in every row. Returns an empty text if there are no rows.
 pub(crate) fn compact_table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
     let rows: Vec<_> = rows.into_iter().collect();
-    let columns: Vec<_> = (0..N).filter(|column| rows.iter().any(|row| !row[*column].is_empty())).collect();
-    if columns.is_empty() { String::new() } else { format_columns(header, &rows, &columns) }
+    let columns: Vec<_> = (0..N)
+        .filter(|column| rows.iter().any(|row| !row[*column].is_empty()))
+        .collect();
+    if columns.is_empty() {
+        String::new()
+    } else {
+        format_columns(header, &rows, &columns)
+    }
 }
 
 fn format_columns<const N: usize>(header: [&str; N], rows: &[[String; N]], columns: &[usize]) -> String {
@@ -23,7 +29,11 @@ fn format_columns<const N: usize>(header: [&str; N], rows: &[[String; N]], colum
     let mut text = format!("\n| {} |\n|{}\n", titles.join(" | "), "---|".repeat(columns.len()));
     for row in rows {
         for cell in columns.iter().map(|column| &row[*column]) {
-            text += &if cell.is_empty() { "| ".to_owned() } else { format!("| {} ", cell.replace('|', "\\|")) };
+            text += &if cell.is_empty() {
+                "| ".to_owned()
+            } else {
+                format!("| {} ", cell.replace('|', "\\|"))
+            };
         }
         text += "|\n";
     }
@@ -51,7 +61,11 @@ pub fn sentence(text: &str) -> String {
 
 /// Joins the non-empty parts as sentences.
 pub(crate) fn sentences<T: AsRef<str>>(parts: impl IntoIterator<Item = T>) -> String {
-    let parts: Vec<_> = parts.into_iter().map(|part| sentence(part.as_ref())).filter(|part| !part.is_empty()).collect();
+    let parts: Vec<_> = parts
+        .into_iter()
+        .map(|part| sentence(part.as_ref()))
+        .filter(|part| !part.is_empty())
+        .collect();
     parts.join(" ")
 }
 
@@ -60,7 +74,11 @@ pub(crate) fn code(text: &str) -> String {
 }
 
 pub(crate) fn code_list<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
-    items.into_iter().map(|item| code(item.as_ref())).collect::<Vec<_>>().join(", ")
+    items
+        .into_iter()
+        .map(|item| code(item.as_ref()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Formats a link to the heading with this title.

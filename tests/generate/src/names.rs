@@ -6,7 +6,9 @@ use anyhow::{Result, ensure};
 
 /// Returns each piece of `text` that lies between `before` and the next `after`.
 pub fn between<'a>(text: &'a str, before: &'a str, after: &'a str) -> impl Iterator<Item = &'a str> {
-    text.split(before).skip(1).filter_map(move |rest| Some(rest.split_once(after)?.0))
+    text.split(before)
+        .skip(1)
+        .filter_map(move |rest| Some(rest.split_once(after)?.0))
 }
 
 /// Fails unless the product has exactly the names that `file` lists.

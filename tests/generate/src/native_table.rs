@@ -15,20 +15,37 @@ const RESERVED: [&str; 9] = ["true", "false", "null", "yes", "no", "on", "off", 
 /// Returns the text of the library with a row for each declared key.
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let library = read(&inputs.root.join(LIBRARY))?;
-    let (before, rest) = library.split_once(START).context("the table lacks its opening comment")?;
+    let (before, rest) = library
+        .split_once(START)
+        .context("the table lacks its opening comment")?;
     let (committed, after) = rest.split_once(END).context("the schema does not follow the table")?;
     let committed: Value = serde_norway::from_str(committed).context("parse the table")?;
     let entry = |&option: &OptionName| {
         let name = option.key_name();
-        Some((name, Value::from(in_committed_order(&committed[name], row(option, option.native_key()?)))))
+        Some((
+            name,
+            Value::from(in_committed_order(&committed[name], row(option, option.native_key()?))),
+        ))
     };
     let table = in_committed_order(&committed, OptionName::ALL.iter().filter_map(entry).collect());
-    let rows: String = table.iter().map(|(name, row)| format!("          {name}: {}\n", flow(row))).collect();
+    let rows: String = table
+        .iter()
+        .map(|(name, row)| format!("          {name}: {}\n", flow(row)))
+        .collect();
     Ok([before, START, &rows, END, after].concat())
 }
 
 fn row(option: OptionName, key: NativeKey) -> Vec<(&'static str, Value)> {
-    let NativeKey { name, syntax, text, min, max, access, basic, reload } = key;
+    let NativeKey {
+        name,
+        syntax,
+        text,
+        min,
+        max,
+        access,
+        basic,
+        reload,
+    } = key;
     let mut fields = Vec::from_iter(name.map(|_| ("option", json!(option.as_str()))));
     match syntax {
         Syntax::Form(form) => fields.push(("form", json!(form.as_str()))),
@@ -42,7 +59,12 @@ fn row(option: OptionName, key: NativeKey) -> Vec<(&'static str, Value)> {
     fields.extend((min > 0).then(|| ("min", json!(min))));
     fields.extend(max.map(|max| ("max", json!(max))));
     let flags = [("basic", basic), ("reload", reload), ("access", access)];
-    fields.extend(flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| (flag, json!(true))));
+    fields.extend(
+        flags
+            .into_iter()
+            .filter(|(_, is_set)| *is_set)
+            .map(|(flag, _)| (flag, json!(true))),
+    );
     fields.push(("text", json!(text)));
     fields
 }
@@ -51,15 +73,20 @@ fn row(option: OptionName, key: NativeKey) -> Vec<(&'static str, Value)> {
 fn in_committed_order(committed: &Value, mut entries: Vec<(&str, Value)>) -> Map<String, Value> {
     let position = |name: &str| committed.as_object()?.keys().position(|key| key == name);
     entries.sort_by_key(|(name, _)| position(name).unwrap_or(usize::MAX));
-    entries.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    entries
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 }
 
 /// Formats a value as one line of YAML.
 fn flow(value: &Value) -> String {
     match value {
         Value::Object(fields) => {
-            let fields: Vec<_> =
-                fields.iter().map(|(name, value)| format!("{}: {}", scalar(name), flow(value))).collect();
+            let fields: Vec<_> = fields
+                .iter()
+                .map(|(name, value)| format!("{}: {}", scalar(name), flow(value)))
+                .collect();
             format!("{{{}}}", fields.join(", "))
         }
         Value::String(text) => scalar(text),
@@ -68,6 +95,12 @@ fn flow(value: &Value) -> String {
 }
 
 fn scalar(text: &str) -> String {
-    let is_word = text.split('-').all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_lowercase()));
-    if is_word && !RESERVED.contains(&text) { text.to_owned() } else { json!(text).to_string() }
+    let is_word = text
+        .split('-')
+        .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_lowercase()));
+    if is_word && !RESERVED.contains(&text) {
+        text.to_owned()
+    } else {
+        json!(text).to_string()
+    }
 }

@@ -20,8 +20,14 @@ pub struct Output {
 
 /// The files in the order in which they are written. The chart's README is generated from its schema.
 const OUTPUTS: [Output; 15] = [
-    Output { path: native_table::LIBRARY, generate: native_table::generate },
-    Output { path: engine_result::SNIPPET, generate: |_| Ok(engine_result::generate()) },
+    Output {
+        path: native_table::LIBRARY,
+        generate: native_table::generate,
+    },
+    Output {
+        path: engine_result::SNIPPET,
+        generate: |_| Ok(engine_result::generate()),
+    },
     Output {
         path: "charts/library-sources/ingress/library.haptic.yaml",
         generate: |inputs| stages::generate(inputs, "ingress"),
@@ -34,22 +40,56 @@ const OUTPUTS: [Output; 15] = [
         path: "charts/library-sources/gateway/library.haptic.yaml",
         generate: |inputs| stages::generate(inputs, "gateway"),
     },
-    Output { path: "docs/reference/annotations.md", generate: pages::annotations::generate },
-    Output { path: "docs/reference/cli.md", generate: pages::cli::generate },
-    Output { path: "docs/reference/crds.md", generate: pages::crds::generate },
-    Output { path: "docs/reference/findings.md", generate: pages::findings::generate },
-    Output { path: "docs/reference/metrics.md", generate: pages::metrics::generate },
-    Output { path: "docs/reference/settings.md", generate: pages::settings::generate },
-    Output { path: "docs/reference/snippets.md", generate: pages::snippets::generate },
-    Output { path: "docs/reference/template-functions.md", generate: pages::functions::generate },
-    Output { path: chart::SCHEMA, generate: chart::schema::generate },
-    Output { path: "charts/haptic/README.md", generate: chart::readme::generate },
+    Output {
+        path: "docs/reference/annotations.md",
+        generate: pages::annotations::generate,
+    },
+    Output {
+        path: "docs/reference/cli.md",
+        generate: pages::cli::generate,
+    },
+    Output {
+        path: "docs/reference/crds.md",
+        generate: pages::crds::generate,
+    },
+    Output {
+        path: "docs/reference/findings.md",
+        generate: pages::findings::generate,
+    },
+    Output {
+        path: "docs/reference/metrics.md",
+        generate: pages::metrics::generate,
+    },
+    Output {
+        path: "docs/reference/settings.md",
+        generate: pages::settings::generate,
+    },
+    Output {
+        path: "docs/reference/snippets.md",
+        generate: pages::snippets::generate,
+    },
+    Output {
+        path: "docs/reference/template-functions.md",
+        generate: pages::functions::generate,
+    },
+    Output {
+        path: chart::SCHEMA,
+        generate: chart::schema::generate,
+    },
+    Output {
+        path: "charts/haptic/README.md",
+        generate: chart::readme::generate,
+    },
 ];
 
 /// Returns the files at or below these paths, or all files if there is no path.
 pub fn select(paths: &[PathBuf]) -> Result<Vec<Output>> {
     for path in paths {
-        ensure!(OUTPUTS.iter().any(|output| output.is_in(path)), "{} has no generated file", path.display());
+        ensure!(
+            OUTPUTS.iter().any(|output| output.is_in(path)),
+            "{} has no generated file",
+            path.display()
+        );
     }
     let is_selected = |output: &Output| paths.is_empty() || paths.iter().any(|path| output.is_in(path));
     Ok(OUTPUTS.into_iter().filter(is_selected).collect())
@@ -74,10 +114,17 @@ pub fn check(outputs: &[Output], inputs: &Inputs) -> Result<()> {
         let generated = output.generated(inputs)?;
         if generated != committed {
             let diff = TextDiff::from_lines(&committed, &generated);
-            diffs += &diff.unified_diff().context_radius(1).header(output.path, "generated").to_string();
+            diffs += &diff
+                .unified_diff()
+                .context_radius(1)
+                .header(output.path, "generated")
+                .to_string();
         }
     }
-    ensure!(diffs.is_empty(), "generated files are out of date: run `make generate` and commit the result\n{diffs}");
+    ensure!(
+        diffs.is_empty(),
+        "generated files are out of date: run `make generate` and commit the result\n{diffs}"
+    );
     Ok(())
 }
 
@@ -105,31 +152,54 @@ mod tests {
     use super::*;
 
     fn needs_binary(output: &Output) -> bool {
-        ["cli.md", "crds.md", "template-functions.md"].iter().any(|page| output.path.ends_with(page))
+        ["cli.md", "crds.md", "template-functions.md"]
+            .iter()
+            .any(|page| output.path.ends_with(page))
     }
 
     #[test]
     fn files_from_the_sources_are_up_to_date() -> Result<()> {
         let outputs: Vec<_> = OUTPUTS.into_iter().filter(|output| !needs_binary(output)).collect();
-        check(&outputs, &Inputs { root: repository(), binary: None })
+        check(
+            &outputs,
+            &Inputs {
+                root: repository(),
+                binary: None,
+            },
+        )
     }
 
     #[test]
     #[ignore = "make test"]
     fn pages_from_the_binary_are_up_to_date() -> Result<()> {
         let outputs: Vec<_> = OUTPUTS.into_iter().filter(needs_binary).collect();
-        check(&outputs, &Inputs { root: repository(), binary: Some(binary()) })
+        check(
+            &outputs,
+            &Inputs {
+                root: repository(),
+                binary: Some(binary()),
+            },
+        )
     }
 
     #[test]
     fn check_fails_with_a_diff_until_the_file_is_written() -> Result<()> {
-        let inputs = Inputs { root: scratch_path("generate"), binary: None };
-        let outputs = [Output { path: "page.md", generate: |_| Ok("new\n".to_owned()) }];
+        let inputs = Inputs {
+            root: scratch_path("generate"),
+            binary: None,
+        };
+        let outputs = [Output {
+            path: "page.md",
+            generate: |_| Ok("new\n".to_owned()),
+        }];
         fs::create_dir_all(&inputs.root)?;
         fs::write(inputs.root.join("page.md"), "old\n")?;
 
         let error = check(&outputs, &inputs).unwrap_err().to_string();
-        assert!(error.contains("--- page.md\n") && error.contains("\n-old\n+new\n"), "{error}");
+        assert!(
+            error.contains("--- page.md\n") && error.contains("\n-old\n+new\n"),
+            "{error}"
+        );
         assert_eq!(outputs[0].committed(&inputs), "old\n");
 
         write(&outputs, &inputs)?;
@@ -146,8 +216,15 @@ mod tests {
     #[test]
     fn generated_pages_are_marked_in_gitattributes() -> Result<()> {
         let attributes = fs::read_to_string(repository().join(".gitattributes"))?;
-        for output in OUTPUTS.iter().filter(|output| Path::new(output.path).extension() == Some("md".as_ref())) {
-            assert!(attributes.contains(&format!("\n/{} linguist-generated\n", output.path)), "{}", output.path);
+        for output in OUTPUTS
+            .iter()
+            .filter(|output| Path::new(output.path).extension() == Some("md".as_ref()))
+        {
+            assert!(
+                attributes.contains(&format!("\n/{} linguist-generated\n", output.path)),
+                "{}",
+                output.path
+            );
         }
         Ok(())
     }

@@ -43,16 +43,35 @@ pub fn text(value: &Value) -> &str {
 }
 
 fn add_children<'a>(root: &'a Value, path: &str, schema: &'a Value, found: &mut Vec<Field<'a>>) {
-    let join = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+    let join = |name: &str| {
+        if path.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{path}.{name}")
+        }
+    };
     let properties = schema["properties"].as_object().into_iter().flatten();
-    let properties =
-        properties.map(|(name, child)| (join(name), child, strings(&schema["required"]).any(|other| other == name)));
-    let entries =
-        [(join("NAME"), &schema["additionalProperties"], false), (format!("{path}[]"), &schema["items"], false)];
+    let properties = properties.map(|(name, child)| {
+        (
+            join(name),
+            child,
+            strings(&schema["required"]).any(|other| other == name),
+        )
+    });
+    let entries = [
+        (join("NAME"), &schema["additionalProperties"], false),
+        (format!("{path}[]"), &schema["items"], false),
+    ];
     for (path, child, required) in properties.chain(entries).filter(|(_, child, _)| child.is_object()) {
-        let target = child["$ref"].as_str().and_then(|name| root.pointer(name.strip_prefix('#')?));
+        let target = child["$ref"]
+            .as_str()
+            .and_then(|name| root.pointer(name.strip_prefix('#')?));
         let schema = target.unwrap_or(child);
-        found.push(Field { path: path.clone(), schema, required });
+        found.push(Field {
+            path: path.clone(),
+            schema,
+            required,
+        });
         add_children(root, &path, schema, found);
     }
 }

@@ -10,8 +10,14 @@ const START: &str =
 
 /// Returns the text of the library's manifest, which ends with the snippets.
 pub(crate) fn generate(inputs: &Inputs, library: &str) -> Result<String> {
-    let manifest = read(&inputs.root.join(format!("charts/library-sources/{library}/library.haptic.yaml")))?;
-    let (own, _) = manifest.split_once(START).context("the snippets lack their opening comment")?;
+    let manifest = read(
+        &inputs
+            .root
+            .join(format!("charts/library-sources/{library}/library.haptic.yaml")),
+    )?;
+    let (own, _) = manifest
+        .split_once(START)
+        .context("the snippets lack their opening comment")?;
 
     let mut text = [own, START, "  templateSnippets:\n"].concat();
     for Snippet { name, template } in stage_snippets(library) {

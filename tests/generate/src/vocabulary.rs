@@ -22,16 +22,26 @@ pub(crate) fn vocabularies(root: &Path) -> Result<Vec<Vocabulary>> {
     let mut all = Vec::new();
     for library in libraries(root)? {
         let context = &library["spec"]["extraContext"];
-        for definition in context["annotation_vocabularies"].as_object().into_iter().flat_map(Map::values) {
+        for definition in context["annotation_vocabularies"]
+            .as_object()
+            .into_iter()
+            .flat_map(Map::values)
+        {
             all.push(Vocabulary {
-                library: library["metadata"]["name"].as_str().context("the library has no name")?.to_owned(),
+                library: library["metadata"]["name"]
+                    .as_str()
+                    .context("the library has no name")?
+                    .to_owned(),
                 definition: definition.clone(),
                 forms: context["annotation_forms"].as_object().cloned().unwrap_or_default(),
             });
         }
     }
     all.sort_by_key(|vocabulary| vocabulary.definition["rank"].as_i64());
-    ensure!(all.first().is_some_and(Vocabulary::is_native), "the native table must rank first");
+    ensure!(
+        all.first().is_some_and(Vocabulary::is_native),
+        "the native table must rank first"
+    );
     Ok(all)
 }
 
@@ -52,7 +62,11 @@ impl Vocabulary {
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&str, &Value)> {
-        self.definition["keys"].as_object().into_iter().flatten().map(|(key, entry)| (key.as_str(), entry))
+        self.definition["keys"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(key, entry)| (key.as_str(), entry))
     }
 }
 
@@ -73,15 +87,27 @@ mod tests {
             for (key, entry) in vocabulary.keys() {
                 let has_text = |field: &str| !text(&entry[field]).is_empty();
                 let is_approximated = class(entry) == "approximated";
-                let parsers = ["form", "values", "pattern"].iter().filter(|field| !entry[**field].is_null()).count();
+                let parsers = ["form", "values", "pattern"]
+                    .iter()
+                    .filter(|field| !entry[**field].is_null())
+                    .count();
                 let rules = [
                     (has_text("text"), "needs a text"),
                     (CLASSES.contains(&class(entry)), "has an unknown class"),
                     (has_text("difference") || !is_approximated, "needs a difference"),
-                    (!has_text("difference") || is_approximated, "has a difference but is not approximated"),
-                    (!is_implemented(entry) || parsers == 1, "needs exactly one of form, values and pattern"),
+                    (
+                        !has_text("difference") || is_approximated,
+                        "has a difference but is not approximated",
+                    ),
+                    (
+                        !is_implemented(entry) || parsers == 1,
+                        "needs exactly one of form, values and pattern",
+                    ),
                     (entry["form"].as_str().is_none_or(has_form), "has an unknown form"),
-                    (!has_text("pattern") || has_text("expected"), "needs `expected` for its pattern"),
+                    (
+                        !has_text("pattern") || has_text("expected"),
+                        "needs `expected` for its pattern",
+                    ),
                 ];
                 let broken = rules.iter().filter(|(holds, _)| !holds);
                 errors.extend(broken.map(|(_, message)| format!("{}: {key} {message}", vocabulary.library)));

@@ -21,7 +21,9 @@ pub fn repository_path(path: impl AsRef<Path>) -> PathBuf {
 /// Returns the root of the repository, which contains the working directory of every test.
 pub fn repository() -> PathBuf {
     let current = env::current_dir().expect("the working directory exists");
-    let root = current.ancestors().find(|directory| directory.join("host/haptic").is_dir());
+    let root = current
+        .ancestors()
+        .find(|directory| directory.join("host/haptic").is_dir());
     root.expect("the test runs inside the repository").to_owned()
 }
 
@@ -40,7 +42,9 @@ pub fn scratch_path(name: &str) -> PathBuf {
 /// Empties the scratch directory of this test binary, which cannot remove it when it exits.
 fn reset_scratch() -> PathBuf {
     let test = env::current_exe().expect("the test binary has a path");
-    let directory = target_directory().join("tmp").join(test.file_name().expect("the test binary has a name"));
+    let directory = target_directory()
+        .join("tmp")
+        .join(test.file_name().expect("the test binary has a name"));
     if directory.exists() {
         fs::remove_dir_all(&directory).expect("the scratch directory can be removed");
     }
@@ -50,7 +54,10 @@ fn reset_scratch() -> PathBuf {
 
 fn target_directory() -> PathBuf {
     let test = env::current_exe().expect("the test binary has a path");
-    test.ancestors().nth(3).expect("the test binary is in TARGET/PROFILE/deps").to_owned()
+    test.ancestors()
+        .nth(3)
+        .expect("the test binary is in TARGET/PROFILE/deps")
+        .to_owned()
 }
 
 fn path_from(variable: &str) -> Option<PathBuf> {

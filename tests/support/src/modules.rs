@@ -41,7 +41,9 @@ pub fn builtin_plugins() -> &'static [BuiltinPlugin] {
     static PLUGINS: LazyLock<Vec<BuiltinPlugin>> = LazyLock::new(|| {
         let entries = fs::read_dir(&*BUILTIN).expect("the plugins are built").flatten();
         let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        files.filter_map(|file| file.strip_suffix(".wasm").map(read_plugin)).collect()
+        files
+            .filter_map(|file| file.strip_suffix(".wasm").map(read_plugin))
+            .collect()
     });
     assert!(!PLUGINS.is_empty(), "no plugins are built: run `make plugins`");
     &PLUGINS
@@ -62,11 +64,16 @@ fn build(script: &str, output: &str) -> PathBuf {
     let mut command = Command::new(repository_path(script));
     command.arg(&output).env("CARGO_TARGET_DIR", target_directory());
     for (name, _) in env::vars_os() {
-        if TEST_VARIABLES.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+        if TEST_VARIABLES
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
             command.env_remove(name);
         }
     }
-    let status = command.status().unwrap_or_else(|error| panic!("cannot run {script}: {error}"));
+    let status = command
+        .status()
+        .unwrap_or_else(|error| panic!("cannot run {script}: {error}"));
     assert!(status.success(), "{script} failed: see its output above");
     output
 }

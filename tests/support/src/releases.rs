@@ -21,7 +21,10 @@ pub fn fixture(release: &str, name: &str) -> PathBuf {
     if directory.join(name).exists() {
         return directory.join(name);
     }
-    let position = RELEASES.iter().position(|known| *known == release).expect("the release is recorded");
+    let position = RELEASES
+        .iter()
+        .position(|known| *known == release)
+        .expect("the release is recorded");
     let unpacked = scratch_path("releases").join(release);
     UNPACKED[position].call_once(|| unpack(&directory.join(ARCHIVE), &unpacked));
     unpacked.join(name)
@@ -36,7 +39,10 @@ pub fn names(list: &str) -> Vec<(&'static str, String)> {
     for line in text.lines() {
         match line.strip_prefix("# ") {
             Some(heading) => release = RELEASES.into_iter().find(|known| *known == heading),
-            None => names.push((release.expect("the name is below the heading of a release"), line.to_owned())),
+            None => names.push((
+                release.expect("the name is below the heading of a release"),
+                line.to_owned(),
+            )),
         }
     }
     assert!(!names.is_empty(), "{list} is empty");

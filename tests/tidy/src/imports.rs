@@ -22,13 +22,19 @@ impl ImportGraph {
     /// Reads a crate of the main workspace, given by its name without `haptic-`. Test code is skipped.
     pub fn read(name: &str) -> Result<Self> {
         let packages = packages(&root())?;
-        let package = packages.iter().find(|package| package.name.trim_start_matches("haptic-") == name);
-        let directory =
-            package.with_context(|| format!("no crate is named {name}"))?.manifest_path.with_file_name("src");
+        let package = packages
+            .iter()
+            .find(|package| package.name.trim_start_matches("haptic-") == name);
+        let directory = package
+            .with_context(|| format!("no crate is named {name}"))?
+            .manifest_path
+            .with_file_name("src");
         let mut modules = BTreeMap::new();
         for source in sources()?.into_iter().filter(Source::is_rust) {
             let path = root().join(&source.path).with_extension("");
-            let Ok(path) = path.strip_prefix(&directory) else { continue };
+            let Ok(path) = path.strip_prefix(&directory) else {
+                continue;
+            };
             if path.iter().any(|segment| segment == "tests" || segment == "testing") {
                 continue;
             }
@@ -49,7 +55,10 @@ impl ImportGraph {
         let mut children: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (module, imported) in &self.0 {
             let Some(child) = find_child(module) else { continue };
-            let siblings = imported.iter().filter_map(|other| find_child(other)).filter(|other| *other != child);
+            let siblings = imported
+                .iter()
+                .filter_map(|other| find_child(other))
+                .filter(|other| *other != child);
             children.entry(child.clone()).or_default().extend(siblings);
         }
         Self(children)
@@ -66,7 +75,11 @@ impl ImportGraph {
 
     /// Returns the modules that import themselves through others.
     pub fn cyclic_modules(&self) -> Vec<&str> {
-        self.0.keys().map(String::as_str).filter(|module| self.reaches_itself(module)).collect()
+        self.0
+            .keys()
+            .map(String::as_str)
+            .filter(|module| self.reaches_itself(module))
+            .collect()
     }
 
     /// Builds the graph from the source text of each module.
@@ -94,7 +107,10 @@ impl ImportGraph {
 /// Removes comment lines and the inline module of tests.
 fn production_code(text: &str) -> String {
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    code.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
+    code.lines()
+        .filter(|line| !line.trim_start().starts_with("//"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Returns every path with at least two segments, with the braces of `use` declarations expanded.
@@ -140,7 +156,11 @@ fn resolve(path: &str, from: &str, modules: &BTreeMap<String, String>) -> Option
 }
 
 fn join(parent: &str, child: &str) -> String {
-    if parent.is_empty() { child.to_owned() } else { format!("{parent}::{child}") }
+    if parent.is_empty() {
+        child.to_owned()
+    } else {
+        format!("{parent}::{child}")
+    }
 }
 
 #[cfg(test)]
@@ -148,25 +168,43 @@ mod tests {
     use super::*;
 
     fn graph(modules: &[(&str, &str)]) -> ImportGraph {
-        ImportGraph::from_modules(&modules.iter().map(|&(module, text)| (module.to_owned(), text.to_owned())).collect())
+        ImportGraph::from_modules(
+            &modules
+                .iter()
+                .map(|&(module, text)| (module.to_owned(), text.to_owned()))
+                .collect(),
+        )
     }
 
     #[test]
     fn nested_imports_are_expanded() {
         let paths = expand_paths("use crate::{a::{B as C, c::D}, e};\nfn f() { super::g::h(1, x::y) }");
-        assert_eq!(paths, ["crate::a::B", "crate::a::c::D", "crate::e", "super::g::h", "x::y"]);
+        assert_eq!(
+            paths,
+            ["crate::a::B", "crate::a::c::D", "crate::e", "super::g::h", "x::y"]
+        );
     }
 
     #[test]
     fn a_cycle_through_super_is_found() {
-        let graph = graph(&[("a", "use super::b::B;"), ("b", "use crate::a::A;"), ("c", "use super::a;")]);
+        let graph = graph(&[
+            ("a", "use super::b::B;"),
+            ("b", "use crate::a::A;"),
+            ("c", "use super::a;"),
+        ]);
         assert_eq!(graph.cyclic_modules(), ["a", "b"]);
     }
 
     #[test]
     fn a_cycle_through_an_item_of_a_parent_is_found() {
-        assert_eq!(graph(&[("", "fn f() { a::g() }"), ("a", "use crate::Item;")]).cyclic_modules(), ["", "a"]);
-        assert_eq!(graph(&[("a", "use self::b::B;"), ("a::b", "use super::*;")]).cyclic_modules(), ["a", "a::b"]);
+        assert_eq!(
+            graph(&[("", "fn f() { a::g() }"), ("a", "use crate::Item;")]).cyclic_modules(),
+            ["", "a"]
+        );
+        assert_eq!(
+            graph(&[("a", "use self::b::B;"), ("a::b", "use super::*;")]).cyclic_modules(),
+            ["a", "a::b"]
+        );
     }
 
     #[test]

@@ -41,7 +41,9 @@ impl Source {
 
     /// Returns whether the whole file is test code, based on its path.
     pub fn is_test(&self) -> bool {
-        self.path.components().any(|part| matches!(part.as_os_str().to_str(), Some("tests" | "tests.rs" | "benches")))
+        self.path
+            .components()
+            .any(|part| matches!(part.as_os_str().to_str(), Some("tests" | "tests.rs" | "benches")))
     }
 }
 
@@ -55,9 +57,16 @@ fn collect(directory: &Path, found: &mut Vec<Source>) -> Result<()> {
         }
         if path.is_dir() {
             collect(&path, found)?;
-        } else if path.extension().and_then(|extension| extension.to_str()).is_some_and(|e| EXTENSIONS.contains(&e)) {
+        } else if path
+            .extension()
+            .and_then(|extension| extension.to_str())
+            .is_some_and(|e| EXTENSIONS.contains(&e))
+        {
             let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-            let path = path.strip_prefix(root()).expect("the path is under the repository root").to_owned();
+            let path = path
+                .strip_prefix(root())
+                .expect("the path is under the repository root")
+                .to_owned();
             found.push(Source { path, text });
         }
     }

@@ -38,24 +38,50 @@ pub fn root() -> PathBuf {
 
 /// Returns the members of the workspace whose root manifest is `directory/Cargo.toml`.
 pub fn packages(directory: &Path) -> Result<Vec<Package>> {
-    let text = cargo(directory, &["metadata", "--no-deps", "--format-version", "1", "--offline"])?;
+    let text = cargo(
+        directory,
+        &["metadata", "--no-deps", "--format-version", "1", "--offline"],
+    )?;
     let metadata: Metadata = serde_json::from_str(&text).context("read the output of cargo metadata")?;
     Ok(metadata.packages)
 }
 
 /// Returns the names of `package` and all its transitive normal dependencies.
 pub fn cargo_tree(package: &str) -> Result<Vec<String>> {
-    let arguments = ["tree", "-p", package, "-e", "normal", "--prefix", "none", "--format", "{p}", "--offline"];
+    let arguments = [
+        "tree",
+        "-p",
+        package,
+        "-e",
+        "normal",
+        "--prefix",
+        "none",
+        "--format",
+        "{p}",
+        "--offline",
+    ];
     let text = cargo(&root(), &arguments)?;
-    Ok(text.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect())
+    Ok(text
+        .lines()
+        .filter_map(|line| line.split(' ').next())
+        .map(str::to_owned)
+        .collect())
 }
 
 fn cargo(directory: &Path, arguments: &[&str]) -> Result<String> {
     let program = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(program).args(arguments).current_dir(directory).output().context("run cargo")?;
+    let output = Command::new(program)
+        .args(arguments)
+        .current_dir(directory)
+        .output()
+        .context("run cargo")?;
     if !output.status.success() {
         let directory = directory.display();
-        bail!("cargo {} in {directory}: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr));
+        bail!(
+            "cargo {} in {directory}: {}",
+            arguments.join(" "),
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
     String::from_utf8(output.stdout).context("read the output of cargo")
 }
@@ -65,6 +91,9 @@ fn cargo(directory: &Path, arguments: &[&str]) -> Result<String> {
 impl Package {
     /// Returns the names of this package's dependencies, excluding dev and build dependencies.
     pub fn normal_dependencies(&self) -> impl Iterator<Item = &str> {
-        self.dependencies.iter().filter(|dependency| dependency.kind.is_none()).map(|found| found.name.as_str())
+        self.dependencies
+            .iter()
+            .filter(|dependency| dependency.kind.is_none())
+            .map(|found| found.name.as_str())
     }
 }

@@ -7,8 +7,16 @@ use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
 const HOST_CRATES: [(&str, &[&str], &str); 38] = [
-    ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
-    ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
+    (
+        "haptic-api",
+        &["haptic-model"],
+        "the CRD types must not depend on any stage, so that every stage can use them",
+    ),
+    (
+        "haptic-model",
+        &[],
+        "every crate shares the model types, so the model cannot depend on any of them",
+    ),
     (
         "haptic-agent-api",
         &["haptic-model", "haptic-x509"],
@@ -24,8 +32,16 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
         &["haptic-model", "haptic-store", "haptic-x509"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
-    ("haptic-translator", &["haptic-model"], "the translator reads and declares only through a model trait"),
-    ("haptic-wasm-engine", &[], "the compiler of the built-in plugins is built before all other crates"),
+    (
+        "haptic-translator",
+        &["haptic-model"],
+        "the translator reads and declares only through a model trait",
+    ),
+    (
+        "haptic-wasm-engine",
+        &[],
+        "the compiler of the built-in plugins is built before all other crates",
+    ),
     (
         "haptic-plugin-host",
         &["haptic-request-api", "haptic-model", "haptic-wasm-engine"],
@@ -65,10 +81,21 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ),
     (
         "haptic-agent",
-        &["haptic-request-api", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-http", "haptic-otlp"],
+        &[
+            "haptic-request-api",
+            "haptic-model",
+            "haptic-haproxy",
+            "haptic-agent-api",
+            "haptic-http",
+            "haptic-otlp",
+        ],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
-    ("haptic-request-api", &[], "the controller, the agent and the request host all share these types"),
+    (
+        "haptic-request-api",
+        &[],
+        "the controller, the agent and the request host all share these types",
+    ),
     (
         "haptic-request-checks",
         &["haptic-request-api", "haptic-http"],
@@ -76,7 +103,12 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ),
     (
         "haptic-request-host",
-        &["haptic-model", "haptic-request-api", "haptic-request-checks", "haptic-plugin-host"],
+        &[
+            "haptic-model",
+            "haptic-request-api",
+            "haptic-request-checks",
+            "haptic-plugin-host",
+        ],
         "the request host runs untrusted code, so it has no access to the agent's files or to the cluster",
     ),
     (
@@ -84,23 +116,52 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
         &["haptic-x509"],
         "the comparison sees both controllers only as a client does, so it favours neither",
     ),
-    ("haptic-convert", &["haptic-compare"], "the converter works on the results of renders, and runs none itself"),
-    ("haptic-http", &[], "clients and servers of every process share these settings"),
+    (
+        "haptic-convert",
+        &["haptic-compare"],
+        "the converter works on the results of renders, and runs none itself",
+    ),
+    (
+        "haptic-http",
+        &[],
+        "clients and servers of every process share these settings",
+    ),
     (
         "haptic-otlp",
         &["haptic-http"],
         "both the controller and the agent export spans, so the exporter cannot depend on either",
     ),
-    ("haptic-x509", &[], "the controller, the agent and the commands all read certificates"),
-    ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
+    (
+        "haptic-x509",
+        &[],
+        "the controller, the agent and the commands all read certificates",
+    ),
+    (
+        "haptic-util",
+        &[],
+        "the helpers have no domain knowledge, so that every crate can use them",
+    ),
     (
         "haptic-http-sources",
-        &["haptic-api", "haptic-haproxy", "haptic-http", "haptic-render", "haptic-store"],
+        &[
+            "haptic-api",
+            "haptic-haproxy",
+            "haptic-http",
+            "haptic-render",
+            "haptic-store",
+        ],
         "fetching content does not depend on how it is validated",
     ),
     (
         "haptic-config",
-        &["haptic-api", "haptic-haproxy", "haptic-http-sources", "haptic-model", "haptic-render", "haptic-store"],
+        &[
+            "haptic-api",
+            "haptic-haproxy",
+            "haptic-http-sources",
+            "haptic-model",
+            "haptic-render",
+            "haptic-store",
+        ],
         "a candidate is built without loading a plugin or rendering",
     ),
     (
@@ -132,7 +193,14 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ),
     (
         "haptic-explain",
-        &["haptic-config", "haptic-model", "haptic-pipeline", "haptic-plugin-loader", "haptic-render", "haptic-store"],
+        &[
+            "haptic-config",
+            "haptic-model",
+            "haptic-pipeline",
+            "haptic-plugin-loader",
+            "haptic-render",
+            "haptic-store",
+        ],
         "an explanation only reads a render, in the controller and offline",
     ),
     (
@@ -339,8 +407,10 @@ const NOT_IN_AGENT: [(&str, &str); 5] = [
 
 #[test]
 fn host_crates_use_only_allowed_dependencies() -> Result<()> {
-    let rules: BTreeMap<_, _> =
-        HOST_CRATES.iter().map(|(name, allowed, reason)| (*name, (*allowed, *reason))).collect();
+    let rules: BTreeMap<_, _> = HOST_CRATES
+        .iter()
+        .map(|(name, allowed, reason)| (*name, (*allowed, *reason)))
+        .collect();
     let mut violations = Vec::new();
     let mut seen = 0;
     for package in packages(&root())? {
@@ -357,12 +427,18 @@ fn host_crates_use_only_allowed_dependencies() -> Result<()> {
         seen += 1;
         for dependency in package.normal_dependencies().filter(|name| rules.contains_key(name)) {
             // The feature `testing` registers the translator for the tests of the bundled libraries.
-            let is_optional = package.dependencies.iter().any(|found| found.name == dependency && found.optional);
+            let is_optional = package
+                .dependencies
+                .iter()
+                .any(|found| found.name == dependency && found.optional);
             if dependency == "haptic-translator" && is_optional {
                 continue;
             }
             if dependency != "haptic-util" && !allowed.contains(&dependency) {
-                violations.push(format!("`{}` must not depend on `{dependency}`: {reason}", package.name));
+                violations.push(format!(
+                    "`{}` must not depend on `{dependency}`: {reason}",
+                    package.name
+                ));
             }
         }
     }
@@ -374,7 +450,10 @@ fn host_crates_use_only_allowed_dependencies() -> Result<()> {
 #[test]
 fn agent_does_not_link_template_engine_wasm_runtime_or_kubernetes_client() -> Result<()> {
     let tree = cargo_tree("haptic-agent")?;
-    assert!(tree.iter().any(|name| name == "haptic-agent-api"), "this is not the agent's dependency tree: {tree:?}");
+    assert!(
+        tree.iter().any(|name| name == "haptic-agent-api"),
+        "this is not the agent's dependency tree: {tree:?}"
+    );
     let violations: Vec<_> = NOT_IN_AGENT
         .iter()
         .filter(|(name, _)| tree.iter().any(|found| found == name))
@@ -393,7 +472,10 @@ fn plugins_do_not_depend_on_host_crates() -> Result<()> {
     for directory in [".", "plugins", "sdk"] {
         // The crates without the prefix are compiled into plugins or into HAProxy's module.
         let is_guest = |name: &str| directory != "." || !name.starts_with("haptic");
-        for package in packages(&root().join(directory))?.into_iter().filter(|package| is_guest(&package.name)) {
+        for package in packages(&root().join(directory))?
+            .into_iter()
+            .filter(|package| is_guest(&package.name))
+        {
             for dependency in &package.dependencies {
                 if host.contains(&dependency.name.as_str()) {
                     violations.push(format!(

@@ -17,7 +17,12 @@ fn no_source_file_is_longer_than_800_lines() -> Result<()> {
         .iter()
         .map(|source| (source.text.lines().count(), &source.path))
         .filter(|(lines, _)| *lines > MAX_LINES)
-        .map(|(lines, path)| format!("{} has {lines} lines: split it into self-contained modules", path.display()))
+        .map(|(lines, path)| {
+            format!(
+                "{} has {lines} lines: split it into self-contained modules",
+                path.display()
+            )
+        })
         .collect();
     assert!(violations.is_empty(), "{}", violations.join("\n"));
     Ok(())
@@ -28,15 +33,27 @@ fn no_source_file_is_longer_than_800_lines() -> Result<()> {
 fn every_program_that_a_test_starts_is_declared() -> Result<()> {
     let declarations = fs::read_to_string(root().join("tests/tools/programs.txt"))?;
     let rows = declarations.lines().filter(|line| !line.starts_with(['#', '[']));
-    let declared: Vec<_> =
-        rows.flat_map(|row| row.split_whitespace().skip(1)).flat_map(|name| name.split('|')).collect();
+    let declared: Vec<_> = rows
+        .flat_map(|row| row.split_whitespace().skip(1))
+        .flat_map(|name| name.split('|'))
+        .collect();
     let mut violations = Vec::new();
-    for source in sources()?.iter().filter(|source| source.is_test() && !source.path.starts_with("tests/bench")) {
-        for call in [concat!("Command::", "new(\""), concat!("spawn", "(\""), concat!("tools::", "program(\"")] {
+    for source in sources()?
+        .iter()
+        .filter(|source| source.is_test() && !source.path.starts_with("tests/bench"))
+    {
+        for call in [
+            concat!("Command::", "new(\""),
+            concat!("spawn", "(\""),
+            concat!("tools::", "program(\""),
+        ] {
             let arguments = source.text.split(call).skip(1).filter_map(|rest| rest.split_once('"'));
             let names = arguments.filter(|(_, rest)| !call.starts_with("spawn") || rest.starts_with(')'));
             for (name, _) in names.filter(|(name, _)| !name.starts_with('/') && !declared.contains(name)) {
-                violations.push(format!("{}: add `{name}` to tests/tools/programs.txt", source.path.display()));
+                violations.push(format!(
+                    "{}: add `{name}` to tests/tools/programs.txt",
+                    source.path.display()
+                ));
             }
         }
     }
@@ -48,16 +65,39 @@ fn every_program_that_a_test_starts_is_declared() -> Result<()> {
 #[test]
 fn sources_have_no_unfinished_code_ignored_tests_or_sleeps() -> Result<()> {
     let rules = [
-        (concat!("todo", "!("), false, "finish it, or remove it and open an issue"),
-        (concat!("unimpl", "emented!("), false, "finish it, or remove it and open an issue"),
-        (concat!("#[ign", "ore]"), false, "name the make target that runs the test: see docs/development/testing.md"),
-        (concat!("thread::", "sleep"), false, "wait for the condition, with a timeout"),
-        (concat!("time::", "sleep("), true, "wait for the condition, with a timeout"),
+        (
+            concat!("todo", "!("),
+            false,
+            "finish it, or remove it and open an issue",
+        ),
+        (
+            concat!("unimpl", "emented!("),
+            false,
+            "finish it, or remove it and open an issue",
+        ),
+        (
+            concat!("#[ign", "ore]"),
+            false,
+            "name the make target that runs the test: see docs/development/testing.md",
+        ),
+        (
+            concat!("thread::", "sleep"),
+            false,
+            "wait for the condition, with a timeout",
+        ),
+        (
+            concat!("time::", "sleep("),
+            true,
+            "wait for the condition, with a timeout",
+        ),
     ];
     let mut violations = Vec::new();
     for source in sources()?.iter().filter(|source| source.is_rust()) {
         if source.path.file_name().is_some_and(|name| name == "mod.rs") {
-            violations.push(format!("{}: use `foo.rs` next to `foo/` instead of `mod.rs`", source.path.display()));
+            violations.push(format!(
+                "{}: use `foo.rs` next to `foo/` instead of `mod.rs`",
+                source.path.display()
+            ));
         }
         // Sleeping is one of the guest faults that the host is tested against.
         let guest = source.path.starts_with("tests/guests");
@@ -113,7 +153,9 @@ fn explains_its_lints(manifest_path: &Path, manifest: &str) -> Result<bool> {
     let directory = manifest_path.parent().context("the manifest has no parent directory")?;
     for file in ["src/lib.rs", "src/main.rs"] {
         if let Ok(text) = fs::read_to_string(directory.join(file)) {
-            return Ok(text.lines().any(|line| line.starts_with("//!") && line.contains("unsafe")));
+            return Ok(text
+                .lines()
+                .any(|line| line.starts_with("//!") && line.contains("unsafe")));
         }
     }
     Ok(false)
@@ -132,8 +174,19 @@ fn one_command_sets_every_version() -> Result<()> {
     }
     fs::create_dir_all(&copy)?;
     let script = "tar -c --exclude=target Cargo.* charts host plugins sdk tests | tar -x -C \"$0\"";
-    ensure!(Command::new("sh").args(["-c", script]).arg(&copy).current_dir(root()).status()?.success());
-    let set = |version| Command::new(copy.join("host/haptic/packaging/set-version.sh")).arg(version).output();
+    ensure!(
+        Command::new("sh")
+            .args(["-c", script])
+            .arg(&copy)
+            .current_dir(root())
+            .status()?
+            .success()
+    );
+    let set = |version| {
+        Command::new(copy.join("host/haptic/packaging/set-version.sh"))
+            .arg(version)
+            .output()
+    };
     for invalid in ["", "v1.2.3", "1.2", "1.2.3+build", "1.02.3"] {
         assert!(!set(invalid)?.status.success(), "{invalid}");
     }
@@ -144,7 +197,11 @@ fn one_command_sets_every_version() -> Result<()> {
     assert!(set(env!("CARGO_PKG_VERSION"))?.status.success());
     for workspace in WORKSPACES {
         for file in ["Cargo.toml", "Cargo.lock"].map(|name| Path::new(workspace).join(name)) {
-            assert!(fs::read(copy.join(&file))? == fs::read(root().join(&file))?, "{} changed", file.display());
+            assert!(
+                fs::read(copy.join(&file))? == fs::read(root().join(&file))?,
+                "{} changed",
+                file.display()
+            );
         }
     }
     Ok(fs::remove_dir_all(copy)?)
@@ -154,7 +211,10 @@ fn check_versions(root: &Path, version: &str) -> Result<()> {
     let hint = format!("does not have version {version}: run `make version VERSION={version}`");
     for workspace in WORKSPACES.map(|name| root.join(name)) {
         let is_released = |name: &str| !name.starts_with("example-");
-        for package in packages(&workspace)?.iter().filter(|package| is_released(&package.name)) {
+        for package in packages(&workspace)?
+            .iter()
+            .filter(|package| is_released(&package.name))
+        {
             ensure!(package.version == version, "{} {hint}", package.manifest_path.display());
         }
         let lock = fs::read_to_string(workspace.join("Cargo.lock"))?;
@@ -162,7 +222,11 @@ fn check_versions(root: &Path, version: &str) -> Result<()> {
             let is_current = entry.contains(&format!("\nversion = \"{version}\"\n"));
             let name = entry.split('"').next().unwrap_or_default();
             let is_ours = is_released(name) && !entry.contains("\nsource = ");
-            ensure!(is_current || !is_ours, "`{name}` in {}/Cargo.lock {hint}", workspace.display());
+            ensure!(
+                is_current || !is_ours,
+                "`{name}` in {}/Cargo.lock {hint}",
+                workspace.display()
+            );
         }
     }
     for chart in ["haptic", "haptic-crds"] {

@@ -35,7 +35,11 @@ pub fn request_engine() -> &'static EngineModule {
 
 /// Returns the embedded modules, keyed by `spec.module.builtin.name`.
 pub fn modules() -> BTreeMap<String, &'static [u8]> {
-    registered().plugins.iter().map(|(name, plugin)| ((*name).to_owned(), plugin.module)).collect()
+    registered()
+        .plugins
+        .iter()
+        .map(|(name, plugin)| ((*name).to_owned(), plugin.module))
+        .collect()
 }
 
 pub fn images() -> Vec<EmbeddedModule> {
@@ -43,5 +47,7 @@ pub fn images() -> Vec<EmbeddedModule> {
 }
 
 fn registered() -> &'static BuiltinModules {
-    REGISTERED.get().expect("the built-in modules are registered at start-up")
+    REGISTERED
+        .get()
+        .expect("the built-in modules are registered at start-up")
 }

@@ -26,10 +26,16 @@ struct ManifestLines(HashMap<String, Vec<Option<String>>>);
 
 /// Prints findings to standard error, with errors last. Skips those that were already printed.
 pub fn print(findings: &[Finding]) {
-    let renderer = if output::has_colour() { Renderer::styled() } else { Renderer::plain() };
+    let renderer = if output::has_colour() {
+        Renderer::styled()
+    } else {
+        Renderer::plain()
+    };
     let mut manifests = ManifestLines::default();
-    let mut sorted: Vec<&Finding> =
-        findings.iter().filter(|finding| PRINTED.lock().insert((*finding).clone())).collect();
+    let mut sorted: Vec<&Finding> = findings
+        .iter()
+        .filter(|finding| PRINTED.lock().insert((*finding).clone()))
+        .collect();
     sorted.sort();
     for finding in sorted {
         let line = finding.location.as_ref().and_then(|location| manifests.line(location));
@@ -38,8 +44,16 @@ pub fn print(findings: &[Finding]) {
 }
 
 fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
-    let level = if finding.severity == Severity::Error { Level::ERROR } else { Level::WARNING };
-    let object = finding.object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default();
+    let level = if finding.severity == Severity::Error {
+        Level::ERROR
+    } else {
+        Level::WARNING
+    };
+    let object = finding
+        .object
+        .as_ref()
+        .map(|object| format!("{object}: "))
+        .unwrap_or_default();
     let mut group = Group::with_title(level.primary_title(format!("{object}{}", finding.message)));
     if let Some(location) = &finding.location {
         let number = location.line as usize;
@@ -55,17 +69,24 @@ fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
             (None, ..) => group.element(origin.line(number).char_column(column)),
         };
     }
-    let hint = finding.hint.as_deref().map(|hint| Level::HELP.with_name("next step").message(printable(hint)));
-    group
-        .elements(hint)
-        .element(Level::NOTE.with_name("more").message(format!("haptic docs {}", finding_code(finding))))
+    let hint = finding
+        .hint
+        .as_deref()
+        .map(|hint| Level::HELP.with_name("next step").message(printable(hint)));
+    group.elements(hint).element(
+        Level::NOTE
+            .with_name("more")
+            .message(format!("haptic docs {}", finding_code(finding))),
+    )
 }
 
 /// Returns the bytes from the 1-based column to the end of the line. Column 0 means the line without its indentation.
 fn span(line: &str, column: usize) -> Range<usize> {
     let end = line.trim_end().len();
     let at_column = column.checked_sub(1).and_then(|index| line.char_indices().nth(index));
-    at_column.map_or(line.len() - line.trim_start().len(), |(start, _)| start).min(end)..end
+    at_column
+        .map_or(line.len() - line.trim_start().len(), |(start, _)| start)
+        .min(end)..end
 }
 
 /// Replaces control characters, which the renderer passes to the terminal in hints and paths.
@@ -95,7 +116,11 @@ fn finding_code(finding: &Finding) -> &str {
     const PAGE: &str = include_str!("../../../../docs/reference/findings.md");
     static CODES: LazyLock<BTreeSet<&str>> =
         LazyLock::new(|| markdown::rows(PAGE).iter().flat_map(markdown::row_codes).collect());
-    if CODES.contains(finding.reason()) { finding.reason() } else { finding.code.label() }
+    if CODES.contains(finding.reason()) {
+        finding.reason()
+    } else {
+        finding.code.label()
+    }
 }
 
 #[cfg(test)]
@@ -108,7 +133,11 @@ mod tests {
     fn long_line_has_no_excerpt() {
         let lines = vec![Some("short".to_owned()), Some("x".repeat(MAX_EXCERPT_BYTES + 1))];
         let mut manifests = ManifestLines(HashMap::from([("a.json".to_owned(), lines)]));
-        let location = |line| SourceLocation { file: "a.json".into(), line, column: 0 };
+        let location = |line| SourceLocation {
+            file: "a.json".into(),
+            line,
+            column: 0,
+        };
 
         assert_eq!(manifests.line(&location(1)), Some("short"));
         assert_eq!(manifests.line(&location(2)), None);
@@ -118,9 +147,14 @@ mod tests {
     fn any_position_and_text_is_printable() {
         for line in ["", "   ", "é: \u{1b}[2J ü  ", "\tkey"] {
             for column in 0..16 {
-                let finding =
-                    Finding::error(FindingCode::InvalidValue, "\u{1b}[2J").at("\u{1b}", 3, column).hint("\u{1b}");
-                assert!(!Renderer::plain().render(&[group(&finding, Some(line))]).contains('\u{1b}'));
+                let finding = Finding::error(FindingCode::InvalidValue, "\u{1b}[2J")
+                    .at("\u{1b}", 3, column)
+                    .hint("\u{1b}");
+                assert!(
+                    !Renderer::plain()
+                        .render(&[group(&finding, Some(line))])
+                        .contains('\u{1b}')
+                );
             }
         }
     }

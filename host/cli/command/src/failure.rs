@@ -23,7 +23,10 @@ pub struct UnusableInput(pub Vec<Finding>);
 
 /// Prints the error and returns its exit code.
 pub fn report(error: &anyhow::Error) -> ExitCode {
-    let (findings, code) = match (error.downcast_ref::<NegativeResult>(), error.downcast_ref::<UnusableInput>()) {
+    let (findings, code) = match (
+        error.downcast_ref::<NegativeResult>(),
+        error.downcast_ref::<UnusableInput>(),
+    ) {
         (Some(NegativeResult { findings, .. }), _) => (&findings[..], exit_code(findings, false)),
         (_, Some(UnusableInput(findings))) => (&findings[..], ExitCode::from(exit::FAILED)),
         _ => (&[][..], ExitCode::from(exit::FAILED)),
@@ -47,7 +50,12 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
 pub fn exit_with_usage(error: &clap::Error) -> ! {
     if error.use_stderr() {
         let text = error.to_string();
-        let words: Vec<_> = text.split("\n\n").next().unwrap_or_default().split_whitespace().collect();
+        let words: Vec<_> = text
+            .split("\n\n")
+            .next()
+            .unwrap_or_default()
+            .split_whitespace()
+            .collect();
         print_json(words.join(" ").trim_start_matches("error: "), &[]);
     }
     error.exit()
@@ -95,12 +103,20 @@ fn print_json(message: &str, findings: &[Finding]) {
 /// Reads the arguments themselves, because an invalid command line has no parsed form.
 fn asks_for_json(arguments: &[OsString]) -> bool {
     let options = arguments.split(|argument| argument == "--").next().unwrap_or_default();
-    options.iter().any(|option| ["--output=json", "-o=json", "-ojson", "--json"].iter().any(|flag| option == flag))
-        || options.array_windows().any(|[flag, value]| (flag == "--output" || flag == "-o") && value == "json")
+    options.iter().any(|option| {
+        ["--output=json", "-o=json", "-ojson", "--json"]
+            .iter()
+            .any(|flag| option == flag)
+    }) || options
+        .array_windows()
+        .any(|[flag, value]| (flag == "--output" || flag == "-o") && value == "json")
 }
 
 fn first_error(findings: &[Finding]) -> String {
-    let first = findings.iter().find(|finding| finding.severity == Severity::Error).or(findings.first());
+    let first = findings
+        .iter()
+        .find(|finding| finding.severity == Severity::Error)
+        .or(findings.first());
     first.map(ToString::to_string).unwrap_or_default()
 }
 
@@ -108,13 +124,19 @@ fn first_error(findings: &[Finding]) -> String {
 
 impl NegativeResult {
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), findings: Vec::new() }
+        Self {
+            message: message.into(),
+            findings: Vec::new(),
+        }
     }
 }
 
 impl From<Vec<Finding>> for NegativeResult {
     fn from(findings: Vec<Finding>) -> Self {
-        Self { message: first_error(&findings), findings }
+        Self {
+            message: first_error(&findings),
+            findings,
+        }
     }
 }
 

@@ -43,26 +43,46 @@ impl<'a> ForeignPolicy<'a> {
                 purpose: PolicyPurpose::from_spec(&object.kind, spec),
             })
         };
-        unwatched.into_iter().filter(|object| is_foreign_group(object.group())).filter_map(read).collect()
+        unwatched
+            .into_iter()
+            .filter(|object| is_foreign_group(object.group()))
+            .filter_map(read)
+            .collect()
     }
 
     /// Returns an error if the policy may restrict access, and otherwise a warning.
     pub fn finding(&self) -> Finding {
-        let named: Vec<_> = self.targets.iter().take(NAMED_TARGETS).map(ToString::to_string).collect();
+        let named: Vec<_> = self
+            .targets
+            .iter()
+            .take(NAMED_TARGETS)
+            .map(ToString::to_string)
+            .collect();
         let more = self.targets.len() - named.len();
         let message = format!(
             "haptic ignores this policy of {} on {}{}{}",
             self.object.group(),
             named.join(", "),
-            if more > 0 { format!(" and {more} more") } else { String::new() },
+            if more > 0 {
+                format!(" and {more} more")
+            } else {
+                String::new()
+            },
             if self.purpose.may_restrict {
                 "; it may restrict access, so the routes could be open to everybody"
             } else {
                 ""
             },
         );
-        let severity = if self.purpose.may_restrict { Severity::Error } else { Severity::Warning };
-        let finding = Finding { severity, ..Finding::warning(FindingCode::TemplateWarning, message) };
+        let severity = if self.purpose.may_restrict {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
+        let finding = Finding {
+            severity,
+            ..Finding::warning(FindingCode::TemplateWarning, message)
+        };
         finding_about(self.object, "IgnoredPolicy", finding.hint(self.purpose.advice()))
     }
 }

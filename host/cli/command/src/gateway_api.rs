@@ -20,16 +20,28 @@ pub fn parents(object: &RawObject, spec: &Value) -> Vec<Option<ObjectRef>> {
         let is_own = reference["group"].as_str().unwrap_or(GROUP) == GROUP;
         is_own.then(|| ObjectRef::new(kind, referenced_namespace(reference, &object.namespace), name))
     };
-    items(&spec["parentRefs"]).iter().chain(spec.get("parentRef")).map(parent).collect()
+    items(&spec["parentRefs"])
+        .iter()
+        .chain(spec.get("parentRef"))
+        .map(parent)
+        .collect()
 }
 
 /// Returns the namespace of a reference in an object of the namespace `own`.
 pub(crate) fn referenced_namespace<'a>(reference: &'a Value, own: &'a str) -> &'a str {
-    reference["namespace"].as_str().filter(|namespace| !namespace.is_empty()).unwrap_or(own)
+    reference["namespace"]
+        .as_str()
+        .filter(|namespace| !namespace.is_empty())
+        .unwrap_or(own)
 }
 
 /// Completes a finding with its reason, its object and the start of the object's manifest.
 pub fn finding_about(object: &RawObject, reason: &str, finding: Finding) -> Finding {
-    let finding = finding.about(Some(object.reference())).at(object.source.file.clone(), object.source.line, 0);
-    Finding { reason: Some(reason.into()), ..finding }
+    let finding = finding
+        .about(Some(object.reference()))
+        .at(object.source.file.clone(), object.source.line, 0);
+    Finding {
+        reason: Some(reason.into()),
+        ..finding
+    }
 }

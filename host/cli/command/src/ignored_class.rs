@@ -58,7 +58,11 @@ pub fn findings(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -
     let ignored = IgnoredIngressTracker::default().update(renderer, snapshot, rendered);
     let each = |class: &IgnoredIngresses| {
         let finding = class.finding(format!("it is ignored: {}", class.reason));
-        class.objects.iter().map(|object| finding.clone().about(Some(object.clone()))).collect::<Vec<_>>()
+        class
+            .objects
+            .iter()
+            .map(|object| finding.clone().about(Some(object.clone())))
+            .collect::<Vec<_>>()
     };
     ignored.iter().flat_map(each).collect()
 }
@@ -78,7 +82,11 @@ fn ingress_class(ingress: &Object) -> ClassName {
 }
 
 fn text(object: &Object, path: &[&str]) -> Option<String> {
-    object.at(path)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+    object
+        .at(path)?
+        .as_str()
+        .filter(|text| !text.is_empty())
+        .map(str::to_owned)
 }
 
 fn quoted(name: &str) -> String {
@@ -87,7 +95,11 @@ fn quoted(name: &str) -> String {
 
 /// Returns the objects for which the templates have declared or reported anything.
 fn rendered_objects(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
-    let mut objects = rendered.owners.as_ref().map(|owners| owners.objects_with_output()).unwrap_or_default();
+    let mut objects = rendered
+        .owners
+        .as_ref()
+        .map(|owners| owners.objects_with_output())
+        .unwrap_or_default();
     objects.extend(rendered.findings.iter().filter_map(|finding| finding.object.as_ref()));
     objects
 }
@@ -99,7 +111,9 @@ impl IgnoredIngressTracker {
     pub fn update(&mut self, renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<IgnoredIngresses> {
         let earlier = std::mem::replace(&mut self.snapshot, snapshot.clone());
         let before = std::mem::replace(&mut self.classes, IngressClasses::read(renderer, snapshot));
-        let Some(classes) = &self.classes else { return Vec::new() };
+        let Some(classes) = &self.classes else {
+            return Vec::new();
+        };
         let is_same = before.as_ref() == Some(classes);
         if !is_same || self.served_anyway.len() > MAX_VERDICTS {
             self.served_anyway.clear();
@@ -113,9 +127,13 @@ impl IgnoredIngressTracker {
                 };
                 let complete = objects.iter().filter(|object| !object.is_partial());
                 let classified = complete.map(|object| (ingress_class(object), object.reference().clone()));
-                classified.filter(|(class, _)| !classes.serves(class.as_deref())).collect()
+                classified
+                    .filter(|(class, _)| !classes.serves(class.as_deref()))
+                    .collect()
             };
-        let known = before.map(|before| unserved(&before, &earlier, snapshot)).unwrap_or_default();
+        let known = before
+            .map(|before| unserved(&before, &earlier, snapshot))
+            .unwrap_or_default();
         let mut by_class = BTreeMap::<ClassName, Vec<ObjectRef>>::new();
         for (class, object) in unserved(classes, snapshot, &earlier).difference(&known) {
             by_class.entry(class.clone()).or_default().push(object.clone());
@@ -127,7 +145,10 @@ impl IgnoredIngressTracker {
                 .entry(class.clone())
                 .or_insert_with(|| objects.iter().any(|candidate| served.contains(candidate)))
         });
-        by_class.into_iter().map(|(class, objects)| classes.explain(class.as_deref(), objects)).collect()
+        by_class
+            .into_iter()
+            .map(|(class, objects)| classes.explain(class.as_deref(), objects))
+            .collect()
     }
 }
 
@@ -136,21 +157,31 @@ impl IgnoredIngressTracker {
 impl IngressClasses {
     /// Returns `None` if the configuration does not use the library.
     fn read(renderer: &Renderer, snapshot: &Snapshot) -> Option<Self> {
-        let mut classes = Self { own: renderer.text_setting("ingress_controller")?, ..Self::default() };
+        let mut classes = Self {
+            own: renderer.text_setting("ingress_controller")?,
+            ..Self::default()
+        };
         for class in snapshot.objects_by_resource(CLASSES) {
             if class.is_partial() {
                 return None;
             }
             let controller = text(class, &["spec", "controller"]).unwrap_or_default();
-            let default = text(class, &["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"]);
+            let default = text(
+                class,
+                &["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"],
+            );
             classes.has_own_default |= controller == classes.own && default.as_deref() == Some("true");
-            classes.controllers.insert(class.reference().name.to_string(), controller);
+            classes
+                .controllers
+                .insert(class.reference().name.to_string(), controller);
         }
         Some(classes)
     }
 
     fn serves(&self, class: Option<&str>) -> bool {
-        class.map_or(self.has_own_default, |class| self.controllers.get(class) == Some(&self.own))
+        class.map_or(self.has_own_default, |class| {
+            self.controllers.get(class) == Some(&self.own)
+        })
     }
 
     fn explain(&self, class: Option<&str>, objects: Vec<ObjectRef>) -> IgnoredIngresses {
@@ -187,6 +218,9 @@ impl IgnoredIngresses {
 
     fn finding(&self, message: String) -> Finding {
         let finding = Finding::warning(FindingCode::UnresolvedReference, message).hint(&self.hint);
-        Finding { reason: Some("IgnoredClass".into()), ..finding }
+        Finding {
+            reason: Some("IgnoredClass".into()),
+            ..finding
+        }
     }
 }

@@ -55,7 +55,10 @@ pub fn open(paths: &[PathBuf]) -> (Vec<PathBuf>, Vec<Finding>) {
         };
         let message = format!("failed to open `{}`: {cause}", path.display());
         let finding = Finding::error(FindingCode::InvalidManifest, message).hint(hint);
-        let finding = Finding { reason: Some(UNOPENED.into()), ..finding };
+        let finding = Finding {
+            reason: Some(UNOPENED.into()),
+            ..finding
+        };
         if !findings.contains(&finding) {
             findings.push(finding);
         }

@@ -28,7 +28,13 @@ pub struct LogOptions {
     pub output: OutputOption,
     /// Format of the log on standard error; `--output json` also selects JSON
     // The chart sets this flag, and users may set it again in `extraArgs`.
-    #[arg(long, value_enum, default_value_t, value_name = "FORMAT", overrides_with = "log_format")]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "FORMAT",
+        overrides_with = "log_format"
+    )]
     log_format: LogFormat,
 }
 
@@ -56,7 +62,10 @@ const TARGET_GROUPS: &[(&str, &[&str])] = &[
             "haptic_plugin_loader",
         ],
     ),
-    ("haptic_pipeline", &["haptic_pipeline", "haptic_admission", "haptic_plugin_loader"]),
+    (
+        "haptic_pipeline",
+        &["haptic_pipeline", "haptic_admission", "haptic_plugin_loader"],
+    ),
 ];
 
 /// The queues for standard output and error, once [`never_block`] has been called.
@@ -70,7 +79,11 @@ pub(crate) struct Stderr;
 
 impl LogOptions {
     pub fn format(self) -> LogFormat {
-        if self.output.is_json() { LogFormat::Json } else { self.log_format }
+        if self.output.is_json() {
+            LogFormat::Json
+        } else {
+            self.log_format
+        }
     }
 }
 
@@ -129,21 +142,32 @@ pub fn start_with_default(format: LogFormat, default: &str) {
 
 fn start_filtered(format: LogFormat, default: &str, is_logged: fn(&Metadata<'_>) -> bool) {
     FORMAT.get_or_init(|| format);
-    let requested = env::var("HAPTIC_LOG").ok().and_then(|requested| EnvFilter::try_new(directives(&requested)).ok());
+    let requested = env::var("HAPTIC_LOG")
+        .ok()
+        .and_then(|requested| EnvFilter::try_new(directives(&requested)).ok());
     let filter = requested.unwrap_or_else(|| EnvFilter::new(directives(default)));
     let registry = tracing_subscriber::registry().with(filter).with(filter_fn(is_logged));
     let ansi = io::stderr().is_terminal();
     match format {
         LogFormat::Json => {
-            registry.with(fmt::layer().json().flatten_event(true).with_span_list(false).with_writer(|| Stderr)).init();
+            registry
+                .with(
+                    fmt::layer()
+                        .json()
+                        .flatten_event(true)
+                        .with_span_list(false)
+                        .with_writer(|| Stderr),
+                )
+                .init();
         }
         LogFormat::Text => {
-            let message_only =
-                format::debug_fn(
-                    |writer, field, value| {
-                        if field.name() == "message" { write!(writer, "{value:?}") } else { Ok(()) }
-                    },
-                );
+            let message_only = format::debug_fn(|writer, field, value| {
+                if field.name() == "message" {
+                    write!(writer, "{value:?}")
+                } else {
+                    Ok(())
+                }
+            });
             let message_only_layer = fmt::layer()
                 .with_writer(|| Stderr)
                 .with_ansi(ansi)
@@ -164,7 +188,11 @@ fn start_filtered(format: LogFormat, default: &str, is_logged: fn(&Metadata<'_>)
 fn directives(requested: &str) -> String {
     let expanded: Vec<String> = requested.split(',').flat_map(expand_group).collect();
     let requested = expanded.join(",");
-    if requested.contains(KUBE_CLIENT_TARGET) { requested } else { format!("{requested},{KUBE_CLIENT_TARGET}=off") }
+    if requested.contains(KUBE_CLIENT_TARGET) {
+        requested
+    } else {
+        format!("{requested},{KUBE_CLIENT_TARGET}=off")
+    }
 }
 
 /// Repeats a directive for one of the [`TARGET_GROUPS`] for each crate of the group.
@@ -191,7 +219,10 @@ mod tests {
                  haptic_admin=debug,haptic_certificates=debug,haptic_admission=debug,\
                  haptic_plugin_loader=debug,kube_client=off",
             ),
-            ("haptic_plugin_host::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
+            (
+                "haptic_plugin_host::call=debug",
+                "haptic_plugin_host::call=debug,kube_client=off",
+            ),
             ("info,kube_client=debug", "info,kube_client=debug"),
         ] {
             assert_eq!(directives(requested), filter);

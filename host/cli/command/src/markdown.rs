@@ -24,19 +24,34 @@ pub fn headings(text: &str) -> Vec<Heading<'_>> {
     let mut headings = Vec::new();
     for (offset, line) in prose_lines(text) {
         let level = line.len() - line.trim_start_matches('#').len();
-        let Some(title) = line[level..].strip_prefix(' ').filter(|_| level > 0) else { continue };
+        let Some(title) = line[level..].strip_prefix(' ').filter(|_| level > 0) else {
+            continue;
+        };
         let name = anchor(&without_links(title));
         let earlier = uses.entry(name.clone()).or_default();
-        let anchor = if *earlier == 0 { name } else { format!("{name}-{earlier}") };
+        let anchor = if *earlier == 0 {
+            name
+        } else {
+            format!("{name}-{earlier}")
+        };
         *earlier += 1;
-        headings.push(Heading { level, title: title.trim(), anchor, offset });
+        headings.push(Heading {
+            level,
+            title: title.trim(),
+            anchor,
+            offset,
+        });
     }
     headings
 }
 
 /// Returns the anchor that mdBook and Git hosts give to a heading.
 pub fn anchor(title: &str) -> String {
-    title.trim().to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
+    title
+        .trim()
+        .to_lowercase()
+        .replace(' ', "-")
+        .replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
 }
 
 /// Returns the rows of all tables.
@@ -45,7 +60,10 @@ pub fn rows(text: &str) -> Vec<Row<'_>> {
     let mut rows = Vec::new();
     for table in lines.split(|line| !line.starts_with('|')) {
         let [header, _, body @ ..] = table else { continue };
-        rows.extend(body.iter().map(|row| cells(header).zip(cells(row)).collect::<Row<'_>>()));
+        rows.extend(
+            body.iter()
+                .map(|row| cells(header).zip(cells(row)).collect::<Row<'_>>()),
+        );
     }
     rows
 }

@@ -41,7 +41,11 @@ use crate::{builtin, failure, ignored_class, input, output, plugin_host};
 #[derive(Args, Debug)]
 pub struct Manifests {
     /// Directory or file of manifests, or `-` for standard input; the first definition of an object wins
-    #[arg(required_unless_present = "standalone", conflicts_with = "standalone", value_name = "PATH")]
+    #[arg(
+        required_unless_present = "standalone",
+        conflicts_with = "standalone",
+        value_name = "PATH"
+    )]
     paths: Vec<PathBuf>,
     /// Same as PATH; can be repeated
     #[arg(long, value_name = "PATH")]
@@ -85,7 +89,10 @@ pub struct Objects<'a> {
 
 impl Manifests {
     pub fn new(paths: Vec<PathBuf>) -> Self {
-        Self { paths, standalone: Vec::new() }
+        Self {
+            paths,
+            standalone: Vec::new(),
+        }
     }
 
     /// Reads the directories. Without a valid configuration, it returns the findings of all files.
@@ -101,7 +108,11 @@ impl Manifests {
         Ok(match objects.candidate() {
             // The configuration is probably in the invalid file, so reporting it as missing would mislead.
             Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
-            Ok(candidate) => Ok(Loaded { objects: scan.changes, candidate, findings }),
+            Ok(candidate) => Ok(Loaded {
+                objects: scan.changes,
+                candidate,
+                findings,
+            }),
             Err(errors) => Err(merged(findings, errors)),
         })
     }
@@ -126,7 +137,13 @@ impl Manifests {
                 loaded.render(haproxy)?.map(|(rendered, prepared)| {
                     let ignored = ignored_class::findings(&prepared.renderer, &prepared.store.snapshot(), &rendered);
                     let ignored = prepared.store.locate(ignored);
-                    (Rendered { findings: merged(rendered.findings, ignored), ..rendered }, prepared)
+                    (
+                        Rendered {
+                            findings: merged(rendered.findings, ignored),
+                            ..rendered
+                        },
+                        prepared,
+                    )
                 })
             }
             Err(findings) => Err(findings),
@@ -154,7 +171,10 @@ impl Loaded {
         }
         let _progress = output::progress("loading the plugins and templates");
         fetch_once(loader, candidate).map_err(|error| {
-            vec![Finding::error(FindingCode::PluginFailed, format!("fetching plugin modules: {error:#}"))]
+            vec![Finding::error(
+                FindingCode::PluginFailed,
+                format!("fetching plugin modules: {error:#}"),
+            )]
         })?;
         let loading = loader.load(candidate);
         let warnings = loading.warnings;
@@ -166,7 +186,15 @@ impl Loaded {
         store.sync(&self.objects);
         let check_budget = candidate.settings.check_budget;
         let http_sources = candidate.http_sources.clone();
-        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check_budget, http_sources })
+        Ok(Prepared {
+            renderer: Arc::new(renderer),
+            plugins,
+            resources,
+            store,
+            warnings,
+            check_budget,
+            http_sources,
+        })
     }
 
     /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
@@ -179,7 +207,10 @@ impl Loaded {
     }
 
     pub fn objects_for<'a>(&'a self, prepared: &'a Prepared) -> Objects<'a> {
-        Objects { changes: &self.objects, resources: &prepared.resources }
+        Objects {
+            changes: &self.objects,
+            resources: &prepared.resources,
+        }
     }
 
     /// Renders the valid objects with every validator, but without `haproxy -c`.
@@ -189,14 +220,21 @@ impl Loaded {
         }
 
         let loader = plugin_loader()?;
-        let prepared = self.prepare(&loader).map_err(|errors| merged(self.findings.clone(), errors));
+        let prepared = self
+            .prepare(&loader)
+            .map_err(|errors| merged(self.findings.clone(), errors));
         Ok(prepared.and_then(|mut prepared| {
             let _progress = output::progress("rendering");
             let mut memo = prepared.fetch_urls(haproxy, None);
             let snapshot = prepared.store.snapshot();
-            let output = prepared.pipeline().execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
+            let output = prepared
+                .pipeline()
+                .execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
             let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
-            let rendered = Rendered { findings: self.complete_findings(&prepared, output.findings), ..output.rendered };
+            let rendered = Rendered {
+                findings: self.complete_findings(&prepared, output.findings),
+                ..output.rendered
+            };
             Ok((rendered, prepared))
         }))
     }
@@ -232,7 +270,14 @@ impl Prepared {
         let pipeline = &self.pipeline();
         let cancelled = &Cancellation::default();
         let mut memo = Memo::default();
-        let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, checker, now: now(), cancelled };
+        let review = ContentReview {
+            pipeline,
+            sources: &self.http_sources,
+            haproxy,
+            checker,
+            now: now(),
+            cancelled,
+        };
         review.load(&mut self.store, None, &mut memo);
         memo
     }
@@ -252,8 +297,11 @@ impl HaproxyChoice {
     pub fn find(&self) -> anyhow::Result<HaproxyBinary> {
         let path = env::var_os("PATH");
         let directory = haproxy_directory();
-        let search =
-            Search { explicit: self.haproxy.as_deref(), search_path: path.as_deref(), directory: directory.as_deref() };
+        let search = Search {
+            explicit: self.haproxy.as_deref(),
+            search_path: path.as_deref(),
+            directory: directory.as_deref(),
+        };
         Ok(HaproxyBinary::find(search)?)
     }
 
@@ -271,12 +319,18 @@ pub fn checker(binary: &Path) -> anyhow::Result<ConfigChecker> {
         .with_context(|| format!("setting up configuration checks with {}", binary.display()))?
         .with_engine(builtin::request_engine());
     let program = PathBuf::from("/proc/self/exe");
-    Ok(checker.with_starter(Starter::Process { program, arguments: vec!["check-jail".to_owned()] }))
+    Ok(checker.with_starter(Starter::Process {
+        program,
+        arguments: vec!["check-jail".to_owned()],
+    }))
 }
 
 pub fn plugin_loader() -> anyhow::Result<PluginLoader> {
     let host = plugin_host::create()?;
-    let modules = builtin::modules().into_iter().map(|(name, bytes)| (name, Bytes::from_static(bytes))).collect();
+    let modules = builtin::modules()
+        .into_iter()
+        .map(|(name, bytes)| (name, Bytes::from_static(bytes)))
+        .collect();
     let fetcher = Fetcher::new(Transport::new(Limits::default())?, None);
     let loader = PluginLoader::new(Arc::new(host), modules, Modules::new(fetcher, FetchBackoff::default()));
     Ok(loader.with_translator(builtin::translator()))
@@ -286,13 +340,17 @@ pub fn plugin_loader() -> anyhow::Result<PluginLoader> {
 fn fetch_once(loader: &PluginLoader, candidate: &Candidate) -> anyhow::Result<()> {
     let fetch = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.context("starting a runtime").map(|runtime| runtime.block_on(loader.fetch_once(candidate)))
+        runtime
+            .context("starting a runtime")
+            .map(|runtime| runtime.block_on(loader.fetch_once(candidate)))
     };
     thread::scope(|scope| scope.spawn(fetch).join()).map_err(|_| anyhow::anyhow!("the fetch thread panicked"))?
 }
 
 pub fn now() -> Now {
-    Now(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+    Now(SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs()))
 }
 
 fn is_invalid_manifest(finding: &Finding) -> bool {

@@ -84,7 +84,11 @@ pub fn print_error(text: &str) {
 #[must_use]
 pub fn progress(step: &'static str) -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})").expect("the template is valid");
-    let bar = PROGRESS.add(ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear));
+    let bar = PROGRESS.add(
+        ProgressBar::new_spinner()
+            .with_style(style)
+            .with_finish(ProgressFinish::AndClear),
+    );
     if !bar.is_hidden() {
         bar.set_message(step);
         bar.enable_steady_tick(Duration::from_millis(100));

@@ -30,8 +30,11 @@ pub fn create_with_user_cache() -> anyhow::Result<(PluginHost, Option<PathBuf>)>
 
 pub fn with_cache(cache: Option<PathBuf>) -> Result<PluginHost, HostError> {
     // This path works even if the binary was replaced or deleted.
-    let compiler =
-        CompilerProcess::new("/proc/self/exe".into(), vec!["compile-plugin".into()], CompileLimits::default());
+    let compiler = CompilerProcess::new(
+        "/proc/self/exe".into(),
+        vec!["compile-plugin".into()],
+        CompileLimits::default(),
+    );
     Ok(PluginHost::with_compiler(cache, Compiler::Process(compiler))?.with_embedded(crate::builtin::images()))
 }
 

@@ -23,7 +23,10 @@ pub fn published() -> Value {
 pub fn definition() -> Value {
     let mut documents = haptic_api::yaml::read(include_str!("route_policy/definition.yaml")).expect("the file is YAML");
     let mut definition = documents.remove(0).into_value();
-    let library = BundledLibrary::find("annotations").expect("the library is bundled").object().value();
+    let library = BundledLibrary::find("annotations")
+        .expect("the library is bundled")
+        .object()
+        .value();
     let spec = definition.pointer_mut(SPEC_SCHEMA).expect("the definition has a spec");
     for (name, schema) in fields::all(&library["spec"]["extraContext"]["annotation_forms"]) {
         spec["properties"][name] = schema;

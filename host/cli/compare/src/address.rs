@@ -47,7 +47,9 @@ impl FromStr for Address {
         let mut parts = text.split(',').map(str::trim);
         let host = parts.next().unwrap_or_default();
         let bracketed = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-        let host = bracketed.filter(|inner| inner.parse::<Ipv6Addr>().is_ok()).unwrap_or(host);
+        let host = bracketed
+            .filter(|inner| inner.parse::<Ipv6Addr>().is_ok())
+            .unwrap_or(host);
         if host.parse::<IpAddr>().is_err() && DnsName::try_from(host).is_err() {
             return Err(AddressError::Host);
         }
@@ -60,8 +62,16 @@ impl FromStr for Address {
                 _ => return Err(AddressError::Option),
             }
         }
-        let port = |text: &str| (text != "off").then(|| text.parse().map_err(|_| AddressError::Port)).transpose();
-        Ok(Self { host: host.to_owned(), http: port(http.unwrap_or("80"))?, https: port(https.unwrap_or("443"))? })
+        let port = |text: &str| {
+            (text != "off")
+                .then(|| text.parse().map_err(|_| AddressError::Port))
+                .transpose()
+        };
+        Ok(Self {
+            host: host.to_owned(),
+            http: port(http.unwrap_or("80"))?,
+            https: port(https.unwrap_or("443"))?,
+        })
     }
 }
 
@@ -90,7 +100,15 @@ mod tests {
 
     #[test]
     fn rejects_urls_and_ports_without_a_scheme() {
-        for text in ["", "192.0.2.1:80", "[::1]:80", "https://lb.example", "user@lb.example", "192.0.2", "[a]"] {
+        for text in [
+            "",
+            "192.0.2.1:80",
+            "[::1]:80",
+            "https://lb.example",
+            "user@lb.example",
+            "192.0.2",
+            "[a]",
+        ] {
             assert_eq!(text.parse::<Address>(), Err(AddressError::Host), "{text}");
         }
         for text in ["a,80", "a,", "a,ftp=21", "a,http=1,http=2"] {

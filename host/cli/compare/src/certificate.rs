@@ -11,21 +11,33 @@ const MAX_NAMES_BYTES: usize = 120;
 /// Returns a text that is equal for two certificates if clients of `host` treat them alike.
 pub(crate) fn describe(der: &CertificateDer<'_>, host: &str) -> String {
     let fields = CertificateFields::parse(der);
-    let subject = fields.as_ref().and_then(CertificateFields::common_name).unwrap_or_default();
+    let subject = fields
+        .as_ref()
+        .and_then(CertificateFields::common_name)
+        .unwrap_or_default();
     let parsed = EndEntityCert::try_from(der);
     let names: Vec<&str> = parsed.iter().flat_map(|parsed| parsed.valid_dns_names()).collect();
-    let is_for_host = names.iter().copied().chain([subject.as_str()]).any(|name| covers(name, host));
+    let is_for_host = names
+        .iter()
+        .copied()
+        .chain([subject.as_str()])
+        .any(|name| covers(name, host));
     // Each controller, and often each of its pods, generates its own.
     if !is_for_host && fields.as_ref().is_some_and(CertificateFields::is_self_issued) {
         return "a self-signed certificate for another name".to_owned();
     }
     let names = truncate(&join(names, " "), MAX_NAMES_BYTES);
-    format!("SHA-256 {}, CN={subject}, names [{names}]", hex::encode(digest(&SHA256, der)))
+    format!(
+        "SHA-256 {}, CN={subject}, names [{names}]",
+        hex::encode(digest(&SHA256, der))
+    )
 }
 
 fn covers(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.") {
-        Some(domain) => host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain)),
+        Some(domain) => host
+            .split_once('.')
+            .is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain)),
         None => name.eq_ignore_ascii_case(host),
     }
 }
@@ -35,7 +47,11 @@ mod tests {
     use super::*;
 
     fn self_signed(name: &str) -> CertificateDer<'static> {
-        rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert.der().clone()
+        rcgen::generate_simple_self_signed([name.to_owned()])
+            .unwrap()
+            .cert
+            .der()
+            .clone()
     }
 
     #[test]

@@ -53,20 +53,34 @@ impl ControllerClient {
         limit: Duration,
     ) -> Result<Self, ConnectError> {
         let mut sockets = BTreeMap::new();
-        for (scheme, port) in schemes.iter().filter_map(|scheme| Some((*scheme, address.port(*scheme)?))) {
+        for (scheme, port) in schemes
+            .iter()
+            .filter_map(|scheme| Some((*scheme, address.port(*scheme)?)))
+        {
             let found = first_reachable(&address.host, port, limit).await;
-            let error = |source| ConnectError { host: address.host.clone(), port, scheme: scheme.name(), source };
+            let error = |source| ConnectError {
+                host: address.host.clone(),
+                port,
+                scheme: scheme.name(),
+                source,
+            };
             sockets.insert(scheme, found.map_err(error)?);
         }
         let mut pace = interval(spacing);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ok(Self { sockets, pace: Mutex::new(pace), timeout: limit })
+        Ok(Self {
+            sockets,
+            pace: Mutex::new(pace),
+            timeout: limit,
+        })
     }
 
     /// Sends a request when the rate limit allows. The outer error means that the controller is unreachable.
     pub(crate) async fn send(&self, request: &ComparisonRequest) -> Result<Result<Response, Failure>, ConnectError> {
         let stream = self.connect(request.scheme).await?;
-        Ok(timeout(self.timeout, exchange(stream, request)).await.unwrap_or(Err(Failure::Timeout)))
+        Ok(timeout(self.timeout, exchange(stream, request))
+            .await
+            .unwrap_or(Err(Failure::Timeout)))
     }
 
     async fn connect(&self, scheme: Scheme) -> Result<TcpStream, ConnectError> {
@@ -82,7 +96,12 @@ impl ControllerClient {
                 Err(source) => {
                     let host = socket.ip().to_string();
                     let port = socket.port();
-                    return Err(ConnectError { host, port, scheme: scheme.name(), source });
+                    return Err(ConnectError {
+                        host,
+                        port,
+                        scheme: scheme.name(),
+                        source,
+                    });
                 }
             }
         }
@@ -108,10 +127,17 @@ async fn exchange(stream: TcpStream, request: &ComparisonRequest) -> Result<Resp
     let _ = stream.set_nodelay(true);
     if request.scheme == Scheme::Http {
         let head = send_http1(stream, request).await.ok_or(Failure::Closed)?;
-        return Ok(Response { head, protocol: Protocol::Http1, certificate: None });
+        return Ok(Response {
+            head,
+            protocol: Protocol::Http1,
+            certificate: None,
+        });
     }
     let name = ServerName::try_from(request.host.clone()).map_err(|_| Failure::Handshake)?;
-    let stream = tls::connector(request.protocol).connect(name, stream).await.map_err(|_| Failure::Handshake)?;
+    let stream = tls::connector(request.protocol)
+        .connect(name, stream)
+        .await
+        .map_err(|_| Failure::Handshake)?;
     let session = stream.get_ref().1;
     let certificate = session.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.map(|der| certificate::describe(der, &request.host));
@@ -120,16 +146,29 @@ async fn exchange(stream: TcpStream, request: &ComparisonRequest) -> Result<Resp
     } else {
         (Protocol::Http1, send_http1(stream, request).await)
     };
-    Ok(Response { head: head.ok_or(Failure::Closed)?, protocol, certificate })
+    Ok(Response {
+        head: head.ok_or(Failure::Closed)?,
+        protocol,
+        certificate,
+    })
 }
 
 async fn send_http1(stream: impl AsyncRead + AsyncWrite + Unpin, request: &ComparisonRequest) -> Option<Parts> {
     let outgoing = outgoing(request).uri(&request.path).header(header::HOST, &request.host);
     let outgoing = outgoing.body(Empty::<Bytes>::new()).ok()?;
     let mut builder = http1::Builder::new();
-    builder.title_case_headers(true).max_buf_size(MAX_HEAD_BYTES as usize).max_headers(MAX_HEADERS);
+    builder
+        .title_case_headers(true)
+        .max_buf_size(MAX_HEAD_BYTES as usize)
+        .max_headers(MAX_HEADERS);
     let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
-    Some(drive(connection, sender.send_request(outgoing)).await.ok()?.into_parts().0)
+    Some(
+        drive(connection, sender.send_request(outgoing))
+            .await
+            .ok()?
+            .into_parts()
+            .0,
+    )
 }
 
 async fn send_http2(stream: impl AsyncRead + AsyncWrite + Unpin, request: &ComparisonRequest) -> Option<Parts> {
@@ -143,8 +182,13 @@ async fn send_http2(stream: impl AsyncRead + AsyncWrite + Unpin, request: &Compa
 
 fn outgoing(request: &ComparisonRequest) -> http::request::Builder {
     let builder = http::Request::builder().method(request.method.name());
-    let builder = builder.header(header::USER_AGENT, USER_AGENT).header(header::ACCEPT, "*/*");
-    request.origin.iter().fold(builder, |builder, origin| builder.header(header::ORIGIN, origin))
+    let builder = builder
+        .header(header::USER_AGENT, USER_AGENT)
+        .header(header::ACCEPT, "*/*");
+    request
+        .origin
+        .iter()
+        .fold(builder, |builder, origin| builder.header(header::ORIGIN, origin))
 }
 
 /// Polls a connection until its response is ready. A connection that has closed may still have delivered one.

@@ -37,12 +37,17 @@ impl RepeatedResponses {
             // Other headers are a consequence of another status.
             aspects.retain(|aspect| matches!(aspect, Aspect::Status | Aspect::Certificate | Aspect::Protocol));
         }
-        let compared = aspects.into_iter().filter(|aspect| !ignored.contains(aspect)).map(|aspect| AspectDifference {
-            aspect: aspect.clone(),
-            old: values(&self.old, aspect),
-            new: values(&self.new, aspect),
-        });
-        compared.filter(|difference| difference.old.union(&difference.new).count() > 1).collect()
+        let compared = aspects
+            .into_iter()
+            .filter(|aspect| !ignored.contains(aspect))
+            .map(|aspect| AspectDifference {
+                aspect: aspect.clone(),
+                old: values(&self.old, aspect),
+                new: values(&self.new, aspect),
+            });
+        compared
+            .filter(|difference| difference.old.union(&difference.new).count() > 1)
+            .collect()
     }
 }
 
@@ -57,16 +62,25 @@ impl AspectDifference {
 
 pub(crate) fn values(observations: &[ResponseValues], aspect: &Aspect) -> BTreeSet<Option<String>> {
     let texts: Option<Vec<&str>> = observations.iter().map(|observation| observation.get(aspect)).collect();
-    match texts.filter(|_| matches!(aspect, Aspect::Location | Aspect::Header(_))).and_then(|text| mask_random(&text)) {
+    match texts
+        .filter(|_| matches!(aspect, Aspect::Location | Aspect::Header(_)))
+        .and_then(|text| mask_random(&text))
+    {
         Some(masked) => [Some(masked)].into(),
-        None => observations.iter().map(|observation| observation.get(aspect).map(str::to_owned)).collect(),
+        None => observations
+            .iter()
+            .map(|observation| observation.get(aspect).map(str::to_owned))
+            .collect(),
     }
 }
 
 /// Replaces the words that are new in every text, such as the `state` of a login redirect, with `*`. Returns `None` if
 /// the texts vary in another way.
 fn mask_random(texts: &[&str]) -> Option<String> {
-    let words: Vec<Vec<&str>> = texts.iter().map(|text| text.split_inclusive(SEPARATORS).collect()).collect();
+    let words: Vec<Vec<&str>> = texts
+        .iter()
+        .map(|text| text.split_inclusive(SEPARATORS).collect())
+        .collect();
     if texts.len() < ROUNDS_TO_DETECT_RANDOM || words.iter().any(|other| other.len() != words[0].len()) {
         return None;
     }
@@ -82,10 +96,15 @@ fn mask_random(texts: &[&str]) -> Option<String> {
             return None;
         }
         // Keep the name of a parameter, or else the constant start of a path or cookie name.
-        let ends = word.find('=').into_iter().chain(word.rmatch_indices(['/', '.', '-', '_']).map(|(end, _)| end));
+        let ends = word
+            .find('=')
+            .into_iter()
+            .chain(word.rmatch_indices(['/', '.', '-', '_']).map(|(end, _)| end));
         let mut prefixes = ends.map(|end| &word[..=end]);
         masked.push_str(
-            prefixes.find(|prefix| variants.iter().all(|variant| variant.starts_with(prefix))).unwrap_or_default(),
+            prefixes
+                .find(|prefix| variants.iter().all(|variant| variant.starts_with(prefix)))
+                .unwrap_or_default(),
         );
         masked.push('*');
         masked.extend(word.chars().last().filter(|last| SEPARATORS.contains(last)));

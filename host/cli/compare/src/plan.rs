@@ -60,15 +60,21 @@ struct IngressManifest<'a> {
 const SAMPLE: &str = "haptic-compare";
 /// The host for rules without one. RFC 2606 reserves its top-level domain.
 const UNKNOWN_HOST: &str = "haptic-compare.invalid";
-const TRANSPORTS: [(Scheme, Protocol); 3] =
-    [(Scheme::Http, Protocol::Http1), (Scheme::Https, Protocol::Http1), (Scheme::Https, Protocol::Http2)];
+const TRANSPORTS: [(Scheme, Protocol); 3] = [
+    (Scheme::Http, Protocol::Http1),
+    (Scheme::Https, Protocol::Http1),
+    (Scheme::Https, Protocol::Http2),
+];
 
 // === impl RequestPlan ===
 
 impl RequestPlan {
     /// Adds the requests for an Ingress.
     pub fn add(&mut self, namespace: &str, value: &Value) {
-        let ingress = IngressManifest { name: format!("{namespace}/{}", text(&value["metadata"]["name"])), value };
+        let ingress = IngressManifest {
+            name: format!("{namespace}/{}", text(&value["metadata"]["name"])),
+            value,
+        };
         let spec = &value["spec"];
         self.ingresses += 1;
         let mut roots: Vec<String> = Vec::new();
@@ -80,7 +86,12 @@ impl RequestPlan {
                 self.add_path(&ingress, host, path);
             }
         }
-        roots.extend(items(&spec["tls"]).iter().flat_map(|tls| items(&tls["hosts"])).map(|host| text(host).to_owned()));
+        roots.extend(
+            items(&spec["tls"])
+                .iter()
+                .flat_map(|tls| items(&tls["hosts"]))
+                .map(|host| text(host).to_owned()),
+        );
         roots.extend(ingress.listed("server-alias").map(str::to_owned));
         if spec["defaultBackend"].is_object() || spec["backend"].is_object() {
             roots.push(String::new());
@@ -101,14 +112,27 @@ impl RequestPlan {
     pub(crate) fn requests(&self) -> impl Iterator<Item = (ComparisonRequest, &BTreeSet<String>)> {
         self.targets.iter().flat_map(|(HostAndPath { host, path }, target)| {
             let heads = target.origins.iter().map(|origin| (Method::Head, Some(origin)));
-            [(Method::Get, None)].into_iter().chain(heads).flat_map(move |(method, origin)| {
-                TRANSPORTS.map(|(scheme, protocol)| {
-                    let host = host.clone();
-                    let path = path.clone();
-                    let origin = origin.cloned();
-                    (ComparisonRequest { host, path, method, scheme, protocol, origin }, &target.ingresses)
+            [(Method::Get, None)]
+                .into_iter()
+                .chain(heads)
+                .flat_map(move |(method, origin)| {
+                    TRANSPORTS.map(|(scheme, protocol)| {
+                        let host = host.clone();
+                        let path = path.clone();
+                        let origin = origin.cloned();
+                        (
+                            ComparisonRequest {
+                                host,
+                                path,
+                                method,
+                                scheme,
+                                protocol,
+                                origin,
+                            },
+                            &target.ingresses,
+                        )
+                    })
                 })
-            })
         })
     }
 
@@ -116,9 +140,17 @@ impl RequestPlan {
         let Some(host) = sample_host(declared_host) else { return };
         let samples = SamplePaths::for_path(text(&path["path"]), ingress.path_syntax(path));
         if samples.matching.is_empty() {
-            self.skip(ingress, declared_host, text(&path["path"]), "found no request path that matches it");
+            self.skip(
+                ingress,
+                declared_host,
+                text(&path["path"]),
+                "found no request path that matches it",
+            );
         }
-        for (paths, role) in [(samples.matching, PathRole::Declared), (samples.neighbours, PathRole::Neighbour)] {
+        for (paths, role) in [
+            (samples.matching, PathRole::Declared),
+            (samples.neighbours, PathRole::Neighbour),
+        ] {
             for path in paths {
                 self.insert(ingress, &host, path, role);
             }
@@ -126,9 +158,18 @@ impl RequestPlan {
     }
 
     fn insert(&mut self, ingress: &IngressManifest<'_>, host: &str, path: String, role: PathRole) {
-        let target = self.targets.entry(HostAndPath { host: host.to_owned(), path }).or_default();
+        let target = self
+            .targets
+            .entry(HostAndPath {
+                host: host.to_owned(),
+                path,
+            })
+            .or_default();
         if role > target.role {
-            *target = PlannedRequests { role, ..PlannedRequests::default() };
+            *target = PlannedRequests {
+                role,
+                ..PlannedRequests::default()
+            };
         }
         if role == target.role {
             target.ingresses.insert(ingress.name.clone());
@@ -155,11 +196,16 @@ impl IngressManifest<'_> {
     /// Returns the value of an annotation with any controller's prefix.
     fn annotation(&self, name: &str) -> Option<&str> {
         let mut annotations = self.value["metadata"]["annotations"].as_object()?.iter();
-        annotations.find(|(key, _)| key.rsplit('/').next() == Some(name)).and_then(|(_, value)| value.as_str())
+        annotations
+            .find(|(key, _)| key.rsplit('/').next() == Some(name))
+            .and_then(|(_, value)| value.as_str())
     }
 
     fn listed(&self, name: &str) -> impl Iterator<Item = &str> {
-        self.annotation(name).unwrap_or_default().split([',', ' ', '\n']).filter(|item| !item.is_empty())
+        self.annotation(name)
+            .unwrap_or_default()
+            .split([',', ' ', '\n'])
+            .filter(|item| !item.is_empty())
     }
 
     fn path_syntax(&self, path: &Value) -> PathSyntax {
@@ -177,12 +223,17 @@ impl IngressManifest<'_> {
 
     fn www_counterpart(&self, host: &str) -> Option<String> {
         let applies = self.annotation("from-to-www-redirect") == Some("true") && DnsName::try_from(host).is_ok();
-        applies.then(|| host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned))
+        applies.then(|| {
+            host.strip_prefix("www.")
+                .map_or_else(|| format!("www.{host}"), str::to_owned)
+        })
     }
 
     fn allowed_origin(&self) -> Option<String> {
         let is_origin = |text: &&str| text.contains("://") && text.bytes().all(|byte| byte.is_ascii_graphic());
-        self.listed("cors-allow-origin").find(is_origin).map(|origin| origin.replace('*', SAMPLE))
+        self.listed("cors-allow-origin")
+            .find(is_origin)
+            .map(|origin| origin.replace('*', SAMPLE))
     }
 }
 
@@ -193,7 +244,9 @@ fn sample_host(host: &str) -> Option<String> {
         Some(domain) => format!("{SAMPLE}.{domain}"),
         None => host.to_owned(),
     };
-    DnsName::try_from(sample.as_str()).is_ok().then(|| sample.to_ascii_lowercase())
+    DnsName::try_from(sample.as_str())
+        .is_ok()
+        .then(|| sample.to_ascii_lowercase())
 }
 
 #[cfg(test)]

@@ -81,8 +81,10 @@ impl ComparisonReport {
     }
 
     pub(crate) fn new(plan: &RequestPlan, settings: &ComparisonSettings, excluded: &[Scheme]) -> Self {
-        let mut notes: Vec<_> =
-            excluded.iter().map(|method| format!("No {} requests were sent.", method.name())).collect();
+        let mut notes: Vec<_> = excluded
+            .iter()
+            .map(|method| format!("No {} requests were sent.", method.name()))
+            .collect();
         if settings.old == settings.new {
             notes.push("The two addresses are the same.".to_owned());
         }
@@ -92,7 +94,10 @@ impl ComparisonReport {
         Self {
             old: settings.old.to_string(),
             new: settings.new.to_string(),
-            summary: ComparisonSummary { ingresses: plan.ingresses, ..ComparisonSummary::default() },
+            summary: ComparisonSummary {
+                ingresses: plan.ingresses,
+                ..ComparisonSummary::default()
+            },
             skipped: plan.skipped.iter().cloned().collect(),
             notes,
             ..Self::default()
@@ -107,10 +112,21 @@ impl ComparisonReport {
         differences: Vec<AspectDifference>,
     ) {
         let verdict = |difference: &AspectDifference| {
-            if difference.is_consistent() { RequestVerdict::Different } else { RequestVerdict::Unstable }
+            if difference.is_consistent() {
+                RequestVerdict::Different
+            } else {
+                RequestVerdict::Unstable
+            }
         };
-        let mut found: Vec<_> = differences.into_iter().map(|difference| (verdict(&difference), difference)).collect();
-        let status = rounds.old.iter().chain(&rounds.new).find_map(|observation| observation.status);
+        let mut found: Vec<_> = differences
+            .into_iter()
+            .map(|difference| (verdict(&difference), difference))
+            .collect();
+        let status = rounds
+            .old
+            .iter()
+            .chain(&rounds.new)
+            .find_map(|observation| observation.status);
         self.summary.requests += 1;
         match (found.iter().map(|(verdict, _)| *verdict).min(), status) {
             (Some(RequestVerdict::Different), _) => self.summary.different += 1,
@@ -123,14 +139,24 @@ impl ComparisonReport {
                 self.summary.unanswered += 1;
                 let old = values(&rounds.old, &Aspect::Status);
                 let new = values(&rounds.new, &Aspect::Status);
-                found.push((RequestVerdict::Unanswered, AspectDifference { aspect: Aspect::Status, old, new }));
+                found.push((
+                    RequestVerdict::Unanswered,
+                    AspectDifference {
+                        aspect: Aspect::Status,
+                        old,
+                        new,
+                    },
+                ));
             }
         }
         for (verdict, difference) in found {
             let group = self.groups.entry((verdict, cause(&difference, request)));
             let group = group.or_insert_with(|| DifferenceGroup::new(&difference, rounds));
             group.ingresses.extend(ingresses.iter().cloned());
-            group.requests.push(ReportedRequest { request: request.clone(), ingresses: ingresses.clone() });
+            group.requests.push(ReportedRequest {
+                request: request.clone(),
+                ingresses: ingresses.clone(),
+            });
         }
     }
 
@@ -176,7 +202,11 @@ fn cause(difference: &AspectDifference, request: &ComparisonRequest) -> AspectDi
     {
         let words = |text: &str| -> Vec<String> {
             let text = text.replace(&request.host, "HOST");
-            let text = if request.path == "/" { text } else { text.replace(&request.path, "/") };
+            let text = if request.path == "/" {
+                text
+            } else {
+                text.replace(&request.path, "/")
+            };
             text.split(['/', '?', '&']).map(str::to_owned).collect()
         };
         let old = words(&old);

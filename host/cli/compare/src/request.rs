@@ -49,7 +49,9 @@ impl ComparisonRequest {
 impl fmt::Display for ComparisonRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {}", self.method.name(), self.url(), self.protocol.name())?;
-        self.origin.iter().try_for_each(|origin| write!(f, " with Origin {origin}"))
+        self.origin
+            .iter()
+            .try_for_each(|origin| write!(f, " with Origin {origin}"))
     }
 }
 

@@ -77,9 +77,18 @@ const ONLY_ON_SUCCESS: [&str; 2] = ["cache-control", "content-type"];
 impl ResponseValues {
     /// Reads the standard aspects and the `extra` headers.
     pub(crate) fn new(request: &ComparisonRequest, result: Result<Response, Failure>, extra: &[Aspect]) -> Self {
-        let Response { head, protocol, certificate } = match result {
+        let Response {
+            head,
+            protocol,
+            certificate,
+        } = match result {
             Ok(response) => response,
-            Err(failure) => return Self { status: None, values: [(Aspect::Status, failure.to_string())].into() },
+            Err(failure) => {
+                return Self {
+                    status: None,
+                    values: [(Aspect::Status, failure.to_string())].into(),
+                };
+            }
         };
         let lines = |name: &str| -> Vec<String> {
             head.headers
@@ -94,10 +103,13 @@ impl ResponseValues {
         ]);
         values.extend(certificate.map(|text| (Aspect::Certificate, text)));
         values.extend(
-            lines(header::LOCATION.as_str()).first().map(|location| (Aspect::Location, absolute(location, request))),
+            lines(header::LOCATION.as_str())
+                .first()
+                .map(|location| (Aspect::Location, absolute(location, request))),
         );
-        let standard =
-            HEADERS.into_iter().filter(|header| head.status.is_success() || !ONLY_ON_SUCCESS.contains(&header.0));
+        let standard = HEADERS
+            .into_iter()
+            .filter(|header| head.status.is_success() || !ONLY_ON_SUCCESS.contains(&header.0));
         let extra = extra.iter().filter_map(|aspect| match aspect {
             Aspect::Header(name) => Some((name.as_str(), verbatim as Normalise)),
             _ => None,
@@ -109,7 +121,10 @@ impl ResponseValues {
         };
         standard.for_each(|(name, normalise)| read(name, normalise));
         extra.for_each(|(name, normalise)| read(name, normalise));
-        Self { status: Some(head.status.as_u16()), values }
+        Self {
+            status: Some(head.status.as_u16()),
+            values,
+        }
     }
 
     pub(crate) fn get(&self, aspect: &Aspect) -> Option<&str> {
@@ -163,18 +178,28 @@ fn absolute(location: &str, request: &ComparisonRequest) -> String {
     let scheme = request.scheme.name();
     let host = &request.host;
     let path = &request.path;
-    let url = match location.find([':', '/', '?', '#']).map(|index| location.split_at(index)) {
+    let url = match location
+        .find([':', '/', '?', '#'])
+        .map(|index| location.split_at(index))
+    {
         Some((_, rest)) if rest.starts_with(':') => location.to_owned(),
         Some(("", rest)) if rest.starts_with("//") => format!("{scheme}:{location}"),
         Some(("", rest)) if rest.starts_with('/') => format!("{scheme}://{host}{location}"),
         Some(("", _)) => format!("{scheme}://{host}{path}{location}"),
-        _ => format!("{scheme}://{host}{}/{location}", path.rsplit_once('/').unwrap_or_default().0),
+        _ => format!(
+            "{scheme}://{host}{}/{location}",
+            path.rsplit_once('/').unwrap_or_default().0
+        ),
     };
-    let Some((scheme, rest)) = url.split_once("://") else { return url };
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return url;
+    };
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let scheme = scheme.to_ascii_lowercase();
     let authority = authority.to_ascii_lowercase();
-    let authority = authority.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(&authority);
+    let authority = authority
+        .strip_suffix(if scheme == "https" { ":443" } else { ":80" })
+        .unwrap_or(&authority);
     format!("{scheme}://{authority}/{}", rest.strip_prefix('/').unwrap_or(rest))
 }
 
@@ -183,16 +208,27 @@ fn verbatim(lines: &[String]) -> String {
 }
 
 fn unordered(lines: &[String]) -> String {
-    let items = lines.iter().flat_map(|line| line.split([',', ';'])).map(|item| item.trim().to_ascii_lowercase());
+    let items = lines
+        .iter()
+        .flat_map(|line| line.split([',', ';']))
+        .map(|item| item.trim().to_ascii_lowercase());
     sorted(items.filter(|item| !item.is_empty()))
 }
 
 fn cookie_names(lines: &[String]) -> String {
-    sorted(lines.iter().map(|line| line.split(['=', ';']).next().unwrap_or_default().trim().to_owned()))
+    sorted(
+        lines
+            .iter()
+            .map(|line| line.split(['=', ';']).next().unwrap_or_default().trim().to_owned()),
+    )
 }
 
 fn schemes(lines: &[String]) -> String {
-    sorted(lines.iter().map(|line| line.split([' ', ',']).next().unwrap_or_default().to_ascii_lowercase()))
+    sorted(
+        lines
+            .iter()
+            .map(|line| line.split([' ', ',']).next().unwrap_or_default().to_ascii_lowercase()),
+    )
 }
 
 fn sorted(items: impl Iterator<Item = String>) -> String {
@@ -216,8 +252,17 @@ mod tests {
             protocol: Protocol::Http1,
             origin: None,
         };
-        for location in ["y?a=:", "/app/y?a=:", "//a.example/app/y?a=:", "HTTPS://A.example:443/app/y?a=:"] {
-            assert_eq!(absolute(location, &request), "https://a.example/app/y?a=:", "{location}");
+        for location in [
+            "y?a=:",
+            "/app/y?a=:",
+            "//a.example/app/y?a=:",
+            "HTTPS://A.example:443/app/y?a=:",
+        ] {
+            assert_eq!(
+                absolute(location, &request),
+                "https://a.example/app/y?a=:",
+                "{location}"
+            );
         }
         assert_eq!(absolute("?a", &request), "https://a.example/app/x?a");
         assert_eq!(absolute("https://b.example:80", &request), "https://b.example:80/");

@@ -64,20 +64,35 @@ pub async fn compare(
     progress: impl Fn(usize, usize),
 ) -> Result<ComparisonReport, CompareError> {
     let is_compared = |aspect: &Aspect| aspect.is_standard() || settings.headers.contains(aspect);
-    if let Some(aspect) = settings.ignored.iter().find(|ignored| **ignored == Aspect::Status || !is_compared(ignored)) {
+    if let Some(aspect) = settings
+        .ignored
+        .iter()
+        .find(|ignored| **ignored == Aspect::Status || !is_compared(ignored))
+    {
         return Err(CompareError::NotIgnorable(aspect.clone()));
     }
     let has_port = |scheme: &Scheme| settings.old.port(*scheme).and(settings.new.port(*scheme)).is_some();
     let (schemes, excluded): (Vec<_>, Vec<_>) = [Scheme::Http, Scheme::Https].into_iter().partition(has_port);
-    let requests: Vec<_> = plan.requests().filter(|(request, _)| has_port(&request.scheme)).collect();
+    let requests: Vec<_> = plan
+        .requests()
+        .filter(|(request, _)| has_port(&request.scheme))
+        .collect();
     if requests.is_empty() {
-        return Err(if schemes.is_empty() { CompareError::NoScheme } else { CompareError::NoRequest });
+        return Err(if schemes.is_empty() {
+            CompareError::NoScheme
+        } else {
+            CompareError::NoRequest
+        });
     }
     let comparison = &Comparison::open(settings, &schemes).await?;
     let mut report = ComparisonReport::new(plan, settings, &excluded);
     let mut responding = BTreeSet::new();
-    let repeated = stream::iter(&requests)
-        .map(async |(request, ingresses)| comparison.repeat(request).await.map(|rounds| (request, ingresses, rounds)));
+    let repeated = stream::iter(&requests).map(async |(request, ingresses)| {
+        comparison
+            .repeat(request)
+            .await
+            .map(|rounds| (request, ingresses, rounds))
+    });
     let mut results = repeated.buffered(CONCURRENT_REQUESTS);
     while let Some((request, ingresses, rounds)) = results.try_next().await? {
         for (side, observations) in [("old", &rounds.old), ("new", &rounds.new)] {
@@ -90,7 +105,10 @@ pub async fn compare(
     }
     let mut ports = schemes.iter().flat_map(|scheme| [("old", *scheme), ("new", *scheme)]);
     if let Some((side, scheme)) = ports.find(|port| !responding.contains(port)) {
-        return Err(CompareError::Silent { side, scheme: scheme.name() });
+        return Err(CompareError::Silent {
+            side,
+            scheme: scheme.name(),
+        });
     }
     if report.summary.same + report.summary.different == 0 {
         return Err(CompareError::NothingCompared);
@@ -109,13 +127,21 @@ impl<'a> Comparison<'a> {
         };
         let old = open("old", &settings.old).await?;
         let new = open("new", &settings.new).await?;
-        Ok(Self { settings, old, new, confirmed: Mutex::default() })
+        Ok(Self {
+            settings,
+            old,
+            new,
+            confirmed: Mutex::default(),
+        })
     }
 
     /// Sends a request to both controllers until they agree or their differences are confirmed.
     async fn repeat(&self, request: &ComparisonRequest) -> Result<RepeatedResponses, CompareError> {
         let observe = async |side, client: &ControllerClient| {
-            let result = client.send(request).await.map_err(|error| CompareError::Unreachable(side, error))?;
+            let result = client
+                .send(request)
+                .await
+                .map_err(|error| CompareError::Unreachable(side, error))?;
             Ok::<_, CompareError>(ResponseValues::new(request, result, &self.settings.headers))
         };
         let mut rounds = RepeatedResponses::default();
@@ -128,7 +154,10 @@ impl<'a> Comparison<'a> {
             let mut confirmed = self.confirmed.lock();
             if round == MAX_ROUNDS {
                 confirmed.extend(differences);
-            } else if differences.iter().all(|difference| round > 1 && confirmed.contains(difference)) {
+            } else if differences
+                .iter()
+                .all(|difference| round > 1 && confirmed.contains(difference))
+            {
                 break;
             }
         }

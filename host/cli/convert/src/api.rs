@@ -211,7 +211,13 @@ impl ObjectReference {
             _ => GATEWAY_GROUP,
         };
         let namespace = Some(target.namespace.clone()).filter(|namespace| namespace != from);
-        Self { group, kind, name: target.name.clone(), namespace, port: None }
+        Self {
+            group,
+            kind,
+            name: target.name.clone(),
+            namespace,
+            port: None,
+        }
     }
 
     fn local(kind: &'static str, name: &str) -> Self {
@@ -223,7 +229,13 @@ impl ObjectReference {
 
 impl BackendRef {
     pub(crate) fn new(service: &str, port: u64) -> Self {
-        Self { service: ObjectReference { port: Some(port), ..ObjectReference::local("Service", service) }, weight: 1 }
+        Self {
+            service: ObjectReference {
+                port: Some(port),
+                ..ObjectReference::local("Service", service)
+            },
+            weight: 1,
+        }
     }
 }
 
@@ -231,19 +243,29 @@ impl BackendRef {
 
 impl Filter {
     pub(crate) fn policy(name: &str) -> Self {
-        Self::ExtensionRef { extension_ref: ObjectReference::local(POLICY_KIND, name) }
+        Self::ExtensionRef {
+            extension_ref: ObjectReference::local(POLICY_KIND, name),
+        }
     }
 
     /// Returns whether its rule must have exactly one match.
     pub(crate) fn replaces_prefix(&self) -> bool {
         matches!(
             self,
-            Self::UrlRewrite { url_rewrite: Rewrite { path: Some(PathEdit::ReplacePrefixMatch { .. }), .. } }
+            Self::UrlRewrite {
+                url_rewrite: Rewrite {
+                    path: Some(PathEdit::ReplacePrefixMatch { .. }),
+                    ..
+                }
+            }
         )
     }
 
     pub(crate) fn fits_grpc_route(&self) -> bool {
-        !matches!(self, Self::RequestRedirect { .. } | Self::UrlRewrite { .. } | Self::Cors { .. })
+        !matches!(
+            self,
+            Self::RequestRedirect { .. } | Self::UrlRewrite { .. } | Self::Cors { .. }
+        )
     }
 }
 
@@ -253,6 +275,8 @@ impl Namespaces {
     pub(crate) fn named<'a>(names: impl IntoIterator<Item = &'a String>) -> Self {
         let expression =
             json!({ "key": "kubernetes.io/metadata.name", "operator": "In", "values": Vec::from_iter(names) });
-        Self::Selector { selector: json!({ "matchExpressions": [expression] }) }
+        Self::Selector {
+            selector: json!({ "matchExpressions": [expression] }),
+        }
     }
 }

@@ -94,16 +94,31 @@ impl<'a> SafetyCheck<'a> {
     ) -> anyhow::Result<Self> {
         let hosts = HostIndex::new(sources);
         let probes = probes::all(sources, installation, &hosts);
-        let inputs = probes.iter().map(|probe| (probe, probe.input(RandomOrder::Original, None)));
+        let inputs = probes
+            .iter()
+            .map(|probe| (probe, probe.input(RandomOrder::Original, None)));
         let effects = cluster.observe(&MigrationState::default(), batches(inputs))?.effects;
-        let by_name: BTreeMap<_, _> = sources.iter().map(|source| source.ingress.name.to_string()).zip(0..).collect();
+        let by_name: BTreeMap<_, _> = sources
+            .iter()
+            .map(|source| source.ingress.name.to_string())
+            .zip(0..)
+            .collect();
         let may_deny: Vec<_> = sources.iter().map(|source| source.outline.may_deny()).collect();
         let request = |(probe, before): (Probe, RequestEffects)| {
             let ingress: Option<usize> = by_name.get(&before.route).copied();
             let is_guarded = before.has_access_control() || ingress.is_some_and(|index| may_deny[index]);
-            BaselineRequest { probe, before, ingress, is_guarded }
+            BaselineRequest {
+                probe,
+                before,
+                ingress,
+                is_guarded,
+            }
         };
-        Ok(Self { installation, hosts, requests: probes.into_iter().zip(effects).map(request).collect() })
+        Ok(Self {
+            installation,
+            hosts,
+            requests: probes.into_iter().zip(effects).map(request).collect(),
+        })
     }
 
     pub(crate) fn request_count(&self) -> usize {
@@ -142,21 +157,37 @@ impl<'a> SafetyCheck<'a> {
         output: &GeneratedObjects,
         cluster: &mut dyn ClusterSimulator,
     ) -> anyhow::Result<Rejections> {
-        let deleted = sources.iter().filter(|source| source.is_converted).map(|source| &source.ingress.name).collect();
+        let deleted = sources
+            .iter()
+            .filter(|source| source.is_converted)
+            .map(|source| &source.ingress.name)
+            .collect();
         let is_affected = |request: &&BaselineRequest| !self.hosts.converted(sources, &request.probe.host).is_empty();
         let requests: Vec<_> = self.requests.iter().filter(is_affected).collect();
         let inputs = requests.iter().map(|BaselineRequest { probe, ingress, .. }| {
             let has_moved = ingress.is_some_and(|index| sources[index].is_converted);
-            let order = if has_moved { RandomOrder::Reversed } else { RandomOrder::Original };
+            let order = if has_moved {
+                RandomOrder::Reversed
+            } else {
+                RandomOrder::Original
+            };
             (probe, probe.input(order, self.socket(output, probe).as_deref()))
         });
-        let SimulationResult { effects, findings } =
-            cluster.observe(&MigrationState { applied: output.objects().collect(), deleted }, batches(inputs))?;
+        let SimulationResult { effects, findings } = cluster.observe(
+            &MigrationState {
+                applied: output.objects().collect(),
+                deleted,
+            },
+            batches(inputs),
+        )?;
         self.record_findings(sources, output, findings);
         let mut rejections = Rejections::new();
         for (request, mut after) in requests.into_iter().zip(effects) {
             let candidates = self.hosts.closest_converted(sources, &request.probe.host);
-            let owner = request.ingress.filter(|index| sources[*index].is_converted).unwrap_or(candidates[0]);
+            let owner = request
+                .ingress
+                .filter(|index| sources[*index].is_converted)
+                .unwrap_or(candidates[0]);
             if after.remove_stream_timeout(&request.before) {
                 let note = "a stream of a GRPCRoute may be idle for as long as the setting tunnel_timeout";
                 sources[owner].attempt_remarks.notes.insert(note.to_owned());
@@ -207,22 +238,42 @@ impl<'a> SafetyCheck<'a> {
                 && !self.hosts.converted(sources, host).is_empty()
         };
         let requests: Vec<_> = self.requests.iter().filter(is_at_risk).collect();
-        let groups = stages::groups(requests.iter().map(|request| self.hosts.converted(sources, &request.probe.host)));
+        let groups = stages::groups(
+            requests
+                .iter()
+                .map(|request| self.hosts.converted(sources, &request.probe.host)),
+        );
         let mut exposed: BTreeMap<usize, Vec<ExposedRequest<'_>>> = BTreeMap::new();
         for stage in 0..groups.stage_count() {
             let deleted = groups.deleted(stage);
             let find_group =
                 |request: &BaselineRequest| groups.find_group(self.hosts.converted(sources, &request.probe.host)[0]);
-            let sent: Vec<_> = requests.iter().filter(|request| groups.has_stage(find_group(request), stage)).collect();
-            let inputs = sent.iter().map(|request| (&request.probe, request.probe.input(RandomOrder::Original, None)));
+            let sent: Vec<_> = requests
+                .iter()
+                .filter(|request| groups.has_stage(find_group(request), stage))
+                .collect();
+            let inputs = sent
+                .iter()
+                .map(|request| (&request.probe, request.probe.input(RandomOrder::Original, None)));
             let names = deleted.iter().map(|index| &sources[*index].ingress.name).collect();
-            let state = MigrationState { applied: output.objects().collect(), deleted: names };
+            let state = MigrationState {
+                applied: output.objects().collect(),
+                deleted: names,
+            };
             let effects = cluster.observe(&state, batches(inputs))?.effects;
             for (request, after) in sent.into_iter().zip(effects) {
                 if request.is_exposed(&after, sources, output) {
                     let group = find_group(request);
-                    let own = deleted.iter().copied().filter(|index| groups.find_group(*index) == group).collect();
-                    exposed.entry(group).or_default().push(ExposedRequest { request, after, deleted: own });
+                    let own = deleted
+                        .iter()
+                        .copied()
+                        .filter(|index| groups.find_group(*index) == group)
+                        .collect();
+                    exposed.entry(group).or_default().push(ExposedRequest {
+                        request,
+                        after,
+                        deleted: own,
+                    });
                 }
             }
         }
@@ -233,7 +284,9 @@ impl<'a> SafetyCheck<'a> {
         let mut rejections = Rejections::new();
         for exposures in exposed.values() {
             let deleted = exposures.iter().map(|exposure| exposure.deleted.clone());
-            let last = deleted.reduce(|all, next| &all & &next).and_then(|all| all.first().copied());
+            let last = deleted
+                .reduce(|all, next| &all & &next)
+                .and_then(|all| all.first().copied());
             if let Some(last) = last.filter(|_| self.installation.deletion == DeletionOrder::AsNoted) {
                 let note = format!(
                     "delete this Ingress after all others of its hosts, or {} passes",
@@ -242,15 +295,28 @@ impl<'a> SafetyCheck<'a> {
                 sources[last].attempt_remarks.notes.insert(note);
                 continue;
             }
-            for ExposedRequest { request, after, deleted } in exposures {
-                let names: Vec<_> = deleted.iter().map(|index| sources[*index].ingress.name.to_string()).collect();
-                let state =
-                    if names.is_empty() { "no Ingress".to_owned() } else { format!("only {}", names.join(", ")) };
+            for ExposedRequest {
+                request,
+                after,
+                deleted,
+            } in exposures
+            {
+                let names: Vec<_> = deleted
+                    .iter()
+                    .map(|index| sources[*index].ingress.name.to_string())
+                    .collect();
+                let state = if names.is_empty() {
+                    "no Ingress".to_owned()
+                } else {
+                    format!("only {}", names.join(", "))
+                };
                 let hint = last.map(|_| format!("; {ORDERED_HINT}")).unwrap_or_default();
                 let reason = format!("a restricted request would pass while {state} is deleted{hint}");
                 // Excluding only the Ingress that must be deleted last lets the others be converted.
-                let candidates =
-                    last.map_or_else(|| self.hosts.closest_converted(sources, &request.probe.host), |last| vec![last]);
+                let candidates = last.map_or_else(
+                    || self.hosts.closest_converted(sources, &request.probe.host),
+                    |last| vec![last],
+                );
                 reject(&mut rejections, candidates, &reason, &request.difference(after));
             }
         }
@@ -259,18 +325,30 @@ impl<'a> SafetyCheck<'a> {
 
     fn record_findings(&self, sources: &mut [SourceIngress], output: &GeneratedObjects, findings: Vec<ObjectFinding>) {
         let first = sources.iter().position(|source| source.is_converted);
-        for ObjectFinding { kind, name, cause, message } in findings {
+        for ObjectFinding {
+            kind,
+            name,
+            cause,
+            message,
+        } in findings
+        {
             let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::from_object(object) == name;
             let is_shared =
                 output.shared.iter().any(is_object) || (kind == "Gateway" && name == self.installation.gateway);
-            let owner = output.by_source.iter().position(|objects| objects.iter().any(is_object));
+            let owner = output
+                .by_source
+                .iter()
+                .position(|objects| objects.iter().any(is_object));
             // A conflict with an unconverted Ingress on the same host is expected until that Ingress is deleted.
             let has_neighbour = |owner: &usize| self.hosts.shares_host_with_kept_ingress(sources, *owner);
             if owner.as_ref().is_some_and(has_neighbour) && kind.ends_with("Route") && cause == FindingCause::Ingress {
                 continue;
             }
             if let Some(owner) = owner.or(first.filter(|_| is_shared)) {
-                sources[owner].attempt_remarks.unconverted.insert(format!("{kind} {name} has a finding: {message}"));
+                sources[owner]
+                    .attempt_remarks
+                    .unconverted
+                    .insert(format!("{kind} {name} has a finding: {message}"));
             }
         }
     }
@@ -278,14 +356,25 @@ impl<'a> SafetyCheck<'a> {
     /// Returns the port of the Gateway that validates the clients of a request's host.
     fn socket(&self, output: &GeneratedObjects, probe: &Probe) -> Option<String> {
         let wildcard = || output.own_gateways.get(&format!("*.{}", probe.host.split_once('.')?.1));
-        let port = if probe.is_https { self.installation.https_port() } else { HTTP_PORT };
-        output.own_gateways.get(&probe.host).or_else(wildcard).map(|gateway| format!("{gateway}:{port}"))
+        let port = if probe.is_https {
+            self.installation.https_port()
+        } else {
+            HTTP_PORT
+        };
+        output
+            .own_gateways
+            .get(&probe.host)
+            .or_else(wildcard)
+            .map(|gateway| format!("{gateway}:{port}"))
     }
 }
 
 impl BaselineRequest {
     fn difference(&self, after: &RequestEffects) -> RequestDifference {
-        RequestDifference { request: self.probe.to_string(), changes: self.before.changes(after) }
+        RequestDifference {
+            request: self.probe.to_string(),
+            changes: self.before.changes(after),
+        }
     }
 
     fn is_exposed(&self, after: &RequestEffects, sources: &[SourceIngress], output: &GeneratedObjects) -> bool {
@@ -296,16 +385,29 @@ impl BaselineRequest {
         }
         // One request cannot reveal everything that a login, an address list or a snippet denies. Another route
         // therefore counts as equally protected only if it has the same options.
-        let Some(own) = self.ingress.map(|index| &sources[index].outline) else { return true };
-        let route_sources = output.routes.get(&after.route).into_iter().flatten().map(|index| &sources[*index]);
-        let ingress_sources = sources.iter().filter(|source| source.ingress.name.to_string() == after.route);
-        !route_sources.chain(ingress_sources).any(|source| own.is_protected_equally_by(&source.outline))
+        let Some(own) = self.ingress.map(|index| &sources[index].outline) else {
+            return true;
+        };
+        let route_sources = output
+            .routes
+            .get(&after.route)
+            .into_iter()
+            .flatten()
+            .map(|index| &sources[*index]);
+        let ingress_sources = sources
+            .iter()
+            .filter(|source| source.ingress.name.to_string() == after.route);
+        !route_sources
+            .chain(ingress_sources)
+            .any(|source| own.is_protected_equally_by(&source.outline))
     }
 }
 
 fn reject(rejections: &mut Rejections, sources: Vec<usize>, reason: &str, difference: &RequestDifference) {
     for index in sources {
-        rejections.entry(index).or_insert_with(|| (reason.to_owned(), difference.clone()));
+        rejections
+            .entry(index)
+            .or_insert_with(|| (reason.to_owned(), difference.clone()));
     }
 }
 
@@ -314,7 +416,10 @@ fn batches<'a>(inputs: impl Iterator<Item = (&'a Probe, Value)>) -> Vec<Vec<Valu
     let mut batches = Vec::<Vec<Value>>::new();
     let mut host = "";
     for (probe, input) in inputs {
-        match batches.last_mut().filter(|batch| probe.host == host && batch.len() < BATCH) {
+        match batches
+            .last_mut()
+            .filter(|batch| probe.host == host && batch.len() < BATCH)
+        {
             Some(batch) => batch.push(input),
             None => batches.push(vec![input]),
         }

@@ -46,7 +46,9 @@ pub fn convert(
     advise: impl Fn(&str, &Value) -> String,
 ) -> Vec<ConvertedObjects> {
     let is_foreign = |object: &&Value| {
-        ![GATEWAY_GROUP, "haptic.rs"].iter().any(|group| text(&object["apiVersion"]).starts_with(group))
+        ![GATEWAY_GROUP, "haptic.rs"]
+            .iter()
+            .any(|group| text(&object["apiVersion"]).starts_with(group))
     };
     let has_targets = |object: &&Value| TARGET_FIELDS.iter().any(|field| !object["spec"][field].is_null());
     let policies: Vec<_> = objects.iter().filter(is_foreign).filter(has_targets).collect();
@@ -57,10 +59,22 @@ pub fn convert(
         let source = format!("{kind} {}", ObjectName::from_object(policy));
         if !is_known {
             let unconverted = [format!("the whole policy; {}", advise(kind, &policy["spec"]))].into();
-            let remarks = Remarks { unconverted, ..Remarks::default() };
-            return ConvertedObjects { source, kept: true, remarks, objects: Vec::new() };
+            let remarks = Remarks {
+                unconverted,
+                ..Remarks::default()
+            };
+            return ConvertedObjects {
+                source,
+                kept: true,
+                remarks,
+                objects: Vec::new(),
+            };
         }
-        let ConvertedPolicy { targets, fields, remarks } = read_policy(policy, &policies, objects, &advise);
+        let ConvertedPolicy {
+            targets,
+            fields,
+            remarks,
+        } = read_policy(policy, &policies, objects, &advise);
         ConvertedObjects {
             source,
             kept: false,
@@ -92,7 +106,9 @@ fn read_policy(
     } else {
         converter.read_traffic();
     }
-    let has_outer = policies.iter().any(|other| other["kind"] == kind && targets_gateway(&other["spec"]));
+    let has_outer = policies
+        .iter()
+        .any(|other| other["kind"] == kind && targets_gateway(&other["spec"]));
     let targets_routes = targets.iter().any(|target| target["kind"] != "Gateway");
     if converter.take("mergeType").is_null() && has_outer && targets_routes {
         converter
@@ -109,7 +125,11 @@ fn read_policy(
         converter.note(&format!("for the rest, {}", advise(kind, &rest)));
     }
     converter.remarks.unconverted.extend(lost);
-    ConvertedPolicy { targets, fields: converter.fields, remarks: converter.remarks }
+    ConvertedPolicy {
+        targets,
+        fields: converter.fields,
+        remarks: converter.remarks,
+    }
 }
 
 /// Returns the RoutePolicies that replace a policy, each with at most [`MAX_TARGETS`] targets.
@@ -127,8 +147,10 @@ fn route_policies(
     let suffix = if kind == SECURITY_KIND { "-security" } else { "-traffic" };
     let mut names = NameAllocator::new(installation, kind, BTreeSet::from([name.clone()]));
     let write = |targets: &[Value]| {
-        let spec: PolicyFields =
-            [("targetRefs".to_owned(), json!(targets))].into_iter().chain(fields.clone()).collect();
+        let spec: PolicyFields = [("targetRefs".to_owned(), json!(targets))]
+            .into_iter()
+            .chain(fields.clone())
+            .collect();
         let own = names.allocate(POLICY_KIND, &name, suffix);
         manifest(POLICY_KIND, &own, Some(OriginalObjects::new(kind, [&name])), spec)
     };
@@ -136,8 +158,10 @@ fn route_policies(
 }
 
 fn targets_gateway(spec: &Value) -> bool {
-    let mut targets =
-        items(&spec["targetRefs"]).iter().chain(items(&spec["targetSelectors"])).chain([&spec["targetRef"]]);
+    let mut targets = items(&spec["targetRefs"])
+        .iter()
+        .chain(items(&spec["targetSelectors"]))
+        .chain([&spec["targetRef"]]);
     targets.any(|target| target["kind"] == "Gateway")
 }
 
@@ -150,9 +174,12 @@ fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSe
             return rest.clone();
         }
         Value::Object(fields) => {
-            let inner = fields
-                .iter()
-                .map(|(name, field)| (name, without_taken(&format!("{path}.{name}"), &original[name], field, found)));
+            let inner = fields.iter().map(|(name, field)| {
+                (
+                    name,
+                    without_taken(&format!("{path}.{name}"), &original[name], field, found),
+                )
+            });
             inner.filter(|(_, value)| !value.is_null()).collect()
         }
         _ => {
@@ -163,7 +190,11 @@ fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSe
             inner.filter(|value| !value.is_null()).collect()
         }
     };
-    if remaining == json!({}) || remaining == json!([]) { Value::Null } else { remaining }
+    if remaining == json!({}) || remaining == json!([]) {
+        Value::Null
+    } else {
+        remaining
+    }
 }
 
 impl PolicyConverter<'_> {
@@ -173,7 +204,10 @@ impl PolicyConverter<'_> {
     }
 
     fn take(&mut self, path: &str) -> Value {
-        self.rest.pointer_mut(&format!("/{path}")).map(Value::take).unwrap_or_default()
+        self.rest
+            .pointer_mut(&format!("/{path}"))
+            .map(Value::take)
+            .unwrap_or_default()
     }
 
     /// Removes a field if it has the value with which Envoy Gateway behaves as haptic does.
@@ -182,7 +216,11 @@ impl PolicyConverter<'_> {
     }
 
     fn set(&mut self, field: &str, value: impl Into<Value>) {
-        self.fields.extend(Some(value.into()).filter(|value| !value.is_null()).map(|value| (field.to_owned(), value)));
+        self.fields.extend(
+            Some(value.into())
+                .filter(|value| !value.is_null())
+                .map(|value| (field.to_owned(), value)),
+        );
     }
 
     /// Moves values whose form is the same in both policies.
@@ -200,7 +238,11 @@ impl PolicyConverter<'_> {
     /// Denies every request with both a deny list and a fixed status. `satisfy: any` would bypass the list, and an ACME
     /// challenge would bypass the status.
     fn close_routes(&mut self) {
-        let mut denied = self.fields.get("denyList").map(|list| items(list).to_vec()).unwrap_or_default();
+        let mut denied = self
+            .fields
+            .get("denyList")
+            .map(|list| items(list).to_vec())
+            .unwrap_or_default();
         for network in [json!("0.0.0.0/0"), json!("::/0")] {
             if !denied.contains(&network) {
                 denied.push(network);
@@ -221,13 +263,17 @@ impl PolicyConverter<'_> {
             let selected = objects.iter().filter(|object| {
                 object["kind"] == selector["kind"]
                     && object["metadata"]["namespace"] == self.namespace
-                    && labels.clone().all(|(key, value)| object["metadata"]["labels"][key] == *value)
+                    && labels
+                        .clone()
+                        .all(|(key, value)| object["metadata"]["labels"][key] == *value)
             });
             let count = named.len();
             named.extend(selected.map(|object| json!({ "kind": object["kind"], "name": object["metadata"]["name"] })));
             self.note("a RoutePolicy has no selectors; add each new route to its targetRefs");
             let is_plain = selector.as_object().is_some_and(|fields| {
-                fields.keys().all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str()))
+                fields
+                    .keys()
+                    .all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str()))
             });
             if is_plain && named.len() > count {
                 self.take(&format!("targetSelectors/{index}"));

@@ -22,8 +22,10 @@ pub(crate) fn report_leftovers(
     installation: &TargetInstallation,
     output: &GeneratedObjects,
 ) {
-    let written: BTreeSet<_> =
-        output.objects().map(|object| (text(&object["kind"]), ObjectName::from_object(object))).collect();
+    let written: BTreeSet<_> = output
+        .objects()
+        .map(|object| (text(&object["kind"]), ObjectName::from_object(object)))
+        .collect();
     let selected = sources.iter().filter(|source| source.ingress.is_selected);
     let selected = selected.map(|source| source.ingress.name.clone()).collect();
     for object in &installation.existing {
@@ -31,10 +33,15 @@ pub(crate) fn report_leftovers(
             continue;
         }
         let originals = object.originals();
-        for source in sources.iter_mut().filter(|source| originals.iter().any(|(_, name)| *name == source.ingress.name))
+        for source in sources
+            .iter_mut()
+            .filter(|source| originals.iter().any(|(_, name)| *name == source.ingress.name))
         {
             let ExistingObject { kind, name, .. } = object;
-            source.attempt_remarks.notes.insert(format!("delete {kind} {name}, which an earlier run has written"));
+            source
+                .attempt_remarks
+                .notes
+                .insert(format!("delete {kind} {name}, which an earlier run has written"));
         }
     }
 }
@@ -73,10 +80,15 @@ impl TargetInstallation {
 
     /// Returns the RoutePolicies of an Ingress. Of two that set a field, the later one wins.
     pub(crate) fn attached_policies(&self, ingress: &ObjectName, named: &str) -> Vec<&ExistingObject> {
-        let own = || self.objects_by_kind(POLICY_KIND).filter(|policy| policy.name.namespace == ingress.namespace);
+        let own = || {
+            self.objects_by_kind(POLICY_KIND)
+                .filter(|policy| policy.name.namespace == ingress.namespace)
+        };
         let is_target = |target: &Value| target["kind"] == "Ingress" && target["name"] == ingress.name;
         let targeting = own().filter(|policy| items(&policy.spec()["targetRefs"]).iter().any(is_target));
-        let named = named.rsplit(',').filter_map(|name| own().find(|policy| policy.name.name == name.trim()));
+        let named = named
+            .rsplit(',')
+            .filter_map(|name| own().find(|policy| policy.name.name == name.trim()));
         targeting.chain(named).collect()
     }
 
@@ -85,6 +97,8 @@ impl TargetInstallation {
     }
 
     pub(crate) fn is_behind_proxy(&self) -> bool {
-        ["trusted_proxies", "proxy_protocol_sources"].iter().any(|name| !items(&self.settings[name]).is_empty())
+        ["trusted_proxies", "proxy_protocol_sources"]
+            .iter()
+            .any(|name| !items(&self.settings[name]).is_empty())
     }
 }

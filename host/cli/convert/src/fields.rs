@@ -11,7 +11,13 @@ use serde_json::{Value, json};
 /// The rows by the name of their option, each with the name of its key.
 pub(crate) struct FieldTable(BTreeMap<String, (String, Key)>);
 
-const TIME_UNITS: [(u64, &str); 5] = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")];
+const TIME_UNITS: [(u64, &str); 5] = [
+    (86_400_000, "d"),
+    (3_600_000, "h"),
+    (60_000, "m"),
+    (1000, "s"),
+    (1, "ms"),
+];
 const SIZE_UNITS: [(u64, &str); 3] = [(1 << 30, "Gi"), (1 << 20, "Mi"), (1 << 10, "Ki")];
 
 impl FieldTable {
@@ -30,7 +36,10 @@ impl FieldTable {
 
     /// Returns the option that a field sets.
     pub(crate) fn option_for_field(&self, field: &str) -> Option<&str> {
-        self.0.iter().find(|(_, (key, _))| field_name(key) == field).map(|(option, _)| option.as_str())
+        self.0
+            .iter()
+            .find(|(_, (key, _))| field_name(key) == field)
+            .map(|(option, _)| option.as_str())
     }
 
     /// Returns whether a route may admit more clients without the option.
@@ -45,9 +54,16 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         let (word, _) = choices.iter().find(|(_, meaning)| *meaning == value)?;
         return Some(if value.is_string() { json!(word) } else { value.clone() });
     }
-    let local = || text(value).strip_prefix(&format!("{namespace}/")).unwrap_or(text(value));
+    let local = || {
+        text(value)
+            .strip_prefix(&format!("{namespace}/"))
+            .unwrap_or(text(value))
+    };
     if let Some(pattern) = &row.pattern {
-        return Regex::new(&format!("^(?:{pattern})$")).ok()?.is_match(local()).then(|| json!(local()));
+        return Regex::new(&format!("^(?:{pattern})$"))
+            .ok()?
+            .is_match(local())
+            .then(|| json!(local()));
     }
     let is_in_range = |number| (row.min..=row.max.unwrap_or(u64::MAX)).contains(&number);
     if value.as_u64().is_some_and(|number| !is_in_range(number)) || *value == json!([]) {
@@ -96,13 +112,19 @@ fn duration(milliseconds: u64) -> String {
 }
 
 fn with_unit(number: u64, units: &[(u64, &str)]) -> Option<String> {
-    let (factor, unit) = units.iter().find(|(factor, _)| number > 0 && number.is_multiple_of(*factor))?;
+    let (factor, unit) = units
+        .iter()
+        .find(|(factor, _)| number > 0 && number.is_multiple_of(*factor))?;
     Some(format!("{}{unit}", number / factor))
 }
 
 fn rate(count: u64, period: u64, burst: u64) -> String {
     let rate = format!("{count}/{}", duration(period));
-    if burst == count { rate } else { format!("{rate} burst {burst}") }
+    if burst == count {
+        rate
+    } else {
+        format!("{rate} burst {burst}")
+    }
 }
 
 fn required_claim(name: &str, values: &Value) -> String {

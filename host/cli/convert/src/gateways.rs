@@ -64,9 +64,18 @@ impl<'a> GatewayPlan<'a> {
         let by_host = BTreeMap::new();
         let listeners = BTreeMap::new();
         let existing = existing_listeners(sources, installation);
-        let mut gateways = Self { installation, validating, by_host, listeners, existing };
+        let mut gateways = Self {
+            installation,
+            validating,
+            by_host,
+            listeners,
+            existing,
+        };
         let rules = || {
-            sources.iter().enumerate().flat_map(|(index, source)| source.rules.iter().map(move |rule| (index, rule)))
+            sources
+                .iter()
+                .enumerate()
+                .flat_map(|(index, source)| source.rules.iter().map(move |rule| (index, rule)))
         };
         for (_, rule) in rules() {
             if let Some(ca) = &rule.action.client_ca {
@@ -80,14 +89,21 @@ impl<'a> GatewayPlan<'a> {
         for (index, source) in sources.iter().enumerate().filter(|(_, source)| source.is_converted) {
             // cert-manager reads the names of a certificate from its listeners, and a host may be in `spec.tls` without
             // having a rule.
-            let listed = source.outline.certificates.iter().flat_map(|certificate| &certificate.hosts);
+            let listed = source
+                .outline
+                .certificates
+                .iter()
+                .flat_map(|certificate| &certificate.hosts);
             for host in listed.filter(|host| metadata::has_issuer(&source.ingress) || !host.starts_with('*')) {
                 users.entry(host).or_insert(index);
             }
         }
         gateways.add_listeners(sources, &users, names);
         for (index, rule) in rules() {
-            if let Some(listener) = gateways.listener_key(&rule.host).and_then(|key| gateways.listeners.get_mut(&key)) {
+            if let Some(listener) = gateways
+                .listener_key(&rule.host)
+                .and_then(|key| gateways.listeners.get_mut(&key))
+            {
                 listener.users.insert(index);
             }
         }
@@ -105,9 +121,16 @@ impl<'a> GatewayPlan<'a> {
 
     /// Returns the `parentRefs` of a route. Its hosts have the same Gateway, and all or none of them have a listener.
     pub(crate) fn parents(&self, hosts: &[String], namespace: &str, schemes: Schemes) -> Vec<ObjectReference> {
-        let find_listener_set =
-            |key: ListenerKey| self.listeners.get(&key).map(|listener| &listener.set).or(self.existing.get(&key));
-        let sets: BTreeSet<_> = hosts.iter().filter_map(|host| find_listener_set(self.listener_key(host)?)).collect();
+        let find_listener_set = |key: ListenerKey| {
+            self.listeners
+                .get(&key)
+                .map(|listener| &listener.set)
+                .or(self.existing.get(&key))
+        };
+        let sets: BTreeSet<_> = hosts
+            .iter()
+            .filter_map(|host| find_listener_set(self.listener_key(host)?))
+            .collect();
         let mut gateway = ObjectReference::new("Gateway", self.gateway_for_host(&hosts[0]), namespace);
         if sets.is_empty() {
             return vec![gateway];
@@ -115,7 +138,9 @@ impl<'a> GatewayPlan<'a> {
         gateway.port = Some(HTTP_PORT);
         let http = (schemes != Schemes::Https).then_some(gateway);
         let https = sets.into_iter().filter(|_| schemes != Schemes::Http);
-        http.into_iter().chain(https.map(|set| ObjectReference::new("ListenerSet", set, namespace))).collect()
+        http.into_iter()
+            .chain(https.map(|set| ObjectReference::new("ListenerSet", set, namespace)))
+            .collect()
     }
 
     /// Returns an output with the Gateways, the ListenerSets and their ReferenceGrants.
@@ -124,7 +149,10 @@ impl<'a> GatewayPlan<'a> {
         let mut by_source = vec![Vec::new(); sources.len()];
         let mut grants = BTreeSet::new();
         let gateway = &self.installation.gateway;
-        let exists = self.installation.objects_by_kind("Gateway").any(|existing| existing.name == *gateway);
+        let exists = self
+            .installation
+            .objects_by_kind("Gateway")
+            .any(|existing| existing.name == *gateway);
         if !exists && sources.iter().any(|source| !source.rules.is_empty()) {
             shared.push(self.gateway(gateway, None));
         }
@@ -140,15 +168,28 @@ impl<'a> GatewayPlan<'a> {
         for ((_, gateway), listeners) in sets {
             by_source[listeners[0].1.owner].push(self.listener_set(sources, gateway, &listeners));
         }
-        for (secret, kind, namespace) in grants.into_iter().filter(|(secret, _, from)| secret.namespace != **from) {
+        for (secret, kind, namespace) in grants
+            .into_iter()
+            .filter(|(secret, _, from)| secret.namespace != **from)
+        {
             let name = format!("{}-for-{}s-of-{namespace}", secret.name, kind.to_ascii_lowercase());
             let spec = json!({
                 "from": [{ "group": GATEWAY_GROUP, "kind": kind, "namespace": namespace }],
                 "to": [{ "group": "", "kind": "Secret", "name": secret.name }],
             });
-            shared.push(manifest("ReferenceGrant", &ObjectName::new(&secret.namespace, &name), None, spec));
+            shared.push(manifest(
+                "ReferenceGrant",
+                &ObjectName::new(&secret.namespace, &name),
+                None,
+                spec,
+            ));
         }
-        GeneratedObjects { shared, by_source, routes: BTreeMap::new(), own_gateways: self.by_host.clone() }
+        GeneratedObjects {
+            shared,
+            by_source,
+            routes: BTreeMap::new(),
+            own_gateways: self.by_host.clone(),
+        }
     }
 
     /// Reports the steps that addresses and certificates need.
@@ -156,7 +197,11 @@ impl<'a> GatewayPlan<'a> {
         for (index, source) in sources.iter_mut().enumerate().filter(|(_, source)| source.is_converted) {
             let ingress = &source.ingress;
             let notes = &mut source.attempt_remarks.notes;
-            for (host, gateway) in source.rules.iter().filter_map(|rule| self.by_host.get_key_value(&rule.host)) {
+            for (host, gateway) in source
+                .rules
+                .iter()
+                .filter_map(|rule| self.by_host.get_key_value(&rule.host))
+            {
                 notes.insert(format!(
                     "{host} moves to the address of Gateway {gateway}, which validates its clients; change its DNS record"
                 ));
@@ -183,7 +228,12 @@ impl<'a> GatewayPlan<'a> {
                 }
             }
             let is_requested = |secret: &ObjectName| own.iter().any(|listener| listener.secret == *secret);
-            for secret in source.outline.certificates.iter().map(crate::outline::Certificate::secret) {
+            for secret in source
+                .outline
+                .certificates
+                .iter()
+                .map(crate::outline::Certificate::secret)
+            {
                 if metadata::has_issuer(ingress) && !is_requested(&secret) {
                     notes.insert(format!(
                         "no ListenerSet of this Ingress requests Secret {secret}, because its hosts have other listeners; \
@@ -200,7 +250,9 @@ impl<'a> GatewayPlan<'a> {
         let gateway = self.validating.entry(ca.clone()).or_insert_with(|| {
             // Reuse the Gateway of an earlier run, because DNS records point to its address.
             let cas = BTreeSet::from([ca.clone()]);
-            let earlier = installation.objects_by_kind("Gateway").find(|gateway| gateway.comes_from("Secret", &cas));
+            let earlier = installation
+                .objects_by_kind("Gateway")
+                .find(|gateway| gateway.comes_from("Secret", &cas));
             let suffix = format!("-{}-{}", ca.namespace, ca.name);
             earlier.map_or_else(
                 || names.allocate("Gateway", &installation.gateway, &suffix),
@@ -221,7 +273,9 @@ impl<'a> GatewayPlan<'a> {
         let certificates = CertificateIndex::new(sources);
         let mut sets: BTreeMap<_, (ObjectName, usize)> = BTreeMap::new();
         for (host, user) in users {
-            let Some(certificate) = certificates.find(host, *user) else { continue };
+            let Some(certificate) = certificates.find(host, *user) else {
+                continue;
+            };
             let gateway = self.gateway_for_host(host).clone();
             let is_own_certificate = sources[certificate.source].is_converted;
             // A wildcard listener admits only the namespaces that are known now, and so would block a later run. An
@@ -233,15 +287,25 @@ impl<'a> GatewayPlan<'a> {
             }
             let owner = if is_own_certificate { certificate.source } else { *user };
             let mut allocate = || (names.allocate("ListenerSet", &sources[owner].ingress.name, ""), 0);
-            let (set, count) = sets.entry((owner, key.0.clone(), is_own_certificate)).or_insert_with(&mut allocate);
+            let (set, count) = sets
+                .entry((owner, key.0.clone(), is_own_certificate))
+                .or_insert_with(&mut allocate);
             if *count == MAX_LISTENERS {
                 (*set, *count) = allocate();
             }
             *count += 1;
             let set = set.clone();
             let users = BTreeSet::from([owner]);
-            self.listeners
-                .insert(key, PlannedListener { owner, is_own_certificate, set, secret: certificate.secret, users });
+            self.listeners.insert(
+                key,
+                PlannedListener {
+                    owner,
+                    is_own_certificate,
+                    set,
+                    secret: certificate.secret,
+                    users,
+                },
+            );
         }
     }
 
@@ -251,7 +315,9 @@ impl<'a> GatewayPlan<'a> {
     }
 
     fn gateway(&self, name: &ObjectName, ca: Option<&ObjectName>) -> Value {
-        let all = || AllowedNamespaces { namespaces: Namespaces::All };
+        let all = || AllowedNamespaces {
+            namespaces: Namespaces::All,
+        };
         let listener = |protocol: &'static str, port| api::Listener {
             name: protocol.to_ascii_lowercase(),
             hostname: None,
@@ -281,8 +347,16 @@ impl<'a> GatewayPlan<'a> {
         gateway: &ObjectName,
         listeners: &[(&String, &PlannedListener)],
     ) -> Value {
-        let PlannedListener { owner, is_own_certificate, set: name, .. } = listeners[0].1;
-        let written: Vec<_> = listeners.iter().map(|(host, listener)| self.listener(sources, host, listener)).collect();
+        let PlannedListener {
+            owner,
+            is_own_certificate,
+            set: name,
+            ..
+        } = listeners[0].1;
+        let written: Vec<_> = listeners
+            .iter()
+            .map(|(host, listener)| self.listener(sources, host, listener))
+            .collect();
         let spec =
             json!({ "parentRef": ObjectReference::new("Gateway", gateway, &name.namespace), "listeners": written });
         let users = listeners.iter().flat_map(|(_, listener)| &listener.users);
@@ -302,8 +376,15 @@ impl<'a> GatewayPlan<'a> {
         host: &str,
         PlannedListener { set, secret, users, .. }: &PlannedListener,
     ) -> api::Listener {
-        let namespaces: BTreeSet<_> = users.iter().map(|user| &sources[*user].ingress.name.namespace).collect();
-        let namespaces = if namespaces.len() == 1 { Namespaces::Same } else { Namespaces::named(namespaces) };
+        let namespaces: BTreeSet<_> = users
+            .iter()
+            .map(|user| &sources[*user].ingress.name.namespace)
+            .collect();
+        let namespaces = if namespaces.len() == 1 {
+            Namespaces::Same
+        } else {
+            Namespaces::named(namespaces)
+        };
         let certificate_refs = vec![ObjectReference::new("Secret", secret, &set.namespace)];
         api::Listener {
             name: host.replace('*', "wildcard"),
@@ -321,15 +402,29 @@ fn existing_listeners(
     sources: &[SourceIngress],
     installation: &TargetInstallation,
 ) -> BTreeMap<ListenerKey, ObjectName> {
-    let converted =
-        sources.iter().filter(|source| source.is_converted).map(|source| source.ingress.name.clone()).collect();
+    let converted = sources
+        .iter()
+        .filter(|source| source.is_converted)
+        .map(|source| source.ingress.name.clone())
+        .collect();
     let mut listeners = BTreeMap::new();
-    for set in installation.objects_by_kind("ListenerSet").filter(|set| !set.comes_from("Ingress", &converted)) {
+    for set in installation
+        .objects_by_kind("ListenerSet")
+        .filter(|set| !set.comes_from("Ingress", &converted))
+    {
         let parent = &set.spec()["parentRef"];
-        let gateway =
-            ObjectName::new(parent["namespace"].as_str().unwrap_or(&set.name.namespace), text(&parent["name"]));
-        for listener in items(&set.spec()["listeners"]).iter().filter(|listener| listener["protocol"] == "HTTPS") {
-            listeners.insert((gateway.clone(), text(&listener["hostname"]).to_owned()), set.name.clone());
+        let gateway = ObjectName::new(
+            parent["namespace"].as_str().unwrap_or(&set.name.namespace),
+            text(&parent["name"]),
+        );
+        for listener in items(&set.spec()["listeners"])
+            .iter()
+            .filter(|listener| listener["protocol"] == "HTTPS")
+        {
+            listeners.insert(
+                (gateway.clone(), text(&listener["hostname"]).to_owned()),
+                set.name.clone(),
+            );
         }
     }
     listeners

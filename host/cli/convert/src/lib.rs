@@ -153,9 +153,14 @@ pub fn convert(
     let check = SafetyCheck::new(&sources, installation, cluster)?;
     // The loop terminates, because each failed attempt excludes at least one more Ingress from the conversion.
     loop {
-        let Some(output) = write(&mut sources, installation) else { continue };
+        let Some(output) = write(&mut sources, installation) else {
+            continue;
+        };
         if check.run(&mut sources, &output, cluster)? {
-            return Ok(Conversion { converted: finish(sources, output), requests: check.request_count() });
+            return Ok(Conversion {
+                converted: finish(sources, output),
+                requests: check.request_count(),
+            });
         }
     }
 }
@@ -198,12 +203,19 @@ fn read(
 fn write(sources: &mut [SourceIngress], installation: &TargetInstallation) -> Option<GeneratedObjects> {
     for source in &mut *sources {
         source.attempt_remarks = Remarks::default();
-        source.rules = if source.is_converted { source.own_rules.clone() } else { Vec::new() };
+        source.rules = if source.is_converted {
+            source.own_rules.clone()
+        } else {
+            Vec::new()
+        };
     }
     if !rules::overlaps::resolve(sources, installation) {
         return None;
     }
-    let originals = sources.iter().filter(|source| source.is_converted).map(|source| &source.ingress.name);
+    let originals = sources
+        .iter()
+        .filter(|source| source.is_converted)
+        .map(|source| &source.ingress.name);
     let mut names = NameAllocator::new(installation, "Ingress", originals.cloned().collect());
     let gateways = GatewayPlan::new(sources, installation, &mut names);
     let mut output = gateways.output(sources);
@@ -216,7 +228,13 @@ fn write(sources: &mut [SourceIngress], installation: &TargetInstallation) -> Op
 fn finish(sources: Vec<SourceIngress>, output: GeneratedObjects) -> Vec<ConvertedObjects> {
     let convert = |(source, mut objects): (SourceIngress, Vec<Value>)| {
         let SourceIngress {
-            ingress: InputIngress { name, is_namespace_implied, mut remarks, .. },
+            ingress:
+                InputIngress {
+                    name,
+                    is_namespace_implied,
+                    mut remarks,
+                    ..
+                },
             is_converted,
             attempt_remarks,
             ..
@@ -229,9 +247,17 @@ fn finish(sources: Vec<SourceIngress>, output: GeneratedObjects) -> Vec<Converte
         if is_namespace_implied {
             objects.iter_mut().for_each(metadata::remove_namespace);
         }
-        ConvertedObjects { source: format!("Ingress {name}"), kept: !is_converted, remarks, objects }
+        ConvertedObjects {
+            source: format!("Ingress {name}"),
+            kept: !is_converted,
+            remarks,
+            objects,
+        }
     };
-    let selected = sources.into_iter().zip(output.by_source).filter(|(source, _)| source.ingress.is_selected);
+    let selected = sources
+        .into_iter()
+        .zip(output.by_source)
+        .filter(|(source, _)| source.ingress.is_selected);
     let mut all: Vec<_> = selected.map(convert).collect();
     all.push(ConvertedObjects {
         source: String::new(),

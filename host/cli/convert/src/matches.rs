@@ -10,8 +10,12 @@ use crate::api::{MethodMatch, PathMatch, RouteMatch};
 pub(crate) fn convert(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
     let path = &text::encode_path(&matching.path);
     let flags = if matching.ignore_case { "(?i)" } else { "" };
-    let literal =
-        |end: &str| vec![PathMatch::RegularExpression(format!("{flags}{}{end}", pattern::escape(path, "/-_")))];
+    let literal = |end: &str| {
+        vec![PathMatch::RegularExpression(format!(
+            "{flags}{}{end}",
+            pattern::escape(path, "/-_")
+        ))]
+    };
     let stem = path.trim_end_matches('/');
     let is_plain = !matching.ignore_case && is_valid_path(path);
     Some(match matching.kind {
@@ -36,7 +40,9 @@ pub(crate) fn convert(matching: &Match, needs_groups: bool) -> Option<Vec<PathMa
             // The pattern of an Ingress is anchored only at its start.
             let whole = match source {
                 _ if source.contains('|')
-                    && regex!(r"\((?:[^()|]*\|)+[^()]*\)").replace_all(source, "").contains('|') =>
+                    && regex!(r"\((?:[^()|]*\|)+[^()]*\)")
+                        .replace_all(source, "")
+                        .contains('|') =>
                 {
                     format!("{flags}(?:{source}).*")
                 }
@@ -75,7 +81,10 @@ impl PathMatch {
         };
         let service = found[1].to_owned();
         let method = found.get(2).map(|name| name.as_str().to_owned());
-        Some(RouteMatch { method: Some(MethodMatch::Exact { service, method }), ..RouteMatch::default() })
+        Some(RouteMatch {
+            method: Some(MethodMatch::Exact { service, method }),
+            ..RouteMatch::default()
+        })
     }
 }
 
@@ -97,18 +106,42 @@ mod tests {
     fn the_matches_take_the_paths_that_the_ingress_takes() {
         let literals = ["/", "/a", "/a/", "/a.b", "/a/b", "/a//b", "/a[b]"]
             .map(|pattern| (pattern, [PathType::Exact, PathType::Prefix, PathType::Begin].to_vec()));
-        let patterns = ["/", "/a", "/a$", "/a(/|$)(.*)", "/a|/b$", "/(a|b)/?", r"/a\.*", "/.+", "/?(.*)"];
-        let paths =
-            ["/", "/a", "/A", "/a/", "/ab", "/a.b", "/a..", "/axb", "/a/b", "/a/b/c", "/a//b", "/a[b]", "/b", "/bc"];
-        for (path, kinds) in literals.into_iter().chain(patterns.map(|pattern| (pattern, vec![PathType::Regex]))) {
-            for (kind, ignore_case) in
-                kinds.into_iter().flat_map(|kind| [(kind, false), (kind, kind != PathType::Prefix)])
+        let patterns = [
+            "/",
+            "/a",
+            "/a$",
+            "/a(/|$)(.*)",
+            "/a|/b$",
+            "/(a|b)/?",
+            r"/a\.*",
+            "/.+",
+            "/?(.*)",
+        ];
+        let paths = [
+            "/", "/a", "/A", "/a/", "/ab", "/a.b", "/a..", "/axb", "/a/b", "/a/b/c", "/a//b", "/a[b]", "/b", "/bc",
+        ];
+        for (path, kinds) in literals
+            .into_iter()
+            .chain(patterns.map(|pattern| (pattern, vec![PathType::Regex])))
+        {
+            for (kind, ignore_case) in kinds
+                .into_iter()
+                .flat_map(|kind| [(kind, false), (kind, kind != PathType::Prefix)])
             {
-                let matching = Match { kind, path: path.to_owned(), ignore_case, tests: Vec::new() };
+                let matching = Match {
+                    kind,
+                    path: path.to_owned(),
+                    ignore_case,
+                    tests: Vec::new(),
+                };
                 let converted = convert(&matching, false).unwrap();
                 for path in paths {
                     let is_taken = converted.iter().any(|candidate| takes(candidate, path));
-                    assert_eq!(is_taken, matching.may_take(path), "{path}: {matching:?} as {converted:?}");
+                    assert_eq!(
+                        is_taken,
+                        matching.may_take(path),
+                        "{path}: {matching:?} as {converted:?}"
+                    );
                 }
             }
         }
@@ -117,7 +150,14 @@ mod tests {
     #[test]
     fn a_pattern_that_needs_pcre_has_no_match() {
         assert_eq!(
-            convert(&Match { kind: PathType::Regex, path: "/(?!a).*".to_owned(), ..Match::default() }, false),
+            convert(
+                &Match {
+                    kind: PathType::Regex,
+                    path: "/(?!a).*".to_owned(),
+                    ..Match::default()
+                },
+                false
+            ),
             None
         );
     }

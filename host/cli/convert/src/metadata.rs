@@ -78,7 +78,11 @@ pub(crate) fn copy(
 
 /// Makes a ListenerSet request the certificates of an Ingress, which cert-manager deletes with the Ingress.
 pub(crate) fn request_certificates(ingress: &InputIngress, set: &mut Value) {
-    for (key, value) in ingress.annotations.iter().filter(|(key, _)| key.starts_with(CERTIFICATE_PREFIX)) {
+    for (key, value) in ingress
+        .annotations
+        .iter()
+        .filter(|(key, _)| key.starts_with(CERTIFICATE_PREFIX))
+    {
         set["metadata"]["annotations"][key] = json!(value);
     }
     // The ListenerSet has no HTTP listener, so the route of a challenge needs the Gateway as its parent.
@@ -91,7 +95,11 @@ pub(crate) fn has_issuer(ingress: &InputIngress) -> bool {
 
 /// Returns whether cert-manager uses its default issuer, which it does only for Ingresses.
 pub(crate) fn has_default_issuer(ingress: &InputIngress) -> bool {
-    !has_issuer(ingress) && ingress.annotations.get(DEFAULT_ISSUER).is_some_and(|value| value == "true")
+    !has_issuer(ingress)
+        && ingress
+            .annotations
+            .get(DEFAULT_ISSUER)
+            .is_some_and(|value| value == "true")
 }
 
 /// Returns the key with which the Ingress names the target of its DNS records.
@@ -119,7 +127,12 @@ fn is_for_certificates(key: &str) -> bool {
 
 /// Returns whether an annotation is for an ingress controller, so that the rules and policies replace it.
 fn is_converted(key: &str, installation: &TargetInstallation) -> bool {
-    let tables = || installation.settings["annotation_vocabularies"].as_object().into_iter().flatten();
+    let tables = || {
+        installation.settings["annotation_vocabularies"]
+            .as_object()
+            .into_iter()
+            .flatten()
+    };
     let Some((prefix, _)) = key.rsplit_once('/') else {
         return tables().any(|(_, table)| !table["keys"][key].is_null());
     };

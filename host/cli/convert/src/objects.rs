@@ -43,7 +43,11 @@ pub(crate) fn manifest(
     originals: Option<OriginalObjects<'_>>,
     spec: impl Serialize,
 ) -> Value {
-    let version = if kind == POLICY_KIND { "haptic.rs/v1alpha1".to_owned() } else { format!("{GATEWAY_GROUP}/v1") };
+    let version = if kind == POLICY_KIND {
+        "haptic.rs/v1alpha1".to_owned()
+    } else {
+        format!("{GATEWAY_GROUP}/v1")
+    };
     let mut metadata = json!({ "name": name.name, "namespace": name.namespace });
     if let Some(originals) = originals {
         metadata["annotations"] = json!({ CONVERTED_FROM: originals.annotation(&name.namespace) });
@@ -54,18 +58,26 @@ pub(crate) fn manifest(
 /// Returns a host and its wildcards, the most specific first.
 pub(crate) fn with_wildcards(host: &str) -> impl Iterator<Item = String> {
     let wildcards = host.match_indices('.').map(|(at, _)| format!("*{}", &host[at..]));
-    [host.to_owned()].into_iter().chain(wildcards.filter(move |wildcard| wildcard != host))
+    [host.to_owned()]
+        .into_iter()
+        .chain(wildcards.filter(move |wildcard| wildcard != host))
 }
 
 // === impl ObjectName ===
 
 impl ObjectName {
     pub fn new(namespace: &str, name: &str) -> Self {
-        Self { namespace: namespace.to_owned(), name: name.to_owned() }
+        Self {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
     }
 
     pub fn from_object(object: &Value) -> Self {
-        Self::new(text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
+        Self::new(
+            text(&object["metadata"]["namespace"]),
+            text(&object["metadata"]["name"]),
+        )
     }
 }
 
@@ -79,12 +91,19 @@ impl fmt::Display for ObjectName {
 
 impl<'a> OriginalObjects<'a> {
     pub(crate) fn new(kind: &'a str, names: impl IntoIterator<Item = &'a ObjectName>) -> Self {
-        Self { kind, names: names.into_iter().collect() }
+        Self {
+            kind,
+            names: names.into_iter().collect(),
+        }
     }
 
     fn annotation(&self, namespace: &str) -> String {
         let write = |name: &&ObjectName| {
-            let name = if name.namespace == namespace { name.name.clone() } else { name.to_string() };
+            let name = if name.namespace == namespace {
+                name.name.clone()
+            } else {
+                name.to_string()
+            };
             format!("{}/{name}", self.kind)
         };
         self.names.iter().map(write).collect::<Vec<_>>().join(",")
@@ -96,9 +115,17 @@ impl<'a> OriginalObjects<'a> {
 impl NameAllocator {
     /// Creates the allocator. The output updates an earlier run's objects for these originals, so their names are free.
     pub(crate) fn new(installation: &TargetInstallation, kind: &str, originals: BTreeSet<ObjectName>) -> Self {
-        let others = installation.existing.iter().filter(|object| !object.comes_from(kind, &originals));
-        let taken = others.map(|object| (object.kind.clone(), object.name.clone())).collect();
-        Self { taken, reserved: originals }
+        let others = installation
+            .existing
+            .iter()
+            .filter(|object| !object.comes_from(kind, &originals));
+        let taken = others
+            .map(|object| (object.kind.clone(), object.name.clone()))
+            .collect();
+        Self {
+            taken,
+            reserved: originals,
+        }
     }
 
     /// Returns the owner's name with the suffix, and with a number if that is taken.

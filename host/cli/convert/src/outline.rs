@@ -112,15 +112,25 @@ impl Outline {
             *table == NATIVE_TABLE || options.iter().all(|(name, _)| is_set(name))
         };
         let rank = |(table, options): &(&String, &Options)| {
-            let equal = options.iter().filter(|(name, value)| self.plain.by_name(name) == Some(*value)).count();
+            let equal = options
+                .iter()
+                .filter(|(name, value)| self.plain.by_name(name) == Some(*value))
+                .count();
             (options.has(OptionName::LikeNginx), equal, *table == NATIVE_TABLE)
         };
-        self.route_defaults.iter().filter(has_all).max_by_key(rank).filter(|(_, options)| !options.is_empty())
+        self.route_defaults
+            .iter()
+            .filter(has_all)
+            .max_by_key(rank)
+            .filter(|(_, options)| !options.is_empty())
     }
 
     /// Returns the value that `httpsRedirect` needs in a policy, unless the route's defaults have the same effect.
     pub(crate) fn redirect_override(&self, wanted: Option<bool>, has_certificate: bool) -> Option<bool> {
-        let by_default = match self.inherited().and_then(|(_, options)| options.get(OptionName::HttpsRedirect)) {
+        let by_default = match self
+            .inherited()
+            .and_then(|(_, options)| options.get(OptionName::HttpsRedirect))
+        {
             Some(Value::Bool(redirects)) => *redirects,
             Some(_) => has_certificate,
             None => false,
@@ -140,8 +150,10 @@ impl Outline {
 
     /// Returns whether another Ingress has every option with which this one controls access.
     pub(crate) fn is_protected_equally_by(&self, other: &Self) -> bool {
-        let mut own =
-            self.plain.iter().filter(|(option, _)| self.roles.get(*option).is_some_and(|role| *role != Role::Limit));
+        let mut own = self
+            .plain
+            .iter()
+            .filter(|(option, _)| self.roles.get(*option).is_some_and(|role| *role != Role::Limit));
         own.all(|(option, value)| other.plain.by_name(option) == Some(value))
     }
 
@@ -159,6 +171,9 @@ impl Outline {
     }
 
     pub(crate) fn path_options<'a>(&'a self, path: &'a PlannedPath) -> &'a Options {
-        path.target.as_ref().and_then(|target| target.options.as_ref()).unwrap_or(&self.plain)
+        path.target
+            .as_ref()
+            .and_then(|target| target.options.as_ref())
+            .unwrap_or(&self.plain)
     }
 }

@@ -60,17 +60,31 @@ pub(crate) fn add(
     let mut policies = PolicyBuilder::new(sources);
     for (index, source) in sources.iter().enumerate() {
         let https = |rule: &ConvertedRule| {
-            let wanted = rule.action.https_redirect.filter(|_| !redirects.contains_key(&rule.host));
-            source.outline.redirect_override(wanted, gateways.has_listener(&rule.host))
+            let wanted = rule
+                .action
+                .https_redirect
+                .filter(|_| !redirects.contains_key(&rule.host));
+            source
+                .outline
+                .redirect_override(wanted, gateways.has_listener(&rule.host))
         };
         for mut rule in policies.attach(index, https, names) {
             let host = std::mem::take(&mut rule.host);
             let mut owner = index;
             if rule.shares_route {
-                owner = *pattern_owners.entry((&source.ingress.name.namespace, host.clone())).or_insert(index);
+                owner = *pattern_owners
+                    .entry((&source.ingress.name.namespace, host.clone()))
+                    .or_insert(index);
             }
-            let kind = if rule.fits_grpc_route() { "GRPCRoute" } else { "HTTPRoute" };
-            by_host.entry((owner, kind, host)).or_default().push(SourcedRule { source: index, rule });
+            let kind = if rule.fits_grpc_route() {
+                "GRPCRoute"
+            } else {
+                "HTTPRoute"
+            };
+            by_host
+                .entry((owner, kind, host))
+                .or_default()
+                .push(SourcedRule { source: index, rule });
         }
     }
     policies.write(installation, output);
@@ -78,14 +92,31 @@ pub(crate) fn add(
     for ((owner, kind, host), rules) in by_host {
         let rules = merged(rules);
         let https_redirect = redirects.get(&host).copied();
-        let attachment = (gateways.gateway_for_host(&host), gateways.has_listener(&host), https_redirect);
+        let attachment = (
+            gateways.gateway_for_host(&host),
+            gateways.has_listener(&host),
+            https_redirect,
+        );
         let known = groups.entry((owner, kind, attachment)).or_default();
-        match known.iter_mut().find(|group| group.rules == rules && group.hosts.len() < MAX_HOSTS) {
+        match known
+            .iter_mut()
+            .find(|group| group.rules == rules && group.hosts.len() < MAX_HOSTS)
+        {
             Some(group) => group.hosts.push(host),
-            None => known.push(HostGroup { hosts: vec![host], rules, https_redirect }),
+            None => known.push(HostGroup {
+                hosts: vec![host],
+                rules,
+                https_redirect,
+            }),
         }
     }
-    let mut writer = RouteWriter { sources, installation, gateways, names, output };
+    let mut writer = RouteWriter {
+        sources,
+        installation,
+        gateways,
+        names,
+        output,
+    };
     for ((owner, kind, _), groups) in groups {
         for group in &groups {
             writer.write(owner, kind, group);
@@ -111,12 +142,19 @@ fn standard_redirects(
         *ingress_counts.entry(host).or_default() += 1;
     }
     for source in sources {
-        for host in source.ingress.hosts.iter().filter(|host| ingress_counts[host] == 1 && gateways.has_listener(host))
+        for host in source
+            .ingress
+            .hosts
+            .iter()
+            .filter(|host| ingress_counts[host] == 1 && gateways.has_listener(host))
         {
             let rules = || source.rules.iter().filter(|rule| rule.host == *host);
             if rules().next().is_some() && rules().all(|rule| rule.action.https_redirect != Some(false)) {
-                let status =
-                    source.outline.plain.get(OptionName::HttpsRedirectCode).and_then(serde_json::Value::as_u64);
+                let status = source
+                    .outline
+                    .plain
+                    .get(OptionName::HttpsRedirectCode)
+                    .and_then(serde_json::Value::as_u64);
                 redirects.insert(host.clone(), status.unwrap_or(308));
             }
         }
@@ -127,10 +165,16 @@ fn standard_redirects(
 /// Orders the rules with patterns by their precedence, and merges adjacent rules that have the same action.
 fn merged(mut rules: Vec<SourcedRule>) -> Vec<SourcedRule> {
     rules.sort_by_key(|sourced| {
-        (sourced.rule.origin, Reverse(sourced.rule.has_pattern().then_some(sourced.rule.path.len())))
+        (
+            sourced.rule.origin,
+            Reverse(sourced.rule.has_pattern().then_some(sourced.rule.path.len())),
+        )
     });
     rules.dedup_by(|SourcedRule { rule: next, source }, earlier| {
-        let SourcedRule { rule: previous, source: previous_source } = earlier;
+        let SourcedRule {
+            rule: previous,
+            source: previous_source,
+        } = earlier;
         let is_joined = (&next.action, &next.header, &*source)
             == (&previous.action, &previous.header, &*previous_source)
             && previous.matches.len() + next.matches.len() <= MAX_MATCHES
@@ -153,12 +197,21 @@ impl RouteWriter<'_> {
             hostnames: group.hosts.clone(),
             rules,
         };
-        let schemes = if group.https_redirect.is_some() { Schemes::Https } else { Schemes::Both };
+        let schemes = if group.https_redirect.is_some() {
+            Schemes::Https
+        } else {
+            Schemes::Both
+        };
         for rules in group.rules.chunks(MAX_RULES) {
             let name = self.names.allocate(kind, &ingress.name, "");
-            let originals =
-                OriginalObjects::new("Ingress", rules.iter().map(|sourced| &self.sources[sourced.source].ingress.name));
-            self.output.routes.insert(format!("{kind}/{name}"), rules.iter().map(|sourced| sourced.source).collect());
+            let originals = OriginalObjects::new(
+                "Ingress",
+                rules.iter().map(|sourced| &self.sources[sourced.source].ingress.name),
+            );
+            self.output.routes.insert(
+                format!("{kind}/{name}"),
+                rules.iter().map(|sourced| sourced.source).collect(),
+            );
             let rules = rules.iter().map(|sourced| sourced.rule.write(kind)).collect();
             let mut route = manifest(kind, &name, Some(originals), spec(schemes, rules));
             if let Some((table, _)) = outline.inherited() {
@@ -169,10 +222,17 @@ impl RouteWriter<'_> {
         }
         if let Some(status_code) = group.https_redirect {
             let port = Some(self.installation.https_port()).filter(|port| *port != 443);
-            let request_redirect =
-                Redirect { scheme: Some("https".to_owned()), port, status_code, ..Redirect::default() };
+            let request_redirect = Redirect {
+                scheme: Some("https".to_owned()),
+                port,
+                status_code,
+                ..Redirect::default()
+            };
             let rule = RouteRule {
-                matches: vec![RouteMatch { path: Some(PathMatch::root()), ..RouteMatch::default() }],
+                matches: vec![RouteMatch {
+                    path: Some(PathMatch::root()),
+                    ..RouteMatch::default()
+                }],
                 filters: vec![Filter::RequestRedirect { request_redirect }],
                 ..RouteRule::default()
             };
@@ -197,9 +257,15 @@ impl ConvertedRule {
 
     fn write(&self, kind: &str) -> RouteRule {
         let write = |path: &PathMatch| {
-            let for_http = || RouteMatch { path: Some(path.clone()), ..RouteMatch::default() };
+            let for_http = || RouteMatch {
+                path: Some(path.clone()),
+                ..RouteMatch::default()
+            };
             let matching = path.for_grpc().filter(|_| kind == "GRPCRoute").unwrap_or_else(for_http);
-            RouteMatch { headers: Vec::from_iter(self.header.clone()), ..matching }
+            RouteMatch {
+                headers: Vec::from_iter(self.header.clone()),
+                ..matching
+            }
         };
         let takes_all = kind == "GRPCRoute" && self.matches == [PathMatch::root()] && self.header.is_none();
         RouteRule {

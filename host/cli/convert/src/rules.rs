@@ -83,8 +83,19 @@ struct IngressConverter<'a> {
 /// Converts the paths of each selected Ingress to rules, or excludes the Ingress from the conversion.
 pub(crate) fn read_all(sources: &mut [SourceIngress], installation: &TargetInstallation, table: &FieldTable) {
     for index in 0..sources.len() {
-        let SourceIngress { ingress, outline, is_converted: true, .. } = &sources[index] else { continue };
-        let named = ingress.annotations.get("haptic.rs/route-policy").map_or("", String::as_str);
+        let SourceIngress {
+            ingress,
+            outline,
+            is_converted: true,
+            ..
+        } = &sources[index]
+        else {
+            continue;
+        };
+        let named = ingress
+            .annotations
+            .get("haptic.rs/route-policy")
+            .map_or("", String::as_str);
         let mut converter = IngressConverter {
             namespace: &ingress.name.namespace,
             outline,
@@ -99,7 +110,11 @@ pub(crate) fn read_all(sources: &mut [SourceIngress], installation: &TargetInsta
             converter.report_blocker("the access control that `haptic migrate` reports as missing".to_owned());
         }
         let rules = converter.rules();
-        let IngressConverter { remarks, is_convertible, .. } = converter;
+        let IngressConverter {
+            remarks,
+            is_convertible,
+            ..
+        } = converter;
         let source = &mut sources[index];
         source.ingress.remarks.extend(remarks);
         source.own_rules = rules;
@@ -110,7 +125,12 @@ pub(crate) fn read_all(sources: &mut [SourceIngress], installation: &TargetInsta
 fn for_hosts(rules: &[ConvertedRule], hosts: &[String]) -> Vec<ConvertedRule> {
     hosts
         .iter()
-        .flat_map(|host| rules.iter().map(|rule| ConvertedRule { host: host.clone(), ..rule.clone() }))
+        .flat_map(|host| {
+            rules.iter().map(|rule| ConvertedRule {
+                host: host.clone(),
+                ..rule.clone()
+            })
+        })
         .collect()
 }
 
@@ -131,10 +151,22 @@ impl<'a> IngressConverter<'a> {
             self.report_blocker("TLS passthrough, which no listener on the ports of the Ingresses supports".to_owned());
             return Vec::new();
         } else if outline.is_canary {
-            self.remarks.notes.insert("the route of its main Ingress has this canary".to_owned());
+            self.remarks
+                .notes
+                .insert("the route of its main Ingress has this canary".to_owned());
         }
-        let mut rules: Vec<_> = outline.plan.paths.iter().flat_map(|path| self.read_path(path)).collect();
-        rules.extend(outline.implicit_routes().iter().flat_map(|route| self.read_implicit_route(route)));
+        let mut rules: Vec<_> = outline
+            .plan
+            .paths
+            .iter()
+            .flat_map(|path| self.read_path(path))
+            .collect();
+        rules.extend(
+            outline
+                .implicit_routes()
+                .iter()
+                .flat_map(|route| self.read_implicit_route(route)),
+        );
         if rules.iter().any(|rule| rule.host.is_empty()) {
             self.report_blocker(
                 "the rules without a host, which a route serves only for the hosts of other routes".to_owned(),
@@ -147,11 +179,17 @@ impl<'a> IngressConverter<'a> {
                     self.report_blocker(format!("the whole Ingress, because {effect}; {ORDERED_HINT}"));
                 }
                 DeletionOrder::AsNoted => {
-                    self.remarks.notes.extend([format!("delete this Ingress last, because {effect}")]);
+                    self.remarks
+                        .notes
+                        .extend([format!("delete this Ingress last, because {effect}")]);
                 }
             }
         }
-        for policy in self.policies.iter().filter(|policy| !policy.spec()["targetRefs"].is_null()) {
+        for policy in self
+            .policies
+            .iter()
+            .filter(|policy| !policy.spec()["targetRefs"].is_null())
+        {
             self.remarks.notes.insert(format!(
                 "RoutePolicy {} also applies to the routes; remove the Ingress from its targetRefs after deleting it",
                 policy.name
@@ -180,47 +218,86 @@ impl<'a> IngressConverter<'a> {
         let mut converted = ConvertedOptions::new(options, target);
         // A narrower match would leave the requests of a protected path to another rule.
         let may_narrow = self.installation.fidelity == Fidelity::PreferStandard && !restricts_access;
-        let matching = &may_narrow.then(|| converted.narrow_to_prefix(matching)).flatten().unwrap_or(matching.clone());
+        let matching = &may_narrow
+            .then(|| converted.narrow_to_prefix(matching))
+            .flatten()
+            .unwrap_or(matching.clone());
         // Only the field `appProtocol` would make a backend use another protocol.
-        if options.get(OptionName::BackendProtocol).is_some_and(|protocol| protocol == "http")
-            && self.service_ports(&path.backend["service"]).iter().all(|port| port["appProtocol"].is_null())
+        if options
+            .get(OptionName::BackendProtocol)
+            .is_some_and(|protocol| protocol == "http")
+            && self
+                .service_ports(&path.backend["service"])
+                .iter()
+                .all(|port| port["appProtocol"].is_null())
         {
             converted.take(OptionName::BackendProtocol);
         }
         let needs_groups = converted.reads_groups();
         let mut action = self.action(converted, matching);
-        if !action.filters.iter().any(|filter| matches!(filter, Filter::RequestRedirect { .. })) {
-            action.backends.extend(self.backend(&path.backend["service"], &path.field, options));
+        if !action
+            .filters
+            .iter()
+            .any(|filter| matches!(filter, Filter::RequestRedirect { .. }))
+        {
+            action
+                .backends
+                .extend(self.backend(&path.backend["service"], &path.field, options));
         }
         let Some(mut matches) = matches::convert(matching, needs_groups) else {
             self.report_blocker(format!("the pattern {}, whose syntax Gateway API lacks", matching.path));
             return Vec::new();
         };
         let stem = matching.lookup().path.to_ascii_lowercase();
-        let rule = ConvertedRule { path: matching.path.clone(), stem, restricts_access, ..ConvertedRule::default() };
+        let rule = ConvertedRule {
+            path: matching.path.clone(),
+            stem,
+            restricts_access,
+            ..ConvertedRule::default()
+        };
         if matching.kind == PathType::Regex && matches.iter().any(PathMatch::is_pattern) {
             let note = "a path that matches a pattern in only one of its readings, such as one with %0A or %2F.., can get 400 or 403";
             self.remarks.notes.insert(note.to_owned());
         }
-        let stem = matching.path.strip_suffix('/').filter(|_| matching.kind == PathType::Begin);
-        if let Some(stem) =
-            stem.filter(|stem| self.outline.implicit_routes().iter().any(|route| route.selector.matching.path == *stem))
-        {
+        let stem = matching
+            .path
+            .strip_suffix('/')
+            .filter(|_| matching.kind == PathType::Begin);
+        if let Some(stem) = stem.filter(|stem| {
+            self.outline
+                .implicit_routes()
+                .iter()
+                .any(|route| route.selector.matching.path == *stem)
+        }) {
             // The prefix also matches the path without its slash, but an exact match redirects that path.
-            matches = matches::convert(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);
+            matches = matches::convert(
+                &Match {
+                    path: stem.to_owned(),
+                    ..Match::default()
+                },
+                false,
+            )
+            .unwrap_or(matches);
         }
         let origin = match matching.kind {
             _ if path.route.yields => RuleOrigin::Implicit,
             PathType::Default => RuleOrigin::DefaultBackend,
             _ => RuleOrigin::Path,
         };
-        let rule = ConvertedRule { matches, origin, action, ..rule };
+        let rule = ConvertedRule {
+            matches,
+            origin,
+            action,
+            ..rule
+        };
         let canary = path
             .target
             .as_ref()
             .zip(target)
             .and_then(|(planned, target)| planned.canary.as_ref().zip(target.policy.canary.as_ref()));
-        let Some(((service, variant), canary)) = canary else { return for_hosts(&[rule], &path.route.hosts) };
+        let Some(((service, variant), canary)) = canary else {
+            return for_hosts(&[rule], &path.route.hosts);
+        };
         if *variant != path.target.as_ref().and_then(|target| target.variant) {
             self.report_unconverted("the canary's own settings for load balancing and affinity".to_owned());
         }
@@ -230,7 +307,9 @@ impl<'a> IngressConverter<'a> {
             );
         }
         if options.has(OptionName::LikeNginx) {
-            self.remarks.notes.insert("the canary gets its requests even while it has no ready endpoint".to_owned());
+            self.remarks
+                .notes
+                .insert("the canary gets its requests even while it has no ready endpoint".to_owned());
         }
         let backend = self.backend(service, "the canary", options);
         for_hosts(&canary::split(rule, canary, backend), &path.route.hosts)
@@ -238,7 +317,10 @@ impl<'a> IngressConverter<'a> {
 
     fn read_implicit_route(
         &mut self,
-        ImplicitRoute { selector, targets: [target] }: &ImplicitRoute,
+        ImplicitRoute {
+            selector,
+            targets: [target],
+        }: &ImplicitRoute,
     ) -> Vec<ConvertedRule> {
         let mut matching = selector.matching.clone();
         let action = match &target.policy.rules[..] {
@@ -248,16 +330,26 @@ impl<'a> IngressConverter<'a> {
             }
             [Directive::Return { status, text }] if !selector.yields || matching.kind == PathType::Prefix => {
                 // The redirect that appends a slash matches only the exact path.
-                matching.kind = if selector.yields { PathType::Exact } else { matching.kind };
+                matching.kind = if selector.yields {
+                    PathType::Exact
+                } else {
+                    matching.kind
+                };
                 let filter = filters::redirect(*status, text).filter(|_| target.filters.nginx.is_none());
                 filter.map_or_else(
                     || {
                         self.redirect_action(
                             target,
-                            &[(OptionName::Redirect, json!(text)), (OptionName::RedirectCode, json!(status))],
+                            &[
+                                (OptionName::Redirect, json!(text)),
+                                (OptionName::RedirectCode, json!(status)),
+                            ],
                         )
                     },
-                    |filter| RuleAction { filters: vec![filter], ..self.redirect_action(target, &[]) },
+                    |filter| RuleAction {
+                        filters: vec![filter],
+                        ..self.redirect_action(target, &[])
+                    },
                 )
             }
             _ if *target == Target::new(&target.backend) => RuleAction::default(),
@@ -279,10 +371,22 @@ impl<'a> IngressConverter<'a> {
     /// Returns the action of a route that only redirects. Few of its controller's defaults apply to it.
     fn redirect_action(&self, target: &Target, redirect: &[(OptionName, Value)]) -> RuleAction {
         let inherited = self.outline.inherited().map(|(_, options)| options);
-        let hsts = target.filters.hsts.as_deref().or(self.installation.settings["hsts"].as_str());
+        let hsts = target
+            .filters
+            .hsts
+            .as_deref()
+            .or(self.installation.settings["hsts"].as_str());
         let wanted = [
-            (OptionName::LikeNginx, json!(target.filters.nginx.is_some()), json!(false)),
-            (OptionName::Hsts, json!(hsts.filter(|value| !value.is_empty()).unwrap_or("false")), json!("false")),
+            (
+                OptionName::LikeNginx,
+                json!(target.filters.nginx.is_some()),
+                json!(false),
+            ),
+            (
+                OptionName::Hsts,
+                json!(hsts.filter(|value| !value.is_empty()).unwrap_or("false")),
+                json!("false"),
+            ),
             (OptionName::MaxBodySize, json!(0), json!(0)),
         ];
         let mut options = redirect.to_vec();
@@ -291,9 +395,14 @@ impl<'a> IngressConverter<'a> {
                 options.push((option, value));
             }
         }
-        let fields =
-            options.iter().filter_map(|(option, value)| self.table.field(option.as_str(), value, self.namespace));
-        RuleAction { fields: fields.collect(), https_redirect: Some(false), ..RuleAction::default() }
+        let fields = options
+            .iter()
+            .filter_map(|(option, value)| self.table.field(option.as_str(), value, self.namespace));
+        RuleAction {
+            fields: fields.collect(),
+            https_redirect: Some(false),
+            ..RuleAction::default()
+        }
     }
 
     /// Returns the reference to a Service. Unlike an Ingress, a route needs the number of its port.
@@ -305,13 +414,22 @@ impl<'a> IngressConverter<'a> {
             return None;
         }
         let ports = self.service_ports(service);
-        let find =
-            |own: &str, given: &str| ports.iter().find(|port| !wanted[given].is_null() && port[own] == wanted[given]);
+        let find = |own: &str, given: &str| {
+            ports
+                .iter()
+                .find(|port| !wanted[given].is_null() && port[own] == wanted[given])
+        };
         let by_target = || {
-            find("targetPort", "number").or(find("targetPort", "name")).filter(|_| options.has(OptionName::LikeNginx))
+            find("targetPort", "number")
+                .or(find("targetPort", "name"))
+                .filter(|_| options.has(OptionName::LikeNginx))
         };
         let found = find("port", "number").or(find("name", "name")).or_else(by_target);
-        let Some(port) = found.map(|port| &port["port"]).or(wanted.get("number")).and_then(Value::as_u64) else {
+        let Some(port) = found
+            .map(|port| &port["port"])
+            .or(wanted.get("number"))
+            .and_then(Value::as_u64)
+        else {
             let port = text(&wanted["name"]);
             self.report_blocker(format!(
                 "the port {port} of Service {name}, whose number is unknown; add the Service to the input"

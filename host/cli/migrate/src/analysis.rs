@@ -36,20 +36,32 @@ impl Analysis {
     /// Adds the differences that have a reason to `findings`.
     pub(crate) fn new(all: &[ServedIngress<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
         let catalog = DifferenceCatalog::new();
-        let by_object: BTreeMap<_, _> =
-            all.iter().map(|served| (Some(served.ingress.object.reference()), served)).collect();
+        let by_object: BTreeMap<_, _> = all
+            .iter()
+            .map(|served| (Some(served.ingress.object.reference()), served))
+            .collect();
         let mut by_ingress: BTreeMap<_, Vec<BehaviourDifference>> = BTreeMap::new();
         for finding in findings.iter() {
-            if let Some(served) = by_object.get(&finding.object).filter(|served| changes_a_response(finding, served)) {
+            if let Some(served) = by_object
+                .get(&finding.object)
+                .filter(|served| changes_a_response(finding, served))
+            {
                 let difference = to_difference(finding, served, &catalog);
-                by_ingress.entry(served.ingress.object.reference()).or_default().push(difference);
+                by_ingress
+                    .entry(served.ingress.object.reference())
+                    .or_default()
+                    .push(difference);
             }
         }
         let own = all.iter().flat_map(|served| {
-            catalog.ingress_differences(served).into_iter().map(move |difference| (served, difference))
+            catalog
+                .ingress_differences(served)
+                .into_iter()
+                .map(move |difference| (served, difference))
         });
-        for (served, difference) in
-            own.chain(hosts::differences(all, &catalog)).chain(backends::differences(all, &catalog))
+        for (served, difference) in own
+            .chain(hosts::differences(all, &catalog))
+            .chain(backends::differences(all, &catalog))
         {
             let known = by_ingress.entry(served.ingress.object.reference()).or_default();
             // One request is enough for each kind of difference.
@@ -63,23 +75,40 @@ impl Analysis {
         for differences in by_ingress.values_mut() {
             differences.sort_by_key(|difference| difference.harm);
         }
-        Self { general: general(all, settings, &catalog), by_ingress }
+        Self {
+            general: general(all, settings, &catalog),
+            by_ingress,
+        }
     }
 }
 
 fn general(all: &[ServedIngress<'_>], settings: &[KeyReport], catalog: &DifferenceCatalog) -> Vec<BehaviourDifference> {
     let mut general: Vec<BehaviourDifference> = Vec::new();
-    let examples: BTreeMap<_, _> =
-        all.iter().rev().map(|difference| ((difference.library, &difference.ingress.class), difference)).collect();
-    for difference in examples.values().flat_map(|example| catalog.controller_differences(example)) {
+    let examples: BTreeMap<_, _> = all
+        .iter()
+        .rev()
+        .map(|difference| ((difference.library, &difference.ingress.class), difference))
+        .collect();
+    for difference in examples
+        .values()
+        .flat_map(|example| catalog.controller_differences(example))
+    {
         if !general.iter().any(|other| other.id == difference.id) {
-            general.push(BehaviourDifference { reason: None, ..difference });
+            general.push(BehaviourDifference {
+                reason: None,
+                ..difference
+            });
         }
     }
-    for (setting, example) in
-        settings.iter().filter(|setting| setting.class == SupportClass::Unsupported).zip(all.iter().take(1).cycle())
+    for (setting, example) in settings
+        .iter()
+        .filter(|setting| setting.class == SupportClass::Unsupported)
+        .zip(all.iter().take(1).cycle())
     {
-        let fields = [("key", &*setting.key), ("detail", setting.detail.as_deref().unwrap_or_default())];
+        let fields = [
+            ("key", &*setting.key),
+            ("detail", setting.detail.as_deref().unwrap_or_default()),
+        ];
         general.push(catalog.named("unsupported-setting", &example.target(), &fields));
     }
     general.sort_by_key(|difference| difference.harm);
@@ -115,5 +144,9 @@ fn to_difference(finding: &Finding, served: &ServedIngress<'_>, catalog: &Differ
         _ => "not-applied",
     };
     let difference = catalog.named(id, &served.target(), &[("message", &finding.message)]);
-    BehaviourDifference { hint: finding.hint.clone(), reason: Some(finding.reason().to_owned()), ..difference }
+    BehaviourDifference {
+        hint: finding.hint.clone(),
+        reason: Some(finding.reason().to_owned()),
+        ..difference
+    }
 }

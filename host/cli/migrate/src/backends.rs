@@ -28,7 +28,10 @@ const HAPROXY_INGRESS_KEYS: &str = "backend-protocol secure-backends secure-crt-
 
 pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCatalog) -> Vec<IngressDifference<'a>> {
     let mut by_port: BTreeMap<_, Vec<&ServedIngress<'_>>> = BTreeMap::new();
-    for served in all.iter().filter(|served| !served.is_on("standalone-backend") && !served.is_canary()) {
+    for served in all
+        .iter()
+        .filter(|served| !served.is_on("standalone-backend") && !served.is_canary())
+    {
         for (_, path) in served.ingress.routes() {
             let port = (&served.ingress.object.namespace, service_name(path));
             by_port.entry(port).or_default().push(served);
@@ -44,9 +47,14 @@ pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &Difference
                 _ => continue,
             };
             // An annotation of the Service applies to all of them.
-            for key in keys.split(' ').filter(|key| group[0].own(key) == group[0].annotation(key)) {
+            for key in keys
+                .split(' ')
+                .filter(|key| group[0].own(key) == group[0].annotation(key))
+            {
                 // ingress-nginx reads only the oldest Ingress, even if that lacks the key.
-                let Some(owner) = group.iter().find(|member| member.library == NGINX || member.own(key).is_some())
+                let Some(owner) = group
+                    .iter()
+                    .find(|member| member.library == NGINX || member.own(key).is_some())
                 else {
                     continue;
                 };
@@ -59,7 +67,10 @@ pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &Difference
                     let mut routes = other.ingress.routes();
                     let route = routes.find(|(_, path)| service_name(path) == *service);
                     let target = route.map_or_else(|| other.target(), |(host, path)| other.path_target(host, path));
-                    found.push((*other, catalog.named(id, &target, &[("other", &owner.name()), ("key", key)])));
+                    found.push((
+                        *other,
+                        catalog.named(id, &target, &[("other", &owner.name()), ("key", key)]),
+                    ));
                 }
             }
         }
@@ -71,15 +82,27 @@ pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &Difference
 /// path.
 fn paths_without_canary<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCatalog) -> Vec<IngressDifference<'a>> {
     let path_key = |served: &ServedIngress<'_>, host: &str, path: &Value| {
-        (served.ingress.object.namespace.to_string(), host.to_owned(), path["path"].to_string())
+        (
+            served.ingress.object.namespace.to_string(),
+            host.to_owned(),
+            path["path"].to_string(),
+        )
     };
     let mut canaries = BTreeMap::new();
     for canary in all.iter().filter(|served| served.is_canary()) {
-        canaries.extend(canary.ingress.routes().map(|(host, path)| (path_key(canary, host, path), canary)));
+        canaries.extend(
+            canary
+                .ingress
+                .routes()
+                .map(|(host, path)| (path_key(canary, host, path), canary)),
+        );
     }
     let mut canary_by_port = BTreeMap::new();
     let mut uncovered = Vec::new();
-    for served in all.iter().filter(|served| served.library == NGINX && !served.is_canary()) {
+    for served in all
+        .iter()
+        .filter(|served| served.library == NGINX && !served.is_canary())
+    {
         for (host, path) in served.ingress.routes() {
             let port = (&served.ingress.object.namespace, service_name(path));
             match canaries.get(&path_key(served, host, path)) {
@@ -92,8 +115,14 @@ fn paths_without_canary<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCa
     }
     let mut found = Vec::new();
     for (port, served, target) in uncovered {
-        if let Some(canary) = canary_by_port.get(&port).filter(|canary| canary.has_same_controller(served)) {
-            found.push((served, catalog.named("canary-of-service", &target, &[("other", &canary.name())])));
+        if let Some(canary) = canary_by_port
+            .get(&port)
+            .filter(|canary| canary.has_same_controller(served))
+        {
+            found.push((
+                served,
+                catalog.named("canary-of-service", &target, &[("other", &canary.name())]),
+            ));
         }
     }
     found

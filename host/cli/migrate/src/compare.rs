@@ -69,9 +69,22 @@ const API_TIMEOUT: Duration = Duration::from_mins(1);
 impl CompareOptions {
     pub async fn run(self) -> anyhow::Result<ExitCode> {
         let (plan, note) = self.plan(&self.read().await?)?;
-        let Self { old, new, rate, headers, ignored, .. } = self;
-        let settings =
-            ComparisonSettings { old, new, rate, timeout: Duration::from_secs(self.timeout), headers, ignored };
+        let Self {
+            old,
+            new,
+            rate,
+            headers,
+            ignored,
+            ..
+        } = self;
+        let settings = ComparisonSettings {
+            old,
+            new,
+            rate,
+            timeout: Duration::from_secs(self.timeout),
+            headers,
+            ignored,
+        };
         let progress = output::progress("comparing");
         let show = |finished, total| progress.set_message(format!("compared {finished} of {total} requests"));
         let mut report = compare(&plan, &settings, show).await?;
@@ -79,15 +92,26 @@ impl CompareOptions {
         if let Some(note) = note {
             report.add_note(note);
         }
-        output::print(&if self.output.is_json() { report.json()? } else { report.text() });
-        Ok(if report.has_differences() { ExitCode::from(exit::NEGATIVE_RESULT) } else { ExitCode::SUCCESS })
+        output::print(&if self.output.is_json() {
+            report.json()?
+        } else {
+            report.text()
+        });
+        Ok(if report.has_differences() {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        } else {
+            ExitCode::SUCCESS
+        })
     }
 
     async fn read(&self) -> anyhow::Result<MigrationInput> {
         let _progress = output::progress("reading the objects");
         let input = match self.kubeconfig.clone() {
             Some(path) => {
-                let access = ClusterAccess::Kubeconfig { path, context: self.context.clone() };
+                let access = ClusterAccess::Kubeconfig {
+                    path,
+                    context: self.context.clone(),
+                };
                 MigrationInput::from_cluster(&access, API_TIMEOUT, None).await?
             }
             None => MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat())?,
@@ -100,14 +124,24 @@ impl CompareOptions {
 
     /// Derives the requests for the selected Ingresses, and a note if that excludes some without a class.
     fn plan(&self, input: &MigrationInput) -> anyhow::Result<(RequestPlan, Option<String>)> {
-        ensure!(input.objects_by_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
+        ensure!(
+            input.objects_by_kind("Ingress").next().is_some(),
+            "found no Ingress; check the path or --context"
+        );
         let is_wanted = |class: &str| self.classes.iter().any(|wanted| wanted == class);
-        let classes = || input.objects_by_kind("IngressClass").filter(|class| is_wanted(&class.name));
+        let classes = || {
+            input
+                .objects_by_kind("IngressClass")
+                .filter(|class| is_wanted(&class.name))
+        };
         let takes_classless = classes().any(|class| {
             class.value()["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
         });
-        let mut unknown: Vec<_> =
-            self.classes.iter().filter(|name| classes().all(|class| *class.name != ***name)).collect();
+        let mut unknown: Vec<_> = self
+            .classes
+            .iter()
+            .filter(|name| classes().all(|class| *class.name != ***name))
+            .collect();
         let mut plan = RequestPlan::default();
         let mut classless = 0;
         for object in input.objects_by_kind("Ingress") {
@@ -128,7 +162,12 @@ impl CompareOptions {
 }
 
 fn ingress_class(ingress: &Value) -> Option<&str> {
-    let names =
-        [&ingress["spec"]["ingressClassName"], &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"]];
-    names.into_iter().filter_map(Value::as_str).find(|name| !name.is_empty())
+    let names = [
+        &ingress["spec"]["ingressClassName"],
+        &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"],
+    ];
+    names
+        .into_iter()
+        .filter_map(Value::as_str)
+        .find(|name| !name.is_empty())
 }

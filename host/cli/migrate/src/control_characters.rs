@@ -3,11 +3,13 @@
 /// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON and YAML.
 pub(crate) fn printable(text: &str) -> String {
     text.chars()
-        .map(
-            |character| {
-                if is_control(character) { format!("\\u{:04x}", u32::from(character)) } else { character.to_string() }
-            },
-        )
+        .map(|character| {
+            if is_control(character) {
+                format!("\\u{:04x}", u32::from(character))
+            } else {
+                character.to_string()
+            }
+        })
         .collect()
 }
 

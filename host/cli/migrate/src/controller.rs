@@ -18,8 +18,12 @@ pub(crate) const DEFAULT_CONTROLLER_CLASS: &str = "k8s.io/ingress-nginx";
 const DEFAULT_GRACE_PERIOD_SECONDS: u64 = 30;
 
 /// The ConfigMap names of the official chart and manifests, and of common distributions.
-const CONFIG_MAP_NAMES: [&str; 4] =
-    ["nginx-configuration", "ingress-nginx", "nginx-load-balancer-conf", "nginx-load-balancer-microk8s-conf"];
+const CONFIG_MAP_NAMES: [&str; 4] = [
+    "nginx-configuration",
+    "ingress-nginx",
+    "nginx-load-balancer-conf",
+    "nginx-load-balancer-microk8s-conf",
+];
 const CONFIG_MAP_SUFFIXES: [&str; 2] = ["ingress-nginx-controller", "nginx-ingress-controller"];
 
 /// One installation of ingress-nginx. Either part may be unknown.
@@ -42,7 +46,9 @@ pub(crate) struct NginxInstallation {
 impl NginxInstallation {
     /// Finds the installation that uses `config_map`, or else the one that serves `classes`.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> anyhow::Result<Self> {
-        let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));
+        let workloads = input
+            .objects_by_kind("Deployment")
+            .chain(input.objects_by_kind("DaemonSet"));
         let mut found: Vec<Self> = workloads.filter_map(|workload| Self::from_workload(workload)).collect();
         let has_workloads = !found.is_empty();
         found.retain(|controller| match config_map {
@@ -51,9 +57,10 @@ impl NginxInstallation {
         });
         let mut names: Vec<String> = match config_map {
             Some(name) => vec![name.to_owned()],
-            None if has_workloads => {
-                found.iter().filter_map(|flags| flags.get("--configmap").map(str::to_owned)).collect()
-            }
+            None if has_workloads => found
+                .iter()
+                .filter_map(|flags| flags.get("--configmap").map(str::to_owned))
+                .collect(),
             None => input
                 .objects_by_kind("ConfigMap")
                 .filter(|object| is_config_map(object))
@@ -88,7 +95,10 @@ impl NginxInstallation {
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
-        self.settings.get(key).map(|text| text.trim()).filter(|text| !text.is_empty())
+        self.settings
+            .get(key)
+            .map(|text| text.trim())
+            .filter(|text| !text.is_empty())
     }
 
     /// Returns the settings, and the defaults that turn annotations off, as far as they are known.
@@ -101,7 +111,10 @@ impl NginxInstallation {
             ("annotations-risk-level", "High", is_since(12) && validates),
         ];
         let known = defaults.into_iter().filter(|(.., is_known)| *is_known);
-        known.map(|(key, text, _)| (key.to_owned(), text.to_owned())).chain(self.settings.clone()).collect()
+        known
+            .map(|(key, text, _)| (key.to_owned(), text.to_owned()))
+            .chain(self.settings.clone())
+            .collect()
     }
 
     pub(crate) fn switch(&self, key: &str) -> Option<bool> {
@@ -119,7 +132,10 @@ impl NginxInstallation {
     }
 
     fn serves(&self, input: &MigrationInput, class: &str) -> bool {
-        match input.objects_by_kind("IngressClass").find(|object| *object.name == *class) {
+        match input
+            .objects_by_kind("IngressClass")
+            .find(|object| *object.name == *class)
+        {
             Some(object) => object.value()["spec"]["controller"] == self.controller_class(),
             None => self.class_name() == class,
         }
@@ -131,7 +147,9 @@ impl NginxInstallation {
             .iter()
             .find(|container| is_ingress_nginx(container))?;
         let settings = flags(container, &workload.namespace);
-        let tag = container["image"].as_str().and_then(|image| image.split_once("ingress-nginx/controller"));
+        let tag = container["image"]
+            .as_str()
+            .and_then(|image| image.split_once("ingress-nginx/controller"));
         let minor_version = tag.and_then(|(_, tag)| tag.split_once(":v1.")?.1.split('.').next()?.parse().ok());
         let grace_period = value["spec"]["template"]["spec"]["terminationGracePeriodSeconds"].as_u64();
         Some(Self {
@@ -160,11 +178,16 @@ pub(crate) fn flags(container: &Value, namespace: &str) -> BTreeMap<String, Stri
 }
 
 fn command_line(container: &Value) -> impl Iterator<Item = &str> {
-    items(&container["command"]).iter().chain(items(&container["args"])).filter_map(Value::as_str)
+    items(&container["command"])
+        .iter()
+        .chain(items(&container["args"]))
+        .filter_map(Value::as_str)
 }
 
 fn is_ingress_nginx(container: &Value) -> bool {
-    container["image"].as_str().is_some_and(|image| image.contains("ingress-nginx/controller"))
+    container["image"]
+        .as_str()
+        .is_some_and(|image| image.contains("ingress-nginx/controller"))
         || command_line(container).any(|word| word == "/nginx-ingress-controller")
 }
 
@@ -175,7 +198,9 @@ fn is_config_map(object: &RawObject) -> bool {
     // The chart gives the ConfigMaps of headers and TCP services the same labels.
     let is_labelled = labels["app.kubernetes.io/name"] == "ingress-nginx"
         && labels["app.kubernetes.io/component"] == "controller"
-        && !["-headers", "-tcp", "-udp"].iter().any(|suffix| object.name.ends_with(suffix));
+        && !["-headers", "-tcp", "-udp"]
+            .iter()
+            .any(|suffix| object.name.ends_with(suffix));
     is_labelled
         || CONFIG_MAP_NAMES.contains(&&*object.name)
         || CONFIG_MAP_SUFFIXES.iter().any(|suffix| object.name.ends_with(suffix))

@@ -100,8 +100,16 @@ impl ConvertOptions {
                 .map(|service| (object_name(service), service.value()["spec"]["ports"].take()))
                 .collect(),
             existing: input.custom().map(existing).collect(),
-            fidelity: if self.prefer_standard { Fidelity::PreferStandard } else { Fidelity::Exact },
-            deletion: if self.ordered { DeletionOrder::AsNoted } else { DeletionOrder::AnyOrder },
+            fidelity: if self.prefer_standard {
+                Fidelity::PreferStandard
+            } else {
+                Fidelity::Exact
+            },
+            deletion: if self.ordered {
+                DeletionOrder::AsNoted
+            } else {
+                DeletionOrder::AnyOrder
+            },
         };
         let advise = |kind: &str, spec: &Value| PolicyPurpose::from_spec(kind, spec).advice();
         let mut document = ConversionDocument {
@@ -118,7 +126,11 @@ impl ConvertOptions {
             !document.converted.is_empty(),
             "found no Ingress and no policy to convert; check the path or --context"
         );
-        output::print(&if self.output.is_json() { document.json()? } else { document.yaml()? });
+        output::print(&if self.output.is_json() {
+            document.json()?
+        } else {
+            document.yaml()?
+        });
         output::print_error(&document.summary());
         Ok(failure::exit_code(&input.findings, document.has_no_difference()))
     }
@@ -133,8 +145,10 @@ impl ConvertOptions {
         let (mut preview, mut context, more_findings) = configuration(migration, document)?;
         let mut shared = items(&context["shared_gateways"]).to_vec();
         if !shared.contains(&json!(self.gateway)) {
-            let note =
-                format!("First set the chart value gateway.enabled, and add {} to gateway.shared.", self.gateway);
+            let note = format!(
+                "First set the chart value gateway.enabled, and add {} to gateway.shared.",
+                self.gateway
+            );
             document.notes.push(note);
             shared.push(json!(self.gateway));
         }
@@ -147,21 +161,29 @@ impl ConvertOptions {
         let supporting_objects = SupportingObjects::new(input, served, installation, &mut context);
         let mut simulation = Simulation::new(preview, context, &supporting_objects, input, served, installation)?;
         let before = simulation.before();
-        installation.settings =
-            SETTINGS.into_iter().map(|name| (name, before.prepared.renderer.setting(name))).collect();
+        installation.settings = SETTINGS
+            .into_iter()
+            .map(|name| (name, before.prepared.renderer.setting(name)))
+            .collect();
         let mut findings: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for finding in before.findings.iter().chain(&more_findings) {
             findings.entry(finding.object.clone()).or_default().push(finding);
         }
         let read = |ingress: &ParsedIngress| {
-            let own = findings.get(&Some(ingress.object.reference())).map_or(&[][..], Vec::as_slice);
+            let own = findings
+                .get(&Some(ingress.object.reference()))
+                .map_or(&[][..], Vec::as_slice);
             read_ingress(ingress, &selected, before, own)
         };
         let ingresses = served.iter().map(read).collect::<anyhow::Result<_>>()?;
         let conversion = haptic_convert::convert(ingresses, installation, &mut simulation)?;
         document.unchecked.extend(unchecked::kinds(input));
-        document.unchecked.extend(unchecked::objects("Secrets", simulation.missing_secrets()));
-        document.unchecked.extend(unchecked::objects("Services", &supporting_objects.missing_services));
+        document
+            .unchecked
+            .extend(unchecked::objects("Secrets", simulation.missing_secrets()));
+        document
+            .unchecked
+            .extend(unchecked::objects("Services", &supporting_objects.missing_services));
         document.notes.extend(simulation.plugin_failures);
         document.requests = conversion.requests;
         document.converted.splice(..0, conversion.converted);
@@ -176,7 +198,13 @@ fn configuration(
 ) -> anyhow::Result<(PreviewRenderer, Value, Vec<Finding>)> {
     let MigrationInput { configuration, .. } = migration.input;
     let Some(config) = configuration.configs.first() else {
-        let ReplacementConfig { preview, settings, mut findings, vocabularies, .. } = migration.derive_config()?;
+        let ReplacementConfig {
+            preview,
+            settings,
+            mut findings,
+            vocabularies,
+            ..
+        } = migration.derive_config()?;
         findings.retain(|finding| finding.reason() == LESS_PROTECTED);
         let note = "These objects need the chart values that `haptic migrate` prints for the same input.";
         document.notes.push(note.to_owned());
@@ -191,18 +219,34 @@ fn configuration(
         return Ok((preview, settings.context(), findings));
     };
     let mut spec = config.value()["spec"].take();
-    if spec["templateSnippets"].as_object().is_some_and(|snippets| !snippets.is_empty())
+    if spec["templateSnippets"]
+        .as_object()
+        .is_some_and(|snippets| !snippets.is_empty())
         || !configuration.libraries.is_empty()
     {
-        document.unchecked.push("the HAProxy rules of your own templates; review those for Ingresses".to_owned());
+        document
+            .unchecked
+            .push("the HAProxy rules of your own templates; review those for Ingresses".to_owned());
     }
-    let preview =
-        PreviewRenderer::new(migration.input, &migration.selection, configuration.clone(), offline::plugin_loader()?)?;
-    Ok((preview, spec["extraContext"].take(), migration.gateways.findings(&migration.selection.ingresses)))
+    let preview = PreviewRenderer::new(
+        migration.input,
+        &migration.selection,
+        configuration.clone(),
+        offline::plugin_loader()?,
+    )?;
+    Ok((
+        preview,
+        spec["extraContext"].take(),
+        migration.gateways.findings(&migration.selection.ingresses),
+    ))
 }
 
 fn existing(object: &RawObject) -> ExistingObject {
-    ExistingObject { kind: object.kind.to_string(), name: object_name(object), manifest: object.value() }
+    ExistingObject {
+        kind: object.kind.to_string(),
+        name: object_name(object),
+        manifest: object.value(),
+    }
 }
 
 fn read_ingress(
@@ -212,7 +256,10 @@ fn read_ingress(
     findings: &[&Finding],
 ) -> anyhow::Result<InputIngress> {
     let name = object_name(&ingress.object);
-    let file = before.rendered.files.get(format!("general/outline_{}_{}", name.namespace, name.name).as_str());
+    let file = before
+        .rendered
+        .files
+        .get(format!("general/outline_{}_{}", name.namespace, name.name).as_str());
     let outline = file.map(|file| serde_json::from_slice(&file.content)).transpose()?;
     let mut remarks = Remarks::default();
     let mut is_unprotected = false;
@@ -220,7 +267,11 @@ fn read_ingress(
     let is_closed = findings.iter().any(|finding| finding.reason() == CLOSED);
     for finding in findings {
         if is_rejection(finding) || (is_closed && finding.code == FindingCode::UnresolvedReference) {
-            let hint = finding.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+            let hint = finding
+                .hint
+                .as_ref()
+                .map(|hint| format!("; {hint}"))
+                .unwrap_or_default();
             remarks.unconverted.insert(format!("{}{hint}", finding.message));
         } else if ["IgnoredAnnotation", "InvalidValue"].contains(&finding.reason()) {
             remarks.notes.insert(finding.message.clone());

@@ -31,7 +31,11 @@ impl CustomResources {
         let mut found = Self::default();
         let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", DEFINITIONS);
         let listed = found.checked(DEFINITIONS, definitions.list("", ListContent::Metadata).await);
-        let mut listed: Vec<_> = listed.iter().flatten().map(|definition| &definition["metadata"]).collect();
+        let mut listed: Vec<_> = listed
+            .iter()
+            .flatten()
+            .map(|definition| &definition["metadata"])
+            .collect();
         // The routes come first, because they name the kinds of the extensions.
         listed.sort_by_key(|metadata| !text(&metadata["name"]).ends_with(GROUP));
         // Ingresses can name Traefik's kind too.
@@ -47,9 +51,12 @@ impl CustomResources {
             if !is_api && !may_be_policy && !may_be_extension {
                 continue;
             }
-            let Some(Some(definition)) = found.checked(name, definitions.get(name).await) else { continue };
-            let Some(version) =
-                items(&definition["spec"]["versions"]).iter().rfind(|version| version["served"] == true)
+            let Some(Some(definition)) = found.checked(name, definitions.get(name).await) else {
+                continue;
+            };
+            let Some(version) = items(&definition["spec"]["versions"])
+                .iter()
+                .rfind(|version| version["served"] == true)
             else {
                 continue;
             };
@@ -58,7 +65,9 @@ impl CustomResources {
             let is_policy = TARGET_FIELDS.iter().any(|field| fields[field].is_object());
             if is_api || is_policy || extensions.contains(&(group.to_owned(), kind.into())) {
                 let api_version = format!("{group}/{}", text(&version["name"]));
-                let values = Objects::in_cluster(api, &api_version, plural).list("", ListContent::Whole).await;
+                let values = Objects::in_cluster(api, &api_version, plural)
+                    .list("", ListContent::Whole)
+                    .await;
                 // Unlike those of built-in kinds, the items of these lists have their type.
                 let values: Vec<Value> = found.checked(name, values).unwrap_or_default();
                 for object in values.iter().filter_map(object) {

@@ -92,7 +92,11 @@ impl DifferenceCatalog {
 
     /// Returns a difference that depends on several objects. `fields` fill the placeholders of its texts.
     pub(crate) fn named(&self, id: &str, target: &ExampleUrl, fields: &[(&str, &str)]) -> BehaviourDifference {
-        let row = self.0.iter().find(|row| row.id == id && row.when.is_none()).expect("the table has the row");
+        let row = self
+            .0
+            .iter()
+            .find(|row| row.id == id && row.when.is_none())
+            .expect("the table has the row");
         row.describe(target, fields)
     }
 
@@ -112,9 +116,17 @@ impl DifferenceCatalog {
             if !when.iter().all(holds) || row.unless.iter().any(holds) {
                 return None;
             }
-            let names = when.keys().flat_map(|names| names.split('|')).filter(|name| is_cause(name));
-            let keys = names.map(|name| name.rsplit(':').next().unwrap_or(name).to_owned()).collect();
-            Some(BehaviourDifference { keys, ..row.describe(&served.target(), &[]) })
+            let names = when
+                .keys()
+                .flat_map(|names| names.split('|'))
+                .filter(|name| is_cause(name));
+            let keys = names
+                .map(|name| name.rsplit(':').next().unwrap_or(name).to_owned())
+                .collect();
+            Some(BehaviourDifference {
+                keys,
+                ..row.describe(&served.target(), &[])
+            })
         })
     }
 }
@@ -127,7 +139,9 @@ impl DifferenceRow {
         let ExampleUrl { host, path, .. } = target;
         let fill = |text: &String| {
             let own = [("url", &*url), ("host", &**host), ("path", &**path)];
-            own.iter().chain(fields).fold(text.clone(), |text, (name, field)| text.replace(&format!("<{name}>"), field))
+            own.iter().chain(fields).fold(text.clone(), |text, (name, field)| {
+                text.replace(&format!("<{name}>"), field)
+            })
         };
         BehaviourDifference {
             id: self.id.clone(),
@@ -137,7 +151,11 @@ impl DifferenceRow {
             new: fill(&self.new),
             hint: self.hint.as_ref().map(fill),
             reason: self.reason.clone(),
-            keys: fields.iter().filter(|(name, _)| *name == "key").map(|(_, key)| (*key).to_owned()).collect(),
+            keys: fields
+                .iter()
+                .filter(|(name, _)| *name == "key")
+                .map(|(_, key)| (*key).to_owned())
+                .collect(),
         }
     }
 }
@@ -148,9 +166,16 @@ impl BehaviourDifference {
     /// Returns the same as a finding, if its row has a reason. Losing a protection is an error.
     pub(crate) fn finding(&self, ingress: &ParsedIngress) -> Option<Finding> {
         let reason = self.reason.as_deref()?;
-        let severity = if reason == LESS_PROTECTED { Severity::Error } else { Severity::Warning };
+        let severity = if reason == LESS_PROTECTED {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
         let message = format!("{}. Before: {}. With haptic: {}", self.request, self.old, self.new);
-        Some(Finding { hint: self.hint.clone(), ..finding(ingress, severity, reason, message) })
+        Some(Finding {
+            hint: self.hint.clone(),
+            ..finding(ingress, severity, reason, message)
+        })
     }
 }
 
@@ -172,7 +197,11 @@ impl Impact {
 impl<'de> Deserialize<'de> for Condition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let pattern = String::deserialize(deserializer)?;
-        RegexBuilder::new(&pattern).case_insensitive(true).build().map(Self).map_err(D::Error::custom)
+        RegexBuilder::new(&pattern)
+            .case_insensitive(true)
+            .build()
+            .map(Self)
+            .map_err(D::Error::custom)
     }
 }
 
@@ -187,13 +216,27 @@ mod tests {
     fn every_approximated_key_has_a_row() {
         let catalog = DifferenceCatalog::new();
         for library in ["ingress-nginx", "haproxytech", "haproxy-ingress"] {
-            let rows = catalog.0.iter().filter(|row| row.libraries.iter().any(|known| known == library));
-            let names = rows.flat_map(|row| row.when.iter().flatten()).flat_map(|(names, _)| names.split(['|', ':']));
+            let rows = catalog
+                .0
+                .iter()
+                .filter(|row| row.libraries.iter().any(|known| known == library));
+            let names = rows
+                .flat_map(|row| row.when.iter().flatten())
+                .flat_map(|(names, _)| names.split(['|', ':']));
             let names: Vec<_> = names.collect();
-            let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
+            let manifest = BundledLibrary::find(library)
+                .expect("the library is bundled")
+                .object()
+                .value();
             let keys = manifest["spec"]["extraContext"]["annotation_vocabularies"][library]["keys"].as_object();
-            let approximated = keys.into_iter().flatten().filter(|(_, entry)| entry["class"] == "approximated");
-            let missing: Vec<_> = approximated.map(|(key, _)| key).filter(|key| !names.contains(&&***key)).collect();
+            let approximated = keys
+                .into_iter()
+                .flatten()
+                .filter(|(_, entry)| entry["class"] == "approximated");
+            let missing: Vec<_> = approximated
+                .map(|(key, _)| key)
+                .filter(|key| !names.contains(&&***key))
+                .collect();
             assert!(missing.is_empty(), "{library}: {missing:?}");
         }
     }
@@ -202,7 +245,11 @@ mod tests {
     fn every_row_names_a_request() {
         for row in DifferenceCatalog::new().0 {
             let method = row.request.split(' ').next().unwrap_or_default();
-            assert!(["GET", "POST", "OPTIONS"].contains(&method) && row.request.contains('<'), "{}", row.id);
+            assert!(
+                ["GET", "POST", "OPTIONS"].contains(&method) && row.request.contains('<'),
+                "{}",
+                row.id
+            );
         }
     }
 }

@@ -27,7 +27,11 @@ impl ExtensionFilter {
                 let [group, kind, name] = ["group", "kind", "name"].map(|field| text(&filter["extensionRef"][field]));
                 if filter["type"] == "ExtensionRef" && (group, kind) != (haptic_api::GROUP, route_policy::KIND) {
                     let object = ObjectRef::new(kind, &route.namespace, name);
-                    found.push(Self { field: format!("{path}.filters[{index}]"), group: group.to_owned(), object });
+                    found.push(Self {
+                        field: format!("{path}.filters[{index}]"),
+                        group: group.to_owned(),
+                        object,
+                    });
                 }
             }
         };

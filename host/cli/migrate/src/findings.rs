@@ -37,5 +37,9 @@ pub(crate) fn is_rejection(finding: &Finding) -> bool {
 /// Creates a finding that only this command reports.
 pub(crate) fn finding(ingress: &ParsedIngress, severity: Severity, reason: &str, message: String) -> Finding {
     let finding = Finding::warning(FindingCode::TemplateWarning, message).about(Some(ingress.object.reference()));
-    Finding { severity, reason: Some(reason.into()), ..finding }
+    Finding {
+        severity,
+        reason: Some(reason.into()),
+        ..finding
+    }
 }

@@ -52,11 +52,17 @@ impl<'a> GatewaySelection<'a> {
         for children in [sets, routes] {
             let selected: BTreeSet<_> = objects.iter().map(|object| object.reference()).collect();
             objects.extend(children.into_iter().filter(|child| {
-                let mut parents = gateway_api::parents(child, &child.value()["spec"]).into_iter().flatten();
+                let mut parents = gateway_api::parents(child, &child.value()["spec"])
+                    .into_iter()
+                    .flatten();
                 parents.any(|parent| wanted.is_empty() || selected.contains(&parent))
             }));
         }
-        Self { input, objects, classes }
+        Self {
+            input,
+            objects,
+            classes,
+        }
     }
 
     /// Returns whether the input has a Gateway or a route of any class.
@@ -81,14 +87,23 @@ impl<'a> GatewaySelection<'a> {
     ///
     /// A policy on a Service does not affect the verdicts, because ingress controllers do not apply it either.
     pub(crate) fn findings(&self, ingresses: &[ParsedIngress]) -> Vec<Finding> {
-        let by_reference: BTreeMap<_, _> =
-            ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
-        let served = self.objects.iter().copied().chain(by_reference.values().map(|ingress| &*ingress.object));
+        let by_reference: BTreeMap<_, _> = ingresses
+            .iter()
+            .map(|ingress| (ingress.object.reference(), ingress))
+            .collect();
+        let served = self
+            .objects
+            .iter()
+            .copied()
+            .chain(by_reference.values().map(|ingress| &*ingress.object));
         let targets = ServedObjects::new(served, self.input.objects_by_kind("Service").map(Arc::as_ref));
         let mut findings = self.extension_findings();
         for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
             findings.push(policy.finding());
-            let named = policy.targets.iter().filter_map(|target| by_reference.get(&target.object));
+            let named = policy
+                .targets
+                .iter()
+                .filter_map(|target| by_reference.get(&target.object));
             findings
                 .extend(named.map(|target| ignored(target, &policy.object.reference().to_string(), &policy.purpose)));
         }
@@ -98,14 +113,25 @@ impl<'a> GatewaySelection<'a> {
 
     /// Reports the Middlewares that Ingresses name. One that was not read may restrict access.
     fn middleware_findings(&self, ingresses: &[ParsedIngress]) -> Vec<Finding> {
-        let middlewares =
-            self.input.custom().filter(|object| &*object.kind == MIDDLEWARE && object.group().starts_with("traefik."));
+        let middlewares = self
+            .input
+            .custom()
+            .filter(|object| &*object.kind == MIDDLEWARE && object.group().starts_with("traefik."));
         let known: BTreeMap<_, _> = middlewares
-            .map(|middleware| (format!("{}-{}@kubernetescrd", middleware.namespace, middleware.name), middleware))
+            .map(|middleware| {
+                (
+                    format!("{}-{}@kubernetescrd", middleware.namespace, middleware.name),
+                    middleware,
+                )
+            })
             .collect();
         let mut findings = Vec::new();
         for ingress in ingresses {
-            let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
+            let names = ingress
+                .annotations
+                .get(MIDDLEWARES_ANNOTATION)
+                .into_iter()
+                .flat_map(|names| names.split(','));
             for name in names.map(str::trim).filter(|name| !name.is_empty()) {
                 let purpose = known.get(name).map_or_else(PolicyPurpose::unknown, |middleware| {
                     PolicyPurpose::from_spec(&middleware.kind, &middleware.value()["spec"])
@@ -117,8 +143,11 @@ impl<'a> GatewaySelection<'a> {
     }
 
     fn extension_findings(&self) -> Vec<Finding> {
-        let known: BTreeMap<_, _> =
-            self.input.custom().map(|object| ((object.group(), object.reference()), object)).collect();
+        let known: BTreeMap<_, _> = self
+            .input
+            .custom()
+            .map(|object| ((object.group(), object.reference()), object))
+            .collect();
         let mut findings = Vec::new();
         for route in &self.objects {
             for ExtensionFilter { field, group, object } in ExtensionFilter::foreign(route) {
@@ -140,7 +169,10 @@ impl<'a> GatewaySelection<'a> {
 }
 
 fn ignored(ingress: &ParsedIngress, subject: &str, purpose: &PolicyPurpose) -> Finding {
-    let (severity, reason) =
-        if purpose.may_restrict { (Severity::Error, LESS_PROTECTED) } else { (Severity::Warning, "IgnoredPolicy") };
+    let (severity, reason) = if purpose.may_restrict {
+        (Severity::Error, LESS_PROTECTED)
+    } else {
+        (Severity::Warning, "IgnoredPolicy")
+    };
     finding(ingress, severity, reason, format!("haptic ignores {subject}")).hint(purpose.advice())
 }

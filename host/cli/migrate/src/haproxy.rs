@@ -82,7 +82,9 @@ impl HaproxyProduct {
 
     fn from_class(class: &Value) -> Option<Self> {
         let controller = class["spec"]["controller"].as_str()?;
-        Self::ALL.into_iter().find(|product| controller.starts_with(product.controller()))
+        Self::ALL
+            .into_iter()
+            .find(|product| controller.starts_with(product.controller()))
     }
 }
 
@@ -92,24 +94,33 @@ impl HaproxyInstallations {
     /// Finds the installations by their images, or else by the names of their ConfigMaps. If `config_map` belongs to
     /// one of the products, it replaces that product's other installations.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> Self {
-        let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));
-        let mut found: Vec<_> = workloads.filter_map(|workload| HaproxyInstallation::from_workload(workload)).collect();
+        let workloads = input
+            .objects_by_kind("Deployment")
+            .chain(input.objects_by_kind("DaemonSet"));
+        let mut found: Vec<_> = workloads
+            .filter_map(|workload| HaproxyInstallation::from_workload(workload))
+            .collect();
         let with_workload: Vec<_> = found.iter().map(|installation| installation.product).collect();
         for object in input.objects_by_kind("ConfigMap") {
             let product = HaproxyProduct::from_name(&object.name).filter(|product| !with_workload.contains(product));
             found.extend(product.map(|product| HaproxyInstallation::from_config_map(product, object)));
         }
-        let Some(object) =
-            input.objects_by_kind("ConfigMap").find(|object| Some(&*qualified_name(object)) == config_map)
+        let Some(object) = input
+            .objects_by_kind("ConfigMap")
+            .find(|object| Some(&*qualified_name(object)) == config_map)
         else {
             return Self(found);
         };
         let selected = input
             .objects_by_kind("IngressClass")
             .filter(|class| classes.is_empty() || classes.contains(&class.name.to_string()));
-        let mut products: Vec<_> = selected.map(|class| HaproxyProduct::from_class(&class.value())).collect();
+        let mut products: Vec<_> = selected
+            .map(|class| HaproxyProduct::from_class(&class.value()))
+            .collect();
         products.dedup();
-        let known = found.iter().position(|installation| installation.config_map.as_deref() == config_map);
+        let known = found
+            .iter()
+            .position(|installation| installation.config_map.as_deref() == config_map);
         let chosen = match (known, products.as_slice()) {
             (Some(index), _) => found.swap_remove(index),
             (None, [Some(product)]) => HaproxyInstallation::from_config_map(*product, object),
@@ -125,7 +136,9 @@ impl HaproxyInstallations {
     }
 
     pub(crate) fn has_config_map(&self, name: &str) -> bool {
-        self.0.iter().any(|installation| installation.config_map.as_deref() == Some(name))
+        self.0
+            .iter()
+            .any(|installation| installation.config_map.as_deref() == Some(name))
     }
 
     /// Returns the global keys for the Ingresses of a class, or `None` if neither controller serves them.
@@ -136,12 +149,23 @@ impl HaproxyInstallations {
             None => class["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
         });
         let product = class.as_ref().and_then(HaproxyProduct::from_class);
-        let mut serving: Vec<_> = self.0.iter().filter(|candidate| candidate.serves(name, class.as_ref())).collect();
+        let mut serving: Vec<_> = self
+            .0
+            .iter()
+            .filter(|candidate| candidate.serves(name, class.as_ref()))
+            .collect();
         // A flag can also be set through the environment, so any installation of the product may serve the class.
         if serving.is_empty() {
-            serving.extend(self.0.iter().filter(|installation| Some(installation.product) == product));
+            serving.extend(
+                self.0
+                    .iter()
+                    .filter(|installation| Some(installation.product) == product),
+            );
         }
-        let mut names: Vec<_> = serving.iter().filter_map(|installation| installation.config_map.as_deref()).collect();
+        let mut names: Vec<_> = serving
+            .iter()
+            .filter_map(|installation| installation.config_map.as_deref())
+            .collect();
         names.sort_unstable();
         names.dedup();
         if names.len() > 1 {
@@ -152,7 +176,9 @@ impl HaproxyInstallations {
             );
         }
         let installation = serving.first();
-        let Some(product) = installation.map(|found| found.product).or(product) else { return Ok(None) };
+        let Some(product) = installation.map(|found| found.product).or(product) else {
+            return Ok(None);
+        };
         let workload = installation.and_then(|found| found.workload.clone());
         let flags = installation.map(|found| found.flags.clone()).unwrap_or_default();
         let mut globals = ClassSettings {
@@ -180,9 +206,17 @@ impl HaproxyInstallations {
 impl ClassSettings {
     /// Adds the keys of a ConfigMap, overriding earlier ones. Returns whether the ConfigMap was found.
     fn add(&mut self, input: &MigrationInput, config_map: &str) -> bool {
-        let Some(data) = input.config_map(config_map) else { return false };
+        let Some(data) = input.config_map(config_map) else {
+            return false;
+        };
         for (name, text) in data {
-            self.keys.insert(name, GlobalKey { text: text.trim().to_owned(), config_map: config_map.to_owned() });
+            self.keys.insert(
+                name,
+                GlobalKey {
+                    text: text.trim().to_owned(),
+                    config_map: config_map.to_owned(),
+                },
+            );
         }
         self.keys.retain(|_, key| !key.text.is_empty());
         true
@@ -190,10 +224,18 @@ impl ClassSettings {
 
     /// Adds the ConfigMap of a class, which HAProxy Ingress reads from its own namespace.
     fn add_parameters(&mut self, input: &MigrationInput, parameters: &Value, namespace: Option<&str>) {
-        let is_config_map = parameters["kind"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("ConfigMap"));
-        let Some(name) = parameters["name"].as_str().filter(|_| is_config_map) else { return };
-        let named = input.objects_by_kind("ConfigMap").filter(|object| *object.name == *name);
-        let found: Vec<_> = named.filter(|object| namespace.is_none_or(|own| *object.namespace == *own)).collect();
+        let is_config_map = parameters["kind"]
+            .as_str()
+            .is_some_and(|kind| kind.eq_ignore_ascii_case("ConfigMap"));
+        let Some(name) = parameters["name"].as_str().filter(|_| is_config_map) else {
+            return;
+        };
+        let named = input
+            .objects_by_kind("ConfigMap")
+            .filter(|object| *object.name == *name);
+        let found: Vec<_> = named
+            .filter(|object| namespace.is_none_or(|own| *object.namespace == *own))
+            .collect();
         if !matches!(found.as_slice(), [object] if self.add(input, &qualified_name(object))) {
             self.unread_parameters = Some(name.to_owned());
         }
@@ -205,9 +247,17 @@ impl ClassSettings {
 impl HaproxyInstallation {
     fn from_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
-        let (product, container) =
-            items(&value["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
-                let name = container["image"].as_str()?.split('@').next()?.rsplit('/').next()?.split(':').next()?;
+        let (product, container) = items(&value["spec"]["template"]["spec"]["containers"])
+            .iter()
+            .find_map(|container| {
+                let name = container["image"]
+                    .as_str()?
+                    .split('@')
+                    .next()?
+                    .rsplit('/')
+                    .next()?
+                    .split(':')
+                    .next()?;
                 Some((HaproxyProduct::from_name(name)?, container))
             })?;
         let flags = flags(container, &workload.namespace);
@@ -223,7 +273,13 @@ impl HaproxyInstallation {
     fn from_config_map(product: HaproxyProduct, object: &RawObject) -> Self {
         let namespace = object.namespace.to_string();
         let config_map = Some(qualified_name(object));
-        Self { product, namespace, workload: None, config_map, flags: BTreeMap::new() }
+        Self {
+            product,
+            namespace,
+            workload: None,
+            config_map,
+            flags: BTreeMap::new(),
+        }
     }
 
     /// Returns whether the flags select the class with this name and IngressClass.
@@ -239,7 +295,11 @@ impl HaproxyInstallation {
                 (flag("--ingress-class"), flag("--controller-class"), takes_classless)
             }
         };
-        let controller = [self.product.controller()].into_iter().chain(suffix).collect::<Vec<_>>().join("/");
+        let controller = [self.product.controller()]
+            .into_iter()
+            .chain(suffix)
+            .collect::<Vec<_>>()
+            .join("/");
         match (class, name) {
             (Some(class), _) if class["spec"]["controller"] == controller => true,
             (_, None) => takes_classless,

@@ -30,8 +30,17 @@ const NOT_CARRIED: [&str; 4] = ["oauth", "cr-frontend-", "auth-tls-default-secre
 /// The keys that match the lists above, but protect nothing.
 const UNRELATED: [&str; 3] = ["auth-log-format", "auth-proxy", "ssl-passthrough"];
 /// The words with which HAProxy directives may restrict access.
-const RESTRICTIONS: [&str; 9] =
-    ["deny", "reject", "tarpit", "silent-drop", "auth", "return", "redirect", "lua", "del-header"];
+const RESTRICTIONS: [&str; 9] = [
+    "deny",
+    "reject",
+    "tarpit",
+    "silent-drop",
+    "auth",
+    "return",
+    "redirect",
+    "lua",
+    "del-header",
+];
 /// The names of each restriction that an Ingress's own annotation replaces in haptic. The first name that is set wins.
 /// The address lists of `haproxytech` are absent, because that library applies the default beside the annotation.
 const SYNONYMS: [&[&str]; 2] = [&["allowlist-source-range", "whitelist-source-range"], &["auth-secret"]];
@@ -53,9 +62,17 @@ impl HaproxySettings {
                 entry.insert(installations.globals(input, ingress.class.as_deref())?);
             }
         }
-        let count =
-            |class: &Option<String>| selection.ingresses.iter().filter(|ingress| ingress.class == *class).count();
-        let served = by_class.iter().filter(|(_, globals)| globals.is_some()).map(|(class, _)| class);
+        let count = |class: &Option<String>| {
+            selection
+                .ingresses
+                .iter()
+                .filter(|ingress| ingress.class == *class)
+                .count()
+        };
+        let served = by_class
+            .iter()
+            .filter(|(_, globals)| globals.is_some())
+            .map(|(class, _)| class);
         let main = served.max_by_key(|class| count(class)).cloned().flatten();
         Ok(Self { by_class, main })
     }
@@ -71,13 +88,22 @@ impl HaproxySettings {
             Some(name) => name == nginx.controller_class() || name == DEFAULT_CONTROLLER_CLASS,
             None => nginx.workload.is_some() && ingress.class.as_deref() == Some(nginx.class_name()),
         };
-        is_nginx.then_some(NGINX).or_else(|| Some(self.class_globals(ingress.class.as_ref())?.product.library()))
+        is_nginx
+            .then_some(NGINX)
+            .or_else(|| Some(self.class_globals(ingress.class.as_ref())?.product.library()))
     }
 
     /// Returns the global keys and the flags that apply to an Ingress.
     pub(crate) fn ingress_texts(&self, ingress: &ParsedIngress) -> BTreeMap<String, String> {
-        let Some(globals) = self.class_globals(ingress.class.as_ref()) else { return BTreeMap::new() };
-        globals.keys.iter().map(|(name, key)| (name.clone(), key.text.clone())).chain(globals.flags.clone()).collect()
+        let Some(globals) = self.class_globals(ingress.class.as_ref()) else {
+            return BTreeMap::new();
+        };
+        globals
+            .keys
+            .iter()
+            .map(|(name, key)| (name.clone(), key.text.clone()))
+            .chain(globals.flags.clone())
+            .collect()
     }
 
     /// Adds the main class's keys to the settings and the default annotations.
@@ -89,13 +115,22 @@ impl HaproxySettings {
         notes: &mut Vec<String>,
     ) {
         let Some(globals) = self.class_globals(self.main.as_ref()) else {
-            if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
-                notes.push(format!("No HAProxy ingress controller was found for these classes. {NOT_READ}"));
+            if vocabularies
+                .libraries()
+                .iter()
+                .any(|library| library.starts_with("haproxy"))
+            {
+                notes.push(format!(
+                    "No HAProxy ingress controller was found for these classes. {NOT_READ}"
+                ));
             }
             return;
         };
         if globals.config_map.is_none() {
-            notes.push(format!("The ConfigMap of {} was not found. {NOT_READ}", globals.product.library()));
+            notes.push(format!(
+                "The ConfigMap of {} was not found. {NOT_READ}",
+                globals.product.library()
+            ));
         }
         let table = SettingsTable::haproxy();
         for (name, key) in &globals.keys {
@@ -105,21 +140,43 @@ impl HaproxySettings {
             let is_listener = name == "proxy-protocol" && globals.product == HaproxyProduct::Haproxytech;
             let row = if is_listener { "proxy-protocol-sources" } else { name };
             if !is_protecting
-                && settings.add(&table, row, &key.text, &NginxInstallation::default(), input, vocabularies)
+                && settings.add(
+                    &table,
+                    row,
+                    &key.text,
+                    &NginxInstallation::default(),
+                    input,
+                    vocabularies,
+                )
             {
-                settings.reports.last_mut().expect("the key has a report").key.clone_from(name);
+                settings
+                    .reports
+                    .last_mut()
+                    .expect("the key has a report")
+                    .key
+                    .clone_from(name);
                 continue;
             }
-            match (classify(key, &target, vocabularies), unsupported_reason(name, key, &target, vocabularies)) {
+            match (
+                classify(key, &target, vocabularies),
+                unsupported_reason(name, key, &target, vocabularies),
+            ) {
                 (_, None) => settings.add_default(name, target, &key.text, vocabularies),
                 (Some(report), _)
                     if !is_protecting
                         && !matches!(report.class, SupportClass::Supported | SupportClass::Approximated) =>
                 {
-                    settings.reports.push(KeyReport { key: name.clone(), ..report });
+                    settings.reports.push(KeyReport {
+                        key: name.clone(),
+                        ..report
+                    });
                 }
                 (_, reason) => {
-                    settings.reports.push(KeyReport::new(name, SupportClass::Unsupported, reason.map(str::to_owned)));
+                    settings.reports.push(KeyReport::new(
+                        name,
+                        SupportClass::Unsupported,
+                        reason.map(str::to_owned),
+                    ));
                 }
             }
         }
@@ -139,11 +196,16 @@ impl HaproxySettings {
         for ingress in selection.ingresses.iter().chain(&selection.also_served) {
             let own = self.class_globals(ingress.class.as_ref());
             findings.extend(
-                own.into_iter().flat_map(|globals| lost_access_control(ingress, globals, settings, vocabularies)),
+                own.into_iter()
+                    .flat_map(|globals| lost_access_control(ingress, globals, settings, vocabularies)),
             );
-            let Some(main) = self.class_globals(self.main.as_ref()) else { continue };
+            let Some(main) = self.class_globals(self.main.as_ref()) else {
+                continue;
+            };
             let is_added = |name: &&String| {
-                settings.default_text(&vocabularies.annotation_key(main.product.library(), name)).is_some()
+                settings
+                    .default_text(&vocabularies.annotation_key(main.product.library(), name))
+                    .is_some()
                     && own.is_none_or(|globals| !globals.keys.contains_key(*name))
             };
             for name in main.keys.keys().filter(is_added) {
@@ -166,10 +228,15 @@ impl HaproxySettings {
 
     /// Records the main class's workload and ConfigMap for the report, unless ingress-nginx was found.
     pub(crate) fn describe(&self, controller: &mut NginxInstallation) {
-        if let Some(globals) = self.class_globals(self.main.as_ref()).filter(|_| !controller.is_found()) {
+        if let Some(globals) = self
+            .class_globals(self.main.as_ref())
+            .filter(|_| !controller.is_found())
+        {
             controller.workload.clone_from(&globals.workload);
-            controller.config_map =
-                globals.config_map.clone().or_else(|| Some(globals.keys.values().next()?.config_map.clone()));
+            controller.config_map = globals
+                .config_map
+                .clone()
+                .or_else(|| Some(globals.keys.values().next()?.config_map.clone()));
         }
     }
 
@@ -190,28 +257,44 @@ fn lost_access_control(
     if let Some(name) = &globals.unread_parameters {
         let message =
             format!("the parameters of the IngressClass may restrict access, but their ConfigMap {name} was not read");
-        findings.push(lost(message, "dump it too, with the controller's Deployment or DaemonSet"));
+        findings.push(lost(
+            message,
+            "dump it too, with the controller's Deployment or DaemonSet",
+        ));
     }
     for (name, key) in &globals.keys {
         let target = vocabularies.annotation_key(library, name);
         if !protects(name, key, &target, vocabularies) {
             continue;
         }
-        let applies = format!("{library} applies {name} of ConfigMap {} to this Ingress", key.config_map);
+        let applies = format!(
+            "{library} applies {name} of ConfigMap {} to this Ingress",
+            key.config_map
+        );
         let own = |name: &str| vocabularies.annotation_text(library, name, &ingress.annotations);
-        let synonyms = SYNONYMS.into_iter().find(|names| names.contains(&name.as_str())).unwrap_or_default();
+        let synonyms = SYNONYMS
+            .into_iter()
+            .find(|names| names.contains(&name.as_str()))
+            .unwrap_or_default();
         // HAProxy Ingress lets an Ingress replace a global key, and the other controller applies both.
         let is_replaceable = globals.product == HaproxyProduct::HaproxyIngress;
         if is_replaceable && own(name).is_some() || own(name) == Some(&*key.text) {
             continue;
         }
-        let mut candidates = synonyms.iter().skip_while(|other| is_replaceable && **other != name.as_str());
+        let mut candidates = synonyms
+            .iter()
+            .skip_while(|other| is_replaceable && **other != name.as_str());
         if let Some(synonym) = candidates.find(|other| own(other).is_some_and(|text| text != key.text)) {
             let message = format!("{applies}. With haptic the Ingress's own {synonym} replaces it");
-            findings.push(lost(message, "make the annotation at least as strict as the global key"));
+            findings.push(lost(
+                message,
+                "make the annotation at least as strict as the global key",
+            ));
         } else if settings.default_text(&target) != Some(&*key.text) {
-            findings
-                .push(lost(format!("{applies}. The values do not"), "protect the Ingress with annotations of its own"));
+            findings.push(lost(
+                format!("{applies}. The values do not"),
+                "protect the Ingress with annotations of its own",
+            ));
         }
     }
     findings
@@ -221,7 +304,9 @@ fn lost_access_control(
 fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> bool {
     if is_snippet(name) {
         let code = key.text.lines().filter(|line| !line.trim_start().starts_with('#'));
-        return code.flat_map(|line| line.split([' ', '\t', '.'])).any(|word| RESTRICTIONS.contains(&word));
+        return code
+            .flat_map(|line| line.split([' ', '\t', '.']))
+            .any(|word| RESTRICTIONS.contains(&word));
     }
     let has_no_effect = UNRELATED.contains(&name)
         || (name == "ssl-headers-prefix" && key.text == "X-SSL")
@@ -241,7 +326,10 @@ fn unsupported_reason(name: &str, key: &GlobalKey, target: &str, vocabularies: &
         )
     {
         Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
-    } else if key.text.contains(|character| is_control(character) && character != '\n') {
+    } else if key
+        .text
+        .contains(|character| is_control(character) && character != '\n')
+    {
         Some("The value has a control character.")
     } else if (name.ends_with("-secret") || ["server-ca", "server-crt"].contains(&name)) && !key.text.contains('/') {
         Some("A default annotation needs the Secret as NAMESPACE/NAME.")

@@ -25,13 +25,18 @@ impl ParsedIngress {
     /// Returns the host and the path object of every route. The host is empty if the rule has none.
     pub(crate) fn routes(&self) -> impl Iterator<Item = (&str, &Value)> {
         items(&self.spec["rules"]).iter().flat_map(|rule| {
-            items(&rule["http"]["paths"]).iter().map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
+            items(&rule["http"]["paths"])
+                .iter()
+                .map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
         })
     }
 
     /// Returns the hosts of all rules, also of those without paths.
     pub(crate) fn hosts(&self) -> BTreeSet<&str> {
-        items(&self.spec["rules"]).iter().map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
+        items(&self.spec["rules"])
+            .iter()
+            .map(|rule| rule["host"].as_str().unwrap_or_default())
+            .collect()
     }
 
     pub(crate) fn has_default_backend(&self) -> bool {
@@ -40,17 +45,29 @@ impl ParsedIngress {
 
     /// Returns the namespace and name of every backend's Service.
     pub(crate) fn services(&self) -> impl Iterator<Item = (&str, &str)> {
-        let backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
+        let backends = self
+            .routes()
+            .map(|(_, path)| &path["backend"])
+            .chain([&self.spec["defaultBackend"]]);
         backends.filter_map(|backend| Some((&*self.object.namespace, backend["service"]["name"].as_str()?)))
     }
 
     pub(crate) fn read(object: &Arc<RawObject>) -> Self {
         let mut value = object.value();
         let annotations = texts(&value["metadata"]["annotations"]);
-        let field = value["spec"]["ingressClassName"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
+        let field = value["spec"]["ingressClassName"]
+            .as_str()
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned);
         let class = field.or_else(|| annotations.get("kubernetes.io/ingress.class").cloned());
         let class = class.filter(|name| !name.is_empty());
         let created = value["metadata"]["creationTimestamp"].as_str().map(str::to_owned);
-        Self { object: Arc::clone(object), class, annotations, spec: value["spec"].take(), created }
+        Self {
+            object: Arc::clone(object),
+            class,
+            annotations,
+            spec: value["spec"].take(),
+            created,
+        }
     }
 }

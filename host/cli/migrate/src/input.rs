@@ -39,21 +39,65 @@ struct Resource {
 }
 
 const RESOURCES: [Resource; 7] = [
-    Resource { api_version: "networking.k8s.io/v1", kind: "Ingress", plural: "ingresses" },
-    Resource { api_version: "networking.k8s.io/v1", kind: "IngressClass", plural: "ingressclasses" },
-    Resource { api_version: "v1", kind: "Service", plural: "services" },
-    Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
-    Resource { api_version: "v1", kind: "ConfigMap", plural: "configmaps" },
-    Resource { api_version: "apps/v1", kind: "Deployment", plural: "deployments" },
-    Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
+    Resource {
+        api_version: "networking.k8s.io/v1",
+        kind: "Ingress",
+        plural: "ingresses",
+    },
+    Resource {
+        api_version: "networking.k8s.io/v1",
+        kind: "IngressClass",
+        plural: "ingressclasses",
+    },
+    Resource {
+        api_version: "v1",
+        kind: "Service",
+        plural: "services",
+    },
+    Resource {
+        api_version: "v1",
+        kind: "Secret",
+        plural: "secrets",
+    },
+    Resource {
+        api_version: "v1",
+        kind: "ConfigMap",
+        plural: "configmaps",
+    },
+    Resource {
+        api_version: "apps/v1",
+        kind: "Deployment",
+        plural: "deployments",
+    },
+    Resource {
+        api_version: "apps/v1",
+        kind: "DaemonSet",
+        plural: "daemonsets",
+    },
 ];
 
-const NAMESPACES: Resource = Resource { api_version: "v1", kind: "Namespace", plural: "namespaces" };
+const NAMESPACES: Resource = Resource {
+    api_version: "v1",
+    kind: "Namespace",
+    plural: "namespaces",
+};
 
 const CONFIGURATION: [Resource; 3] = [
-    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateConfig", plural: "haproxytemplateconfigs" },
-    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateLibrary", plural: "haproxytemplatelibraries" },
-    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyPlugin", plural: "haproxyplugins" },
+    Resource {
+        api_version: "haptic.rs/v1alpha1",
+        kind: "HAProxyTemplateConfig",
+        plural: "haproxytemplateconfigs",
+    },
+    Resource {
+        api_version: "haptic.rs/v1alpha1",
+        kind: "HAProxyTemplateLibrary",
+        plural: "haproxytemplatelibraries",
+    },
+    Resource {
+        api_version: "haptic.rs/v1alpha1",
+        kind: "HAProxyPlugin",
+        plural: "haproxyplugins",
+    },
 ];
 
 // === impl MigrationInput ===
@@ -71,13 +115,33 @@ impl MigrationInput {
         };
         let objects: Vec<_> = scan.objects.values().filter(is_wanted).cloned().collect();
         let kinds = RESOURCES.iter().map(|resource| resource.kind);
-        let unread = kinds.filter(|kind| objects.iter().all(|object| *object.kind != **kind)).collect();
-        let custom =
-            scan.objects.values().filter(|candidate| is_foreign_group(candidate.group()) || is_route_policy(candidate));
-        let custom = CustomResources { objects: custom.cloned().collect(), unread: Vec::new() };
+        let unread = kinds
+            .filter(|kind| objects.iter().all(|object| *object.kind != **kind))
+            .collect();
+        let custom = scan
+            .objects
+            .values()
+            .filter(|candidate| is_foreign_group(candidate.group()) || is_route_policy(candidate));
+        let custom = CustomResources {
+            objects: custom.cloned().collect(),
+            unread: Vec::new(),
+        };
         let configuration = ConfigObjects::select(scan.objects.values().cloned());
-        let namespaces = scan.objects.values().filter(|object| *object.kind == *NAMESPACES.kind).cloned().collect();
-        Ok(Self { objects, unread, custom, configuration, namespaces, is_dump: true, findings: scan.findings })
+        let namespaces = scan
+            .objects
+            .values()
+            .filter(|object| *object.kind == *NAMESPACES.kind)
+            .cloned()
+            .collect();
+        Ok(Self {
+            objects,
+            unread,
+            custom,
+            configuration,
+            namespaces,
+            is_dump: true,
+            findings: scan.findings,
+        })
     }
 
     /// Lists the objects of a cluster. A user who may not list ConfigMaps and workloads everywhere gets those of
@@ -110,7 +174,10 @@ impl MigrationInput {
 
     /// Lists the Namespaces and the configuration of haptic. A cluster without its CRDs has none.
     pub(crate) async fn list_configuration(&mut self, access: &ClusterAccess, timeout: Duration) -> anyhow::Result<()> {
-        let api = Api::new(connect(access, timeout).await.context("connecting to the API server")?, Limits::default());
+        let api = Api::new(
+            connect(access, timeout).await.context("connecting to the API server")?,
+            Limits::default(),
+        );
         let mut objects = self.objects.clone();
         for resource in &CONFIGURATION {
             match resource.list(&api, "").await {
@@ -147,7 +214,9 @@ impl MigrationInput {
 
     /// Returns the data of the ConfigMap `NAMESPACE/NAME`.
     pub(crate) fn config_map(&self, reference: &str) -> Option<BTreeMap<String, String>> {
-        let found = self.objects_by_kind("ConfigMap").find(|object| qualified_name(object) == reference)?;
+        let found = self
+            .objects_by_kind("ConfigMap")
+            .find(|object| qualified_name(object) == reference)?;
         Some(texts(&found.value()["data"]))
     }
 }
@@ -157,8 +226,13 @@ impl MigrationInput {
 impl Resource {
     async fn list(&self, api: &Api, namespace: &str) -> Result<Vec<Arc<RawObject>>, ApiError> {
         // Skip the types of Secrets that the controller does not watch either.
-        let ssl = BundledLibrary::find("ssl").expect("the library is bundled").object().value();
-        let fields = ssl["spec"]["watchedResources"][self.plural]["fieldSelector"].as_str().unwrap_or_default();
+        let ssl = BundledLibrary::find("ssl")
+            .expect("the library is bundled")
+            .object()
+            .value();
+        let fields = ssl["spec"]["watchedResources"][self.plural]["fieldSelector"]
+            .as_str()
+            .unwrap_or_default();
         let mut objects = Vec::new();
         let add = |mut value: Value| {
             // The items of a list have no type.
@@ -166,14 +240,19 @@ impl Resource {
             value["kind"] = self.kind.into();
             objects.extend(object(&value));
         };
-        Objects::in_scope(api, self.api_version, self.plural, namespace).for_each("", fields, add).await?;
+        Objects::in_scope(api, self.api_version, self.plural, namespace)
+            .for_each("", fields, add)
+            .await?;
         Ok(objects)
     }
 }
 
 /// Parses a table that is compiled into the binary.
 pub(crate) fn table<T: serde::de::DeserializeOwned>(yaml: &str) -> Vec<T> {
-    let document = haptic_api::yaml::read(yaml).expect("the table is YAML").pop().expect("the table is not empty");
+    let document = haptic_api::yaml::read(yaml)
+        .expect("the table is YAML")
+        .pop()
+        .expect("the table is not empty");
     serde_json::from_value(document.into_value()).expect("the table has valid rows")
 }
 

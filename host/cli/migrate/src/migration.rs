@@ -42,7 +42,11 @@ pub(crate) struct ReplacementConfig {
 impl Migration<'_> {
     pub(crate) fn analyse(mut self) -> anyhow::Result<MigrationReport> {
         if self.selection.ingresses.is_empty() {
-            let findings = [self.gateways.findings(&self.selection.ingresses), self.input.findings.clone()].concat();
+            let findings = [
+                self.gateways.findings(&self.selection.ingresses),
+                self.input.findings.clone(),
+            ]
+            .concat();
             let values =
                 json!({ "libraries": ["base", "ssl", "ingress", "annotations"], "gateway": { "enabled": true } });
             return Ok(MigrationReport::new(
@@ -55,9 +59,21 @@ impl Migration<'_> {
                 values,
             ));
         }
-        let ReplacementConfig { haproxy_settings, vocabularies, settings, mut findings, mut notes, .. } =
-            self.derive_config()?;
-        let Self { input, mut controller, gateways, selection, .. } = self;
+        let ReplacementConfig {
+            haproxy_settings,
+            vocabularies,
+            settings,
+            mut findings,
+            mut notes,
+            ..
+        } = self.derive_config()?;
+        let Self {
+            input,
+            mut controller,
+            gateways,
+            selection,
+            ..
+        } = self;
         notes.extend(gateways.notes());
         let served = ServedIngress::all(input, &selection, &controller, &haproxy_settings, &vocabularies);
         let Analysis { general, by_ingress } = Analysis::new(&served, &settings.reports, &mut findings);
@@ -66,7 +82,15 @@ impl Migration<'_> {
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
         haproxy_settings.describe(&mut controller);
-        Ok(MigrationReport::new(controller, settings.reports, reports, general, &findings, notes, values))
+        Ok(MigrationReport::new(
+            controller,
+            settings.reports,
+            reports,
+            general,
+            &findings,
+            notes,
+            values,
+        ))
     }
 
     pub(crate) fn derive_config(&mut self) -> anyhow::Result<ReplacementConfig> {
@@ -88,11 +112,17 @@ impl Migration<'_> {
         let mut preview = PreviewRenderer::new(input, selection, render::configuration(&vocabularies), loader)?;
 
         if let Some(probe) = settings.probe() {
-            let findings = preview.render(&settings.context_without_annotations(), &[probe])?.findings;
+            let findings = preview
+                .render(&settings.context_without_annotations(), &[probe])?
+                .findings;
             settings.apply_probe(&findings, &vocabularies);
         }
         settings.allow_passthrough(selection, controller, &vocabularies, &mut notes);
-        let ingresses: Vec<_> = selection.ingresses.iter().map(|ingress| ingress.object.clone()).collect();
+        let ingresses: Vec<_> = selection
+            .ingresses
+            .iter()
+            .map(|ingress| ingress.object.clone())
+            .collect();
         let mut findings = preview.render(&settings.context(), &ingresses)?.findings;
         // A route that was closed for one reference may have further ones.
         while settings.share_references(&findings, controller, &mut notes) {
@@ -100,6 +130,13 @@ impl Migration<'_> {
         }
         findings.extend(haproxy_settings.findings(selection, &settings, &vocabularies));
         findings.extend(self.gateways.findings(&selection.ingresses));
-        Ok(ReplacementConfig { haproxy_settings, vocabularies, settings, preview, findings, notes })
+        Ok(ReplacementConfig {
+            haproxy_settings,
+            vocabularies,
+            settings,
+            preview,
+            findings,
+            notes,
+        })
     }
 }

@@ -52,7 +52,10 @@ impl ObjectSource {
         let Some(path) = self.kubeconfig.clone() else {
             return MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat());
         };
-        let access = ClusterAccess::Kubeconfig { path, context: self.context.clone() };
+        let access = ClusterAccess::Kubeconfig {
+            path,
+            context: self.context.clone(),
+        };
         let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut input = runtime.block_on(MigrationInput::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
@@ -65,14 +68,25 @@ impl ObjectSource {
 
     pub(crate) fn select<'a>(&self, input: &'a MigrationInput) -> anyhow::Result<Migration<'a>> {
         let installations = HaproxyInstallations::find(input, &self.classes, self.configmap.as_deref());
-        let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
+        let config_map = self
+            .configmap
+            .as_deref()
+            .filter(|name| !installations.has_config_map(name));
         let controller = NginxInstallation::find(input, &self.classes, config_map)?;
         let gateways = GatewaySelection::select(input, &self.classes);
         let selection = IngressSelection::new(input, &self.classes, &controller, &gateways)?;
-        Ok(Migration { input, installations, controller, gateways, selection })
+        Ok(Migration {
+            input,
+            installations,
+            controller,
+            gateways,
+            selection,
+        })
     }
 }
 
 pub(crate) fn namespaced_name(text: &str) -> Result<String, &'static str> {
-    split_name(text).map(|_| text.to_owned()).ok_or("expected NAMESPACE/NAME")
+    split_name(text)
+        .map(|_| text.to_owned())
+        .ok_or("expected NAMESPACE/NAME")
 }

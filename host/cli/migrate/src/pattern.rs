@@ -6,7 +6,11 @@ const OPERATORS: [char; 12] = ['\\', '.', '*', '+', '?', '(', ')', '[', '{', '|'
 pub(crate) fn literal_start(pattern: &str) -> &str {
     let (start, rest) = pattern.split_at(pattern.find(OPERATORS).unwrap_or(pattern.len()));
     let is_last_optional = rest.starts_with(['?', '*', '{']) && start.len() > 1;
-    start.char_indices().last().filter(|_| is_last_optional).map_or(start, |(index, _)| &start[..index])
+    start
+        .char_indices()
+        .last()
+        .filter(|_| is_last_optional)
+        .map_or(start, |(index, _)| &start[..index])
 }
 
 /// Returns a path that a common pattern matches: the first of each alternative, and one of each repetition.
@@ -21,7 +25,9 @@ pub(crate) fn example(pattern: &str) -> String {
                 None
             }
             '(' => {
-                let flags = rest.strip_prefix('?').and_then(|flags| flags.split_once([':', '>', ')']));
+                let flags = rest
+                    .strip_prefix('?')
+                    .and_then(|flags| flags.split_once([':', '>', ')']));
                 rest = flags.map_or(rest, |(_, inside)| inside);
                 None
             }
@@ -30,14 +36,23 @@ pub(crate) fn example(pattern: &str) -> String {
                 None
             }
             '[' | '{' => {
-                let (inside, after) = rest.split_once(if character == '[' { ']' } else { '}' }).unwrap_or((rest, ""));
+                let (inside, after) = rest
+                    .split_once(if character == '[' { ']' } else { '}' })
+                    .unwrap_or((rest, ""));
                 rest = after;
                 if character == '{' {
-                    let count = inside.split(',').next().and_then(|count| count.parse::<u8>().ok()).unwrap_or(1);
+                    let count = inside
+                        .split(',')
+                        .next()
+                        .and_then(|count| count.parse::<u8>().ok())
+                        .unwrap_or(1);
                     path.extend((1..count).filter_map(|_| last));
                     continue;
                 }
-                inside.chars().next().map(|first| if matches!(first, '^' | '\\') { '1' } else { first })
+                inside
+                    .chars()
+                    .next()
+                    .map(|first| if matches!(first, '^' | '\\') { '1' } else { first })
             }
             '\\' => take(&mut rest).map(|escaped| if escaped.is_ascii_alphabetic() { '1' } else { escaped }),
             '.' if rest.starts_with(['*', '+']) => Some('x'),
@@ -52,8 +67,14 @@ pub(crate) fn example(pattern: &str) -> String {
 
 /// Returns whether a pattern certainly does not match a path, nor the path with more after it.
 pub(crate) fn excludes(pattern: &str, path: &str) -> bool {
-    let regex = regex::RegexBuilder::new(&format!("^(?:{pattern})")).case_insensitive(true).build();
-    regex.is_ok_and(|regex| ["", "/x", &example(pattern)].iter().all(|end| !regex.is_match(&format!("{path}{end}"))))
+    let regex = regex::RegexBuilder::new(&format!("^(?:{pattern})"))
+        .case_insensitive(true)
+        .build();
+    regex.is_ok_and(|regex| {
+        ["", "/x", &example(pattern)]
+            .iter()
+            .all(|end| !regex.is_match(&format!("{path}{end}")))
+    })
 }
 
 fn take(text: &mut &str) -> Option<char> {
@@ -93,7 +114,10 @@ mod tests {
             ("/caf\u{e9}?", "/caf", "/caf\u{e9}"),
         ] {
             assert_eq!((literal_start(pattern), &*example(pattern)), (start, path));
-            assert!(regex::Regex::new(pattern).is_ok_and(|regex| regex.is_match(path)), "{pattern}");
+            assert!(
+                regex::Regex::new(pattern).is_ok_and(|regex| regex.is_match(path)),
+                "{pattern}"
+            );
         }
     }
 }

@@ -51,9 +51,16 @@ impl Placeholders {
             kinds: KINDS.into_iter().filter(|kind| input.is_unread(kind)).collect(),
             known: KINDS
                 .into_iter()
-                .flat_map(|kind| input.objects_by_kind(kind).map(move |object| (kind, qualified_name(object))))
+                .flat_map(|kind| {
+                    input
+                        .objects_by_kind(kind)
+                        .map(move |object| (kind, qualified_name(object)))
+                })
                 .collect(),
-            secret_data: entries.into_iter().map(|(name, text)| (name, BASE64_STANDARD.encode(text))).collect(),
+            secret_data: entries
+                .into_iter()
+                .map(|(name, text)| (name, BASE64_STANDARD.encode(text)))
+                .collect(),
             secrets: BTreeSet::new(),
             services: BTreeMap::new(),
         })
@@ -79,14 +86,20 @@ impl Placeholders {
             .collect();
         let mut is_changed = false;
         findings.retain(|finding| {
-            let reference = self.kinds.iter().find_map(|kind| Some((*kind, referenced(finding, kind)?)));
+            let reference = self
+                .kinds
+                .iter()
+                .find_map(|kind| Some((*kind, referenced(finding, kind)?)));
             let reference = reference.filter(|(kind, name)| !self.known.contains(&(*kind, name.clone())));
             match reference.filter(|_| finding.code == FindingCode::UnresolvedReference) {
                 None => return true,
                 Some(("Secret", name)) => is_changed |= self.secrets.insert(name),
                 // A missing Service matters only if it authenticates the requests.
                 Some((_, name)) if closed.contains(&finding.object) => {
-                    let port = finding.reference.as_ref().and_then(|reference| reference.port.as_deref());
+                    let port = finding
+                        .reference
+                        .as_ref()
+                        .and_then(|reference| reference.port.as_deref());
                     let ports = self.services.entry(name).or_default();
                     is_changed |= ports.insert(port.unwrap_or("80").to_owned());
                 }
@@ -98,13 +111,21 @@ impl Placeholders {
     }
 
     pub(crate) fn objects(&self) -> impl Iterator<Item = Arc<RawObject>> {
-        let secrets = self.secrets.iter().map(|name| ("Secret", name, "data", self.secret_data.clone()));
+        let secrets = self
+            .secrets
+            .iter()
+            .map(|name| ("Secret", name, "data", self.secret_data.clone()));
         let services = self.services.iter().map(|(name, ports)| {
             let port = |(text, spare): (&String, u16)| match text.parse::<u16>() {
                 Ok(number) => json!({ "port": number }),
                 Err(_) => json!({ "name": text, "port": spare }),
             };
-            ("Service", name, "spec", json!({ "ports": ports.iter().zip(1..).map(port).collect::<Value>() }))
+            (
+                "Service",
+                name,
+                "spec",
+                json!({ "ports": ports.iter().zip(1..).map(port).collect::<Value>() }),
+            )
         });
         secrets.chain(services).filter_map(|(kind, name, field, content)| {
             let (namespace, name) = split_name(name)?;

@@ -68,8 +68,19 @@ pub(crate) fn configuration(vocabularies: &Vocabularies) -> ConfigObjects {
         "libraryRefs": vocabularies.libraries().iter().map(|name| json!({ "name": name, "bundled": true })).collect::<Value>(),
         "plugins": plugins.iter().map(|name| json!({ "name": name })).collect::<Value>(),
     });
-    let plugin = |name| manifest("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": name } } }));
-    ConfigObjects::select(plugins.and_then(plugin).into_iter().chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
+    let plugin = |name| {
+        manifest(
+            "HAProxyPlugin",
+            name,
+            json!({ "module": { "builtin": { "name": name } } }),
+        )
+    };
+    ConfigObjects::select(
+        plugins
+            .and_then(plugin)
+            .into_iter()
+            .chain(manifest("HAProxyTemplateConfig", "haptic", spec)),
+    )
 }
 
 // === impl RenderCache ===
@@ -102,15 +113,21 @@ impl PreviewRenderer {
         loader: PluginLoader,
     ) -> anyhow::Result<Self> {
         // The selection decides what is served, so every class is haptic's and there is always a default one.
-        let classes = selection.class_names().into_iter().chain(["haptic"]).filter_map(|name| {
-            object(&json!({
-                "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
-                "metadata": { "name": name, "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } },
-                "spec": { "controller": INGRESS_CONTROLLER },
-            }))
-        });
-        let referenced =
-            ["Service", "Secret", "ConfigMap"].into_iter().flat_map(|kind| input.objects_by_kind(kind)).cloned();
+        let classes = selection
+            .class_names()
+            .into_iter()
+            .chain(["haptic"])
+            .filter_map(|name| {
+                object(&json!({
+                    "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+                    "metadata": { "name": name, "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } },
+                    "spec": { "controller": INGRESS_CONTROLLER },
+                }))
+            });
+        let referenced = ["Service", "Secret", "ConfigMap"]
+            .into_iter()
+            .flat_map(|kind| input.objects_by_kind(kind))
+            .cloned();
         Ok(Self {
             configuration,
             objects: classes.chain(referenced).collect(),
@@ -149,7 +166,11 @@ impl PreviewRenderer {
         }
         // The result of `update` must not depend on earlier states.
         candidate.templates.unit_failure = UnitFailure::LeaveOut;
-        let loaded = Loaded { objects: Vec::new(), candidate, findings: Vec::new() };
+        let loaded = Loaded {
+            objects: Vec::new(),
+            candidate,
+            findings: Vec::new(),
+        };
         let prepared = loaded.prepare(&self.loader).map_err(failed)?;
         self.execute(loaded, prepared, RenderCache::default(), objects)
     }
@@ -174,15 +195,29 @@ impl PreviewRenderer {
         let _progress = output::progress("rendering");
         loop {
             let objects = self.objects.iter().chain(&self.policies).chain(given).cloned();
-            prepared.store.sync(&cache.replace_objects(objects.chain(self.placeholders.objects())));
+            prepared
+                .store
+                .sync(&cache.replace_objects(objects.chain(self.placeholders.objects())));
             let snapshot = prepared.store.snapshot();
             let output = prepared
                 .pipeline()
-                .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut cache.memo, offline::now())
+                .execute(
+                    &snapshot,
+                    DYNAMIC_BACKENDS,
+                    Exclusions::default(),
+                    &mut cache.memo,
+                    offline::now(),
+                )
                 .map_err(|error| failed(error.findings))?;
             let mut findings = offline::merged(output.findings, prepared.store.findings());
             if !self.placeholders.add_missing(&mut findings) {
-                return Ok(PreviewRender { rendered: output.rendered, loaded, prepared, findings, cache });
+                return Ok(PreviewRender {
+                    rendered: output.rendered,
+                    loaded,
+                    prepared,
+                    findings,
+                    cache,
+                });
             }
         }
     }
@@ -195,9 +230,11 @@ impl PreviewRenderer {
             spec["extraContext"] = context.clone();
             spec["extraContext"]["ingress_controller"] = INGRESS_CONTROLLER.into();
             let mut libraries = items(&spec["libraryRefs"]).to_vec();
-            for (setting, name) in
-                [("tcp_services", "tcp"), ("shared_gateways", "annotations"), ("shared_gateways", "gateway")]
-            {
+            for (setting, name) in [
+                ("tcp_services", "tcp"),
+                ("shared_gateways", "annotations"),
+                ("shared_gateways", "gateway"),
+            ] {
                 if context.get(setting).is_some() && libraries.iter().all(|library| library["name"] != name) {
                     libraries.push(json!({ "name": name, "bundled": true }));
                 }
@@ -216,27 +253,41 @@ fn route_policies<'a>(
     input: &'a MigrationInput,
     selection: &'a IngressSelection,
 ) -> impl Iterator<Item = Arc<RawObject>> {
-    input.custom().filter(|object| is_route_policy(object)).filter_map(|policy| {
-        let is_selected = |target: &&Value| {
-            let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
-            target["kind"] == "Ingress"
-                && ingresses.any(|ingress| ingress.namespace == policy.namespace && target["name"] == *ingress.name)
-        };
-        let mut value = policy.value();
-        let targets: Vec<_> = items(&value["spec"]["targetRefs"]).iter().filter(is_selected).cloned().collect();
-        let names_it = |ingress: &ParsedIngress| {
-            let named = ingress.annotations.get("haptic.rs/route-policy").map_or("", String::as_str);
-            ingress.object.namespace == policy.namespace && named.split(',').any(|name| *name.trim() == *policy.name)
-        };
-        if targets.is_empty() && !selection.ingresses.iter().any(names_it) {
-            return None;
-        }
-        value["spec"]["targetRefs"] = targets.into();
-        RawObject::new(&value, &policy.namespace, policy.source.clone()).map(Arc::new)
-    })
+    input
+        .custom()
+        .filter(|object| is_route_policy(object))
+        .filter_map(|policy| {
+            let is_selected = |target: &&Value| {
+                let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
+                target["kind"] == "Ingress"
+                    && ingresses.any(|ingress| ingress.namespace == policy.namespace && target["name"] == *ingress.name)
+            };
+            let mut value = policy.value();
+            let targets: Vec<_> = items(&value["spec"]["targetRefs"])
+                .iter()
+                .filter(is_selected)
+                .cloned()
+                .collect();
+            let names_it = |ingress: &ParsedIngress| {
+                let named = ingress
+                    .annotations
+                    .get("haptic.rs/route-policy")
+                    .map_or("", String::as_str);
+                ingress.object.namespace == policy.namespace
+                    && named.split(',').any(|name| *name.trim() == *policy.name)
+            };
+            if targets.is_empty() && !selection.ingresses.iter().any(names_it) {
+                return None;
+            }
+            value["spec"]["targetRefs"] = targets.into();
+            RawObject::new(&value, &policy.namespace, policy.source.clone()).map(Arc::new)
+        })
 }
 
 fn failed(findings: Vec<Finding>) -> anyhow::Error {
-    let lines: String = findings.iter().map(|finding| format!("\n  {}", printable(&finding.to_string()))).collect();
+    let lines: String = findings
+        .iter()
+        .map(|finding| format!("\n  {}", printable(&finding.to_string())))
+        .collect();
     anyhow!("the Ingresses cannot be rendered with these settings:{lines}")
 }

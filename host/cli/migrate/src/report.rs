@@ -115,7 +115,11 @@ impl MigrationReport {
     ) -> Self {
         let located = |finding: &Finding| {
             let mut report = FindingReport::new(finding);
-            report.message = Finding { hint: None, ..finding.clone() }.to_string();
+            report.message = Finding {
+                hint: None,
+                ..finding.clone()
+            }
+            .to_string();
             // Of two Ingresses with the same name, only one was checked.
             if finding.code == FindingCode::DuplicateObject && finding.object.as_ref().is_some_and(is_ingress) {
                 report.severity = Severity::Error;
@@ -138,7 +142,10 @@ impl MigrationReport {
 
     pub(crate) fn passes(&self) -> bool {
         self.summary.unsupported == 0
-            && self.settings.iter().all(|setting| setting.class != SupportClass::Unsupported)
+            && self
+                .settings
+                .iter()
+                .all(|setting| setting.class != SupportClass::Unsupported)
             && self.findings.iter().all(|finding| finding.severity != Severity::Error)
     }
 }
@@ -173,9 +180,15 @@ impl IngressReport {
         vocabularies: &Vocabularies,
     ) -> Self {
         let annotations = &ingress.annotations;
-        let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
+        let mut keys: Vec<_> = annotations
+            .keys()
+            .filter_map(|key| vocabularies.classify(key, annotations))
+            .collect();
         for key in keys.iter_mut().filter(|key| key.class != SupportClass::Unsupported) {
-            if findings.iter().any(|finding| finding_key(finding) == Some(&*key.key) && is_rejection(finding)) {
+            if findings
+                .iter()
+                .any(|finding| finding_key(finding) == Some(&*key.key) && is_rejection(finding))
+            {
                 key.class = SupportClass::Unsupported;
                 key.detail = None;
             }
@@ -221,9 +234,15 @@ pub(crate) fn missing_input(
     vocabularies: &Vocabularies,
 ) -> Vec<String> {
     let mut notes = Vec::new();
-    let unread: Vec<_> = ["Service", "Secret"].into_iter().filter(|kind| input.is_unread(kind)).collect();
+    let unread: Vec<_> = ["Service", "Secret"]
+        .into_iter()
+        .filter(|kind| input.is_unread(kind))
+        .collect();
     if !unread.is_empty() {
-        notes.push(format!("{}s were not read, so references to them were not checked.", unread.join("s and ")));
+        notes.push(format!(
+            "{}s were not read, so references to them were not checked.",
+            unread.join("s and ")
+        ));
     }
     if vocabularies.nginx_prefix().is_some() {
         if controller.config_map.is_none() {
@@ -250,7 +269,12 @@ impl FindingReport {
     fn new(finding: &Finding) -> Self {
         let message = finding.message.clone();
         let hint = finding.hint.clone();
-        Self { severity: finding.severity, reason: finding.reason().to_owned(), message, hint }
+        Self {
+            severity: finding.severity,
+            reason: finding.reason().to_owned(),
+            message,
+            hint,
+        }
     }
 }
 
@@ -260,7 +284,11 @@ impl MigrationSummary {
     fn new(ingresses: &[IngressReport]) -> Self {
         let with = |verdict| ingresses.iter().filter(|ingress| ingress.verdict == verdict).count();
         let keys = || ingresses.iter().flat_map(|ingress| &ingress.keys).map(|key| key.class);
-        let worst = || ingresses.iter().filter_map(|ingress| ingress.keys.iter().map(|key| key.class).max());
+        let worst = || {
+            ingresses
+                .iter()
+                .filter_map(|ingress| ingress.keys.iter().map(|key| key.class).max())
+        };
         let count = |class| ClassCount {
             class,
             ingresses: worst().filter(|other| *other == class).count(),
@@ -268,14 +296,23 @@ impl MigrationSummary {
         };
         let mut affected: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for ingress in ingresses {
-            for kind in
-                ingress.differences.iter().map(|difference| (difference.harm, &difference.id)).collect::<BTreeSet<_>>()
+            for kind in ingress
+                .differences
+                .iter()
+                .map(|difference| (difference.harm, &difference.id))
+                .collect::<BTreeSet<_>>()
             {
-                affected.entry(kind).or_default().push(format!("{}/{}", ingress.namespace, ingress.name));
+                affected
+                    .entry(kind)
+                    .or_default()
+                    .push(format!("{}/{}", ingress.namespace, ingress.name));
             }
         }
-        let affected =
-            affected.into_iter().map(|((harm, id), ingresses)| AffectedIngresses { harm, id: id.clone(), ingresses });
+        let affected = affected.into_iter().map(|((harm, id), ingresses)| AffectedIngresses {
+            harm,
+            id: id.clone(),
+            ingresses,
+        });
         Self {
             differences: affected.collect(),
             ingresses: ingresses.len(),

@@ -41,10 +41,15 @@ impl IngressSelection {
         controller: &NginxInstallation,
         gateways: &GatewaySelection<'_>,
     ) -> anyhow::Result<Self> {
-        let classes =
-            input.objects_by_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
+        let classes = input
+            .objects_by_kind("IngressClass")
+            .map(|object| (object.name.to_string(), IngressClass::read(object)));
         let ingresses = input.objects_by_kind("Ingress").map(ParsedIngress::read).collect();
-        let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
+        let mut selection = Self {
+            ingresses,
+            also_served: Vec::new(),
+            classes: classes.collect(),
+        };
         ensure!(
             !selection.ingresses.is_empty() || gateways.exist(),
             "found no Ingress or Gateway; check the path or --context"
@@ -60,11 +65,20 @@ impl IngressSelection {
         }
         if !wanted.is_empty() {
             let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
-                || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
-            let is_wanted =
-                |ingress: &ParsedIngress| ingress.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
+                || wanted
+                    .iter()
+                    .any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
+            let is_wanted = |ingress: &ParsedIngress| {
+                ingress
+                    .class
+                    .as_ref()
+                    .map_or(takes_classless, |name| wanted.contains(name))
+            };
             let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
-            let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.class_controller(Some(name))).collect();
+            let controllers: Vec<_> = wanted
+                .iter()
+                .filter_map(|name| selection.class_controller(Some(name)))
+                .collect();
             others.retain(|other| {
                 selection
                     .class_controller(other.class.as_deref())
@@ -83,7 +97,10 @@ impl IngressSelection {
     }
 
     pub(crate) fn class_names(&self) -> BTreeSet<&str> {
-        self.ingresses.iter().filter_map(|ingress| ingress.class.as_deref()).collect()
+        self.ingresses
+            .iter()
+            .filter_map(|ingress| ingress.class.as_deref())
+            .collect()
     }
 
     /// Returns whether a selected class belongs to ingress-nginx, by its controller or else by its name.
@@ -102,14 +119,29 @@ impl IngressSelection {
         controller: &NginxInstallation,
         notes: &mut Vec<String>,
     ) -> Value {
-        let count =
-            |name: Option<&str>| self.ingresses.iter().filter(|ingress| ingress.class.as_deref() == name).count();
-        let find_controller = |name: &str| {
-            self.classes.get(name).map_or(controller.controller_class(), |class| class.controller.as_str())
+        let count = |name: Option<&str>| {
+            self.ingresses
+                .iter()
+                .filter(|ingress| ingress.class.as_deref() == name)
+                .count()
         };
-        let default = self.classes.iter().find(|(_, class)| class.is_default).map(|(name, _)| name.as_str());
+        let find_controller = |name: &str| {
+            self.classes
+                .get(name)
+                .map_or(controller.controller_class(), |class| class.controller.as_str())
+        };
+        let default = self
+            .classes
+            .iter()
+            .find(|(_, class)| class.is_default)
+            .map(|(name, _)| name.as_str());
         let used = self.class_names();
-        let rank = |name: &&str| (find_controller(name) == controller.controller_class(), count(Some(*name)));
+        let rank = |name: &&str| {
+            (
+                find_controller(name) == controller.controller_class(),
+                count(Some(*name)),
+            )
+        };
         // The class annotation may hold text that no IngressClass can have as its name.
         let names = used.iter().copied().filter(|name| name.chars().all(is_name_character));
         let main = names.max_by_key(rank).or(default).unwrap_or(controller.class_name());
@@ -118,8 +150,11 @@ impl IngressSelection {
         let are_classes_known = !input.is_unread("IngressClass");
         let create = are_classes_known && !self.classes.contains_key(main);
         let class = json!({ "create": create, "name": main, "controller": find_controller(main) });
-        let (mut extra, others): (Vec<&str>, Vec<&str>) =
-            used.iter().copied().filter(|name| *name != main).partition(|name| is_served(name));
+        let (mut extra, others): (Vec<&str>, Vec<&str>) = used
+            .iter()
+            .copied()
+            .filter(|name| *name != main)
+            .partition(|name| is_served(name));
         if !are_classes_known {
             notes.push(format!(
                 "IngressClasses were not read. The values assume that the IngressClass {main} exists, with the controller {}.",
@@ -159,7 +194,9 @@ impl IngressSelection {
         let annotated_class = |object: &RawObject| {
             let value = object.value();
             let class = value["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
-            class.filter(|_| value["spec"]["ingressClassName"].is_null()).map(str::to_owned)
+            class
+                .filter(|_| value["spec"]["ingressClassName"].is_null())
+                .map(str::to_owned)
         };
         let is_newly_served = |ingress: &&ParsedIngress| match annotated_class(&ingress.object) {
             Some(class) => {
@@ -174,7 +211,10 @@ impl IngressSelection {
         let lost = if is_selected {
             0
         } else {
-            input.objects_by_kind("Ingress").filter(|object| has_own_class(object)).count()
+            input
+                .objects_by_kind("Ingress")
+                .filter(|object| has_own_class(object))
+                .count()
         };
 
         let mut notes = Vec::new();
@@ -196,8 +236,10 @@ impl IngressSelection {
 
     /// Returns the controller of the IngressClass with this name, or of the default one.
     pub(crate) fn class_controller(&self, name: Option<&str>) -> Option<&str> {
-        let class =
-            name.map_or_else(|| self.classes.values().find(|class| class.is_default), |name| self.classes.get(name));
+        let class = name.map_or_else(
+            || self.classes.values().find(|class| class.is_default),
+            |name| self.classes.get(name),
+        );
         class.map(|class| class.controller.as_str())
     }
 }

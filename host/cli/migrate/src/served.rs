@@ -46,8 +46,10 @@ impl<'a> ServedIngress<'a> {
         haproxy_settings: &HaproxySettings,
         vocabularies: &'a Vocabularies,
     ) -> Vec<Self> {
-        let services: BTreeMap<_, _> =
-            input.objects_by_kind("Service").map(|service| ((&*service.namespace, &*service.name), service)).collect();
+        let services: BTreeMap<_, _> = input
+            .objects_by_kind("Service")
+            .map(|service| ((&*service.namespace, &*service.name), service))
+            .collect();
         let mut all = Vec::new();
         for ingress in &selection.ingresses {
             let class = ingress.class.as_deref();
@@ -60,9 +62,19 @@ impl<'a> ServedIngress<'a> {
                     _ => (haproxy_settings.ingress_texts(ingress), ingress.services().collect()),
                 };
                 let found = backends.iter().filter_map(|name| services.get(name));
-                let services = found.map(|service| texts(&service.value()["metadata"]["annotations"])).collect();
+                let services = found
+                    .map(|service| texts(&service.value()["metadata"]["annotations"]))
+                    .collect();
                 let controller = selection.class_controller(class).or(class);
-                all.push(Self { ingress, library, controller, vocabularies, services, globals, has_external_name });
+                all.push(Self {
+                    ingress,
+                    library,
+                    controller,
+                    vocabularies,
+                    services,
+                    globals,
+                    has_external_name,
+                });
             }
         }
         all.sort_by_key(|served| (served.ingress.created.is_none(), &served.ingress.created));
@@ -85,14 +97,18 @@ impl<'a> ServedIngress<'a> {
 
     /// Returns an annotation of the Ingress itself, which a Service does not override.
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        self.vocabularies.annotation_text(self.library, name, &self.ingress.annotations)
+        self.vocabularies
+            .annotation_text(self.library, name, &self.ingress.annotations)
     }
 
     pub(crate) fn global(&self, name: &str) -> Option<&str> {
         if name == "@send-timeout" {
             return is_longer(self.global("proxy-send-timeout"), self.global("proxy-read-timeout")).then_some("longer");
         }
-        self.globals.get(name).map(|text| text.trim()).filter(|text| !text.is_empty())
+        self.globals
+            .get(name)
+            .map(|text| text.trim())
+            .filter(|text| !text.is_empty())
     }
 
     pub(crate) fn switch(&self, name: &str) -> Option<bool> {
@@ -108,7 +124,10 @@ impl<'a> ServedIngress<'a> {
     }
 
     pub(crate) fn is_protected(&self) -> bool {
-        self.ingress.annotations.keys().any(|key| self.vocabularies.restricts_access(key))
+        self.ingress
+            .annotations
+            .keys()
+            .any(|key| self.vocabularies.restricts_access(key))
     }
 
     pub(crate) fn has_tls(&self) -> bool {
@@ -116,7 +135,11 @@ impl<'a> ServedIngress<'a> {
     }
 
     pub(crate) fn has_same_controller(&self, other: &Self) -> bool {
-        self.library == other.library && self.controller.zip(other.controller).is_none_or(|(own, other)| own == other)
+        self.library == other.library
+            && self
+                .controller
+                .zip(other.controller)
+                .is_none_or(|(own, other)| own == other)
     }
 
     pub(crate) fn has_same_namespace(&self, other: &Self) -> bool {
@@ -130,7 +153,10 @@ impl<'a> ServedIngress<'a> {
     /// Returns the key that turns paths into regular expressions.
     pub(crate) fn regex_key(&self) -> Option<&'static str> {
         if self.library != NGINX {
-            return self.get("path-type").filter(|name| name.eq_ignore_ascii_case("regex")).map(|_| "path-type");
+            return self
+                .get("path-type")
+                .filter(|name| name.eq_ignore_ascii_case("regex"))
+                .map(|_| "path-type");
         }
         let rewrites = |target: &&str| self.ingress.routes().any(|(_, path)| path["path"] != *target);
         let rewrite = || self.own("rewrite-target").filter(rewrites).map(|_| "rewrite-target");
@@ -147,20 +173,42 @@ impl<'a> ServedIngress<'a> {
     /// Returns a URL that matches a route.
     pub(crate) fn path_target(&self, host: &str, path: &Value) -> ExampleUrl {
         let text = path_text(path);
-        let path = if self.regex_key().is_some() { pattern::example(text) } else { text.to_owned() };
-        let host = if host.is_empty() { "any.example".to_owned() } else { host.replace('*', "any") };
-        ExampleUrl { has_tls: self.has_tls(), host, path }
+        let path = if self.regex_key().is_some() {
+            pattern::example(text)
+        } else {
+            text.to_owned()
+        };
+        let host = if host.is_empty() {
+            "any.example".to_owned()
+        } else {
+            host.replace('*', "any")
+        };
+        ExampleUrl {
+            has_tls: self.has_tls(),
+            host,
+            path,
+        }
     }
 
     fn fact(&self, name: &str) -> Option<&'static str> {
         match name {
             "@send-timeout" => {
                 let longer = |send| is_longer(send, self.get("proxy-read-timeout"));
-                let inherited = self.global("proxy-send-timeout").filter(|_| self.own("proxy-read-timeout").is_none());
-                Some(if longer(self.own("proxy-send-timeout")) || longer(inherited) { "longer" } else { "shorter" })
+                let inherited = self
+                    .global("proxy-send-timeout")
+                    .filter(|_| self.own("proxy-read-timeout").is_none());
+                Some(if longer(self.own("proxy-send-timeout")) || longer(inherited) {
+                    "longer"
+                } else {
+                    "shorter"
+                })
             }
             "@external-name" => self.has_external_name.then_some("set"),
-            "@paths" => self.ingress.routes().any(|(_, path)| path_text(path) != "/").then_some("below the root"),
+            "@paths" => self
+                .ingress
+                .routes()
+                .any(|(_, path)| path_text(path) != "/")
+                .then_some("below the root"),
             _ => None,
         }
     }
@@ -180,6 +228,11 @@ fn is_longer(send: Option<&str>, read: Option<&str>) -> bool {
 
 impl ExampleUrl {
     pub(crate) fn url(&self) -> String {
-        format!("{}://{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.path)
+        format!(
+            "{}://{}{}",
+            if self.has_tls { "https" } else { "http" },
+            self.host,
+            self.path
+        )
     }
 }

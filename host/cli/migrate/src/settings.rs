@@ -97,7 +97,9 @@ impl GlobalSettings {
         for (key, text) in keys {
             if !settings.add(&table, key, text, controller, input, vocabularies) {
                 let detail = "haptic does not know this setting.".to_owned();
-                settings.reports.push(KeyReport::new(key, SupportClass::Unknown, Some(detail)));
+                settings
+                    .reports
+                    .push(KeyReport::new(key, SupportClass::Unknown, Some(detail)));
             }
         }
         settings.keep_identity_headers();
@@ -128,7 +130,9 @@ impl GlobalSettings {
         input: &MigrationInput,
         vocabularies: &Vocabularies,
     ) -> bool {
-        let Some(row) = table.rows.iter().find(|row| row.has(key)) else { return false };
+        let Some(row) = table.rows.iter().find(|row| row.has(key)) else {
+            return false;
+        };
         let text = text.trim();
         let report = if text.is_empty() || row.is_same(text) {
             KeyReport::new(key, SupportClass::Supported, None)
@@ -151,13 +155,20 @@ impl GlobalSettings {
         }
         report.values.push(format!("default_annotations[{target}]"));
         self.reports.push(report);
-        let annotation = DefaultAnnotation { text: text.to_owned(), sources: vec![source.to_owned()] };
+        let annotation = DefaultAnnotation {
+            text: text.to_owned(),
+            sources: vec![source.to_owned()],
+        };
         self.annotations.insert(target, annotation);
     }
 
     /// Returns the text of a default annotation in the chart values.
     pub(crate) fn default_text(&self, key: &str) -> Option<&str> {
-        self.annotations.get(key).map(|annotation| &annotation.text).or(self.blocking.get(key)).map(String::as_str)
+        self.annotations
+            .get(key)
+            .map(|annotation| &annotation.text)
+            .or(self.blocking.get(key))
+            .map(String::as_str)
     }
 
     /// Returns an Ingress that has the default annotations as its own, so that a render validates them.
@@ -176,13 +187,17 @@ impl GlobalSettings {
     pub(crate) fn apply_probe(&mut self, findings: &[Finding], vocabularies: &Vocabularies) {
         let rejections = || findings.iter().filter(|finding| is_rejection(finding));
         for (key, annotation) in std::mem::take(&mut self.annotations) {
-            let found: Vec<_> = rejections().filter(|finding| finding_key(finding) == Some(&*key)).collect();
+            let found: Vec<_> = rejections()
+                .filter(|finding| finding_key(finding) == Some(&*key))
+                .collect();
             let is_invalid = found.iter().any(|finding| finding.severity == Severity::Error);
             let is_blocking = is_invalid && vocabularies.restricts_access(&key);
             let mut reasons: Vec<_> = found.iter().map(|finding| finding.message.as_str()).collect();
             reasons.extend(is_blocking.then_some("haptic rejects the values until you correct it"));
-            for report in
-                self.reports.iter_mut().filter(|report| !found.is_empty() && annotation.sources.contains(&report.key))
+            for report in self
+                .reports
+                .iter_mut()
+                .filter(|report| !found.is_empty() && annotation.sources.contains(&report.key))
             {
                 report.class = SupportClass::Unsupported;
                 report.detail = Some(reasons.join("; "));
@@ -207,9 +222,14 @@ impl GlobalSettings {
         let is_on =
             |text: &str| boolean(text) == Some(true) || ["on", "enabled"].contains(&&*text.trim().to_lowercase());
         let passes_through = |all: &BTreeMap<String, String>| {
-            all.iter().any(|(key, text)| vocabularies.option(key, all) == Some("tls-passthrough") && is_on(text))
+            all.iter()
+                .any(|(key, text)| vocabularies.option(key, all) == Some("tls-passthrough") && is_on(text))
         };
-        if selection.ingresses.iter().any(|ingress| passes_through(&ingress.annotations)) {
+        if selection
+            .ingresses
+            .iter()
+            .any(|ingress| passes_through(&ingress.annotations))
+        {
             self.context["tls_passthrough"] = true.into();
             if controller.workload.is_some() && controller.switch("--enable-ssl-passthrough") != Some(true) {
                 notes.push(
@@ -235,8 +255,11 @@ impl GlobalSettings {
                 continue;
             }
             let denied = findings.iter().filter(|finding| finding.reason() == NOT_PERMITTED);
-            let mut names: BTreeSet<_> =
-                items(&self.context[setting]).iter().filter_map(Value::as_str).map(str::to_owned).collect();
+            let mut names: BTreeSet<_> = items(&self.context[setting])
+                .iter()
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect();
             let before = names.len();
             names.extend(denied.filter_map(|finding| referenced(finding, kind)));
             if names.len() > before {
@@ -284,7 +307,10 @@ impl GlobalSettings {
     }
 
     fn annotation_texts(&self) -> Value {
-        self.annotations.iter().map(|(key, annotation)| (key.clone(), annotation.text.clone())).collect()
+        self.annotations
+            .iter()
+            .map(|(key, annotation)| (key.clone(), annotation.text.clone()))
+            .collect()
     }
 
     /// Stores a converted value in the targets of its row. `Null` sets nothing.
@@ -309,14 +335,28 @@ impl GlobalSettings {
             }
             let errors = haptic_api::settings::check(schemas, context.as_object().expect("the context is an object"));
             if let Some(error) = errors.first() {
-                return Err(format!("haptic rejects the value: {}", error.message.trim_start_matches("spec.")));
+                return Err(format!(
+                    "haptic rejects the value: {}",
+                    error.message.trim_start_matches("spec.")
+                ));
             }
             self.context = context;
-            report.values.push(if path == "tcp_services" { "haproxy.tcpServices".to_owned() } else { path.clone() });
+            report.values.push(if path == "tcp_services" {
+                "haproxy.tcpServices".to_owned()
+            } else {
+                path.clone()
+            });
         }
         if let (Some(name), Value::String(text)) = (&row.annotation, value) {
-            let name = if name == "same" { key.trim_start_matches("global-") } else { name };
-            let prefix = vocabularies.nginx_prefix().filter(|_| !name.contains('/')).unwrap_or_default();
+            let name = if name == "same" {
+                key.trim_start_matches("global-")
+            } else {
+                name
+            };
+            let prefix = vocabularies
+                .nginx_prefix()
+                .filter(|_| !name.contains('/'))
+                .unwrap_or_default();
             let target = format!("{prefix}{name}");
             let classed = vocabularies.classify(&target, &[(target.clone(), text.clone())].into());
             if let Some(classed) = classed.filter(|classed| classed.class > report.class) {
@@ -325,7 +365,10 @@ impl GlobalSettings {
             }
             if matches!(report.class, SupportClass::Supported | SupportClass::Approximated) {
                 report.values.push(format!("default_annotations[{target}]"));
-                let empty = DefaultAnnotation { text: String::new(), sources: Vec::new() };
+                let empty = DefaultAnnotation {
+                    text: String::new(),
+                    sources: Vec::new(),
+                };
                 let annotation = self.annotations.entry(target).or_insert(empty);
                 // Several keys can add to one list.
                 if annotation.text != text {
@@ -350,7 +393,9 @@ impl SettingRow {
     }
 
     fn is_same(&self, text: &str) -> bool {
-        self.same.iter().any(|same| same == text || (boolean(same).is_some() && boolean(same) == boolean(text)))
+        self.same
+            .iter()
+            .any(|same| same == text || (boolean(same).is_some() && boolean(same) == boolean(text)))
     }
 }
 
@@ -366,10 +411,18 @@ impl SettingsTable {
     }
 
     fn new(yaml: &str) -> Self {
-        let libraries = ["base", "ssl", "tcp", "ingress-nginx"].into_iter().filter_map(BundledLibrary::find);
-        let schemas =
-            libraries.filter_map(|library| library.object().value()["spec"]["extraContextSchema"].as_object().cloned());
-        Self { rows: table(yaml), schemas: schemas.flatten().collect() }
+        let libraries = ["base", "ssl", "tcp", "ingress-nginx"]
+            .into_iter()
+            .filter_map(BundledLibrary::find);
+        let schemas = libraries.filter_map(|library| {
+            library.object().value()["spec"]["extraContextSchema"]
+                .as_object()
+                .cloned()
+        });
+        Self {
+            rows: table(yaml),
+            schemas: schemas.flatten().collect(),
+        }
     }
 }
 
@@ -379,29 +432,44 @@ mod tests {
 
     #[test]
     fn every_key_of_the_table_has_one_reachable_row_with_existing_targets() {
-        [SettingsTable::nginx(), SettingsTable::haproxy()].into_iter().for_each(check);
+        [SettingsTable::nginx(), SettingsTable::haproxy()]
+            .into_iter()
+            .for_each(check);
     }
 
     fn check(SettingsTable { rows: table, schemas }: SettingsTable) {
         let read_keys = |library: &str, vocabulary: &str| {
-            let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
+            let manifest = BundledLibrary::find(library)
+                .expect("the library is bundled")
+                .object()
+                .value();
             manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()
         };
         let native = read_keys("annotations", "haptic");
         let nginx = read_keys("ingress-nginx", "ingress-nginx");
         for (index, row) in table.iter().enumerate() {
             for key in &row.keys {
-                assert_eq!(table.iter().position(|other| other.has(key)), Some(index), "{key} is hidden");
-                assert!(row.class == SupportClass::Supported || row.note.is_some(), "{key} has no note");
+                assert_eq!(
+                    table.iter().position(|other| other.has(key)),
+                    Some(index),
+                    "{key} is hidden"
+                );
+                assert!(
+                    row.class == SupportClass::Supported || row.note.is_some(),
+                    "{key} has no note"
+                );
                 for path in &row.settings {
                     let exists = |name| schemas.contains_key(name) || name == "annotation_vocabularies";
                     assert!(path.split('.').next().is_some_and(exists), "{key}: {path}");
                 }
-                let entry = row.annotation.as_deref().map(|name| match name.strip_prefix("haptic.rs/") {
-                    Some(name) => &native[name],
-                    None if name == "same" => &nginx[key.trim_start_matches("global-")],
-                    None => &nginx[name],
-                });
+                let entry = row
+                    .annotation
+                    .as_deref()
+                    .map(|name| match name.strip_prefix("haptic.rs/") {
+                        Some(name) => &native[name],
+                        None if name == "same" => &nginx[key.trim_start_matches("global-")],
+                        None => &nginx[name],
+                    });
                 assert!(entry.is_none_or(Value::is_object), "{key} names no annotation");
             }
         }

@@ -16,28 +16,50 @@ pub(crate) fn report(report: &MigrationReport) -> anyhow::Result<String> {
     let mut lines = summary(report);
     let mut ingresses: Vec<_> = report.ingresses.iter().collect();
     ingresses.sort_by_key(|ingress| {
-        (ingress.verdict == MigrationVerdict::Works, ingress.differences.first().map(|first| first.harm))
+        (
+            ingress.verdict == MigrationVerdict::Works,
+            ingress.differences.first().map(|first| first.harm),
+        )
     });
     lines.extend(ingresses.into_iter().flat_map(ingress));
-    lines.extend(section("Differences for every Ingress", report.differences.iter().flat_map(difference)));
+    lines.extend(section(
+        "Differences for every Ingress",
+        report.differences.iter().flat_map(difference),
+    ));
     if !report.settings.is_empty() {
         let config_map = report.config_map.as_ref().map(|name| format!("ConfigMap {name}"));
         let sources: Vec<_> = config_map.into_iter().chain(report.controller.clone()).collect();
-        lines.extend(section(&format!("Settings of {}", sources.join(" and ")), report.settings.iter().flat_map(key)));
+        lines.extend(section(
+            &format!("Settings of {}", sources.join(" and ")),
+            report.settings.iter().flat_map(key),
+        ));
     }
     lines.extend(section("Other findings", report.findings.iter().flat_map(finding)));
     lines.extend(section("Notes", report.notes.iter().map(|note| format!("  {note}"))));
     lines.extend(classes(&report.summary));
     lines.push("Chart values (--output values prints only these)".to_owned());
-    lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(|line| format!("  {line}")));
+    lines.extend(
+        haptic_api::yaml::write(&report.values)?
+            .lines()
+            .map(|line| format!("  {line}")),
+    );
     Ok(joined(&lines))
 }
 
 /// Formats the chart values, below a comment that lists the settings that they lack.
 pub(crate) fn values(report: &MigrationReport) -> anyhow::Result<String> {
-    let unsupported = report.settings.iter().filter(|setting| setting.class == SupportClass::Unsupported);
+    let unsupported = report
+        .settings
+        .iter()
+        .filter(|setting| setting.class == SupportClass::Unsupported);
     let mut lines: Vec<_> = unsupported
-        .map(|setting| format!("# Unsupported: {}. {}", setting.key, setting.detail.as_deref().unwrap_or_default()))
+        .map(|setting| {
+            format!(
+                "# Unsupported: {}. {}",
+                setting.key,
+                setting.detail.as_deref().unwrap_or_default()
+            )
+        })
         .chain(report.notes.iter().map(|note| format!("# {note}")))
         .collect();
     lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(str::to_owned));
@@ -46,7 +68,10 @@ pub(crate) fn values(report: &MigrationReport) -> anyhow::Result<String> {
 
 pub(crate) fn json(report: &MigrationReport) -> anyhow::Result<String> {
     // JSON allows some control characters in strings, and the serializer does not escape those.
-    Ok(serde_json::to_string_pretty(report)?.lines().map(|line| printable(line) + "\n").collect())
+    Ok(serde_json::to_string_pretty(report)?
+        .lines()
+        .map(|line| printable(line) + "\n")
+        .collect())
 }
 
 fn joined(lines: &[String]) -> String {
@@ -55,7 +80,11 @@ fn joined(lines: &[String]) -> String {
 
 fn section(title: &str, body: impl Iterator<Item = String>) -> Vec<String> {
     let body: Vec<_> = body.collect();
-    if body.is_empty() { body } else { [vec![title.to_owned()], body, vec![String::new()]].concat() }
+    if body.is_empty() {
+        body
+    } else {
+        [vec![title.to_owned()], body, vec![String::new()]].concat()
+    }
 }
 
 fn ingress(ingress: &IngressReport) -> Vec<String> {
@@ -66,7 +95,13 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
         MigrationVerdict::Unsupported => "unsupported",
     };
     let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
-    lines.extend(ingress.differences.iter().flat_map(difference).chain(ingress.keys.iter().flat_map(key)));
+    lines.extend(
+        ingress
+            .differences
+            .iter()
+            .flat_map(difference)
+            .chain(ingress.keys.iter().flat_map(key)),
+    );
     // A warning that repeats a difference adds nothing, but an error explains the verdict.
     let is_new = |finding: &&FindingReport| {
         let repeats = |other: &BehaviourDifference| {
@@ -80,9 +115,19 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
 }
 
 fn difference(difference: &BehaviourDifference) -> Vec<String> {
-    let BehaviourDifference { id, harm, request, old, new, hint, .. } = difference;
+    let BehaviourDifference {
+        id,
+        harm,
+        request,
+        old,
+        new,
+        hint,
+        ..
+    } = difference;
     let details = [Some(format!("before: {old}")), Some(format!("haptic: {new}"))].into_iter();
-    let details = details.chain([hint.as_ref().map(|hint| format!("next step: {hint}"))]).flatten();
+    let details = details
+        .chain([hint.as_ref().map(|hint| format!("next step: {hint}"))])
+        .flatten();
     [format!("  {:<13} {id}: {request}", harm.label())]
         .into_iter()
         .chain(details.map(|detail| continuation(&detail)))
@@ -90,15 +135,29 @@ fn difference(difference: &BehaviourDifference) -> Vec<String> {
 }
 
 fn key(key: &KeyReport) -> Vec<String> {
-    let values = if key.values.is_empty() { String::new() } else { format!(" -> {}", key.values.join(", ")) };
+    let values = if key.values.is_empty() {
+        String::new()
+    } else {
+        format!(" -> {}", key.values.join(", "))
+    };
     let first = format!("  {:<13} {}{values}", key.class, key.key);
-    [first].into_iter().chain(key.detail.as_deref().map(continuation)).collect()
+    [first]
+        .into_iter()
+        .chain(key.detail.as_deref().map(continuation))
+        .collect()
 }
 
 fn finding(finding: &FindingReport) -> Vec<String> {
-    let severity = if finding.severity == Severity::Error { "error" } else { "warning" };
+    let severity = if finding.severity == Severity::Error {
+        "error"
+    } else {
+        "warning"
+    };
     let first = format!("  {severity:<13} {}: {}", finding.reason, finding.message);
-    let hint = finding.hint.as_ref().map(|hint| continuation(&format!("next step: {hint}")));
+    let hint = finding
+        .hint
+        .as_ref()
+        .map(|hint| continuation(&format!("next step: {hint}")));
     [first].into_iter().chain(hint).collect()
 }
 
@@ -109,15 +168,24 @@ fn continuation(text: &str) -> String {
 fn summary(report: &MigrationReport) -> Vec<String> {
     let summary = &report.summary;
     let mut lines = vec![format!("Summary of {} Ingresses", summary.ingresses)];
-    for (label, count) in [("works", summary.works), ("differs", summary.differs), ("unsupported", summary.unsupported)]
-    {
+    for (label, count) in [
+        ("works", summary.works),
+        ("differs", summary.differs),
+        ("unsupported", summary.unsupported),
+    ] {
         lines.push(format!("  {label:<13}{}", share(count, summary.ingresses)));
     }
     lines.push(format!("    closed     {}", share(summary.closed, summary.ingresses)));
     lines.push(String::new());
     lines.extend(section("Differences by harm", summary.differences.iter().map(affected)));
-    let unsupported = report.settings.iter().filter(|setting| setting.class == SupportClass::Unsupported);
-    lines.extend(section("Unsupported settings", unsupported.map(|setting| format!("  {}", setting.key))));
+    let unsupported = report
+        .settings
+        .iter()
+        .filter(|setting| setting.class == SupportClass::Unsupported);
+    lines.extend(section(
+        "Unsupported settings",
+        unsupported.map(|setting| format!("  {}", setting.key)),
+    ));
     lines.push(format!(
         "Differences that apply to every Ingress: {}, listed after the Ingresses.",
         report.differences.len()
@@ -128,7 +196,11 @@ fn summary(report: &MigrationReport) -> Vec<String> {
 
 fn affected(AffectedIngresses { harm, id, ingresses }: &AffectedIngresses) -> String {
     let (named, others) = ingresses.split_at(ingresses.len().min(NAMED));
-    let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    let more = if others.is_empty() {
+        String::new()
+    } else {
+        format!(" and {} more", others.len())
+    };
     format!("  {:<13} {id}: {}{more}", harm.label(), named.join(", "))
 }
 

@@ -69,8 +69,14 @@ const NATIVE: &str = "annotations";
 /// The fallback prefix that stands for keys without one.
 const NO_PREFIX: &str = "/";
 /// The suffixes of the annotation prefixes of ingress controllers, for keys that no loaded library reads.
-const CONTROLLER_DOMAINS: [&str; 6] =
-    ["ingress.kubernetes.io", "haproxy.com", "nginx.org", "nginx.com", "konghq.com", "projectcontour.io"];
+const CONTROLLER_DOMAINS: [&str; 6] = [
+    "ingress.kubernetes.io",
+    "haproxy.com",
+    "nginx.org",
+    "nginx.com",
+    "konghq.com",
+    "projectcontour.io",
+];
 
 // === impl Vocabularies ===
 
@@ -91,11 +97,14 @@ impl Vocabularies {
                 .filter(|(_, vocabulary)| vocabulary.is_none())
                 .map(|(ingress, _)| ingress)
         };
-        let mut keys: Vec<String> = unknown().flat_map(|ingress| ingress.annotations.keys().cloned()).collect();
+        let mut keys: Vec<String> = unknown()
+            .flat_map(|ingress| ingress.annotations.keys().cloned())
+            .collect();
         let backends: BTreeSet<_> = unknown().flat_map(ParsedIngress::services).collect();
         let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
-        for service in
-            input.objects_by_kind("Service").filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
+        for service in input
+            .objects_by_kind("Service")
+            .filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
         {
             keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
@@ -105,15 +114,23 @@ impl Vocabularies {
                 || known.contains(&Some(vocabulary.library))
                 || is_used(&vocabulary.prefixes)
                 || (!selection.has_nginx_class()
-                    && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
+                    && keys
+                        .iter()
+                        .any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
                 || (vocabulary.library == NGINX && may_be_nginx)
         });
         let mut this = Self { used };
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
         if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
-            let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));
-            let rank = Self::resolve(&unused, &prefixed.collect()).into_values().find_map(|entry| entry.rank);
-            this.used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
+            let prefixed = keys
+                .iter()
+                .filter(|key| key.contains('/'))
+                .map(|key| (key.clone(), String::new()));
+            let rank = Self::resolve(&unused, &prefixed.collect())
+                .into_values()
+                .find_map(|entry| entry.rank);
+            this.used
+                .extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
         }
         this
     }
@@ -132,15 +149,28 @@ impl Vocabularies {
     /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
     pub(crate) fn used_libraries(&self, ingress: &ParsedIngress) -> Vec<&'static str> {
         let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
-        let is_used =
-            |vocabulary: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&vocabulary.prefixes, key).is_some());
+        let is_used = |vocabulary: &&Vocabulary| {
+            ingress
+                .annotations
+                .keys()
+                .any(|key| strip(&vocabulary.prefixes, key).is_some())
+        };
         let used: Vec<_> = foreign().filter(is_used).map(|vocabulary| vocabulary.library).collect();
-        if used.is_empty() { vec![foreign().next().map_or(NATIVE, |vocabulary| vocabulary.library)] } else { used }
+        if used.is_empty() {
+            vec![foreign().next().map_or(NATIVE, |vocabulary| vocabulary.library)]
+        } else {
+            used
+        }
     }
 
     /// Returns the prefix of ingress-nginx's keys, if its vocabulary is used.
     pub(crate) fn nginx_prefix(&self) -> Option<&str> {
-        self.used.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
+        self.used
+            .iter()
+            .find(|vocabulary| vocabulary.library == NGINX)?
+            .prefixes
+            .first()
+            .map(String::as_str)
     }
 
     /// Returns a name under the main prefix of a library.
@@ -179,14 +209,20 @@ impl Vocabularies {
         let Some(entry) = self.row(key, &resolution) else {
             let domain = key.split_once('/')?.0;
             return if prefixes().any(|prefix| key.starts_with(prefix)) {
-                report(SupportClass::Unknown, "The controller of this prefix does not know the key either.")
+                report(
+                    SupportClass::Unknown,
+                    "The controller of this prefix does not know the key either.",
+                )
             } else if CONTROLLER_DOMAINS.iter().any(|end| domain.ends_with(end)) {
                 report(SupportClass::Unknown, "No loaded library reads this key.")
             } else {
                 None
             };
         };
-        let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
+        let text = annotations
+            .get(key)
+            .map(|text| text.trim().to_lowercase())
+            .unwrap_or_default();
         match SupportClass::from(entry.class) {
             SupportClass::Supported => Some(KeyReport::new(key, SupportClass::Supported, None)),
             SupportClass::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
@@ -198,20 +234,31 @@ impl Vocabularies {
 
     /// Returns the option that one of `annotations` sets.
     pub(crate) fn option<'a>(&'a self, key: &'a str, annotations: &BTreeMap<String, String>) -> Option<&'a str> {
-        self.row(key, Self::resolve(&self.used, annotations).get(key)?)?.option.as_deref().or(key.rsplit('/').next())
+        self.row(key, Self::resolve(&self.used, annotations).get(key)?)?
+            .option
+            .as_deref()
+            .or(key.rsplit('/').next())
     }
 
     pub(crate) fn restricts_access(&self, key: &str) -> bool {
         let resolution = Self::resolve(&self.used, &[(key.to_owned(), String::new())].into()).remove(key);
-        self.row(key, &resolution.unwrap_or_default()).is_some_and(|entry| entry.access)
+        self.row(key, &resolution.unwrap_or_default())
+            .is_some_and(|entry| entry.access)
     }
 
     fn row(&self, key: &str, resolution: &KeyResolution) -> Option<&Key> {
-        self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(strip_key_prefix(key))
+        self.used
+            .iter()
+            .find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?
+            .keys
+            .get(strip_key_prefix(key))
     }
 
     fn resolve(tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, KeyResolution> {
-        let tables: Vec<_> = tables.iter().map(|vocabulary| vocabulary.table_for(annotations)).collect();
+        let tables: Vec<_> = tables
+            .iter()
+            .map(|vocabulary| vocabulary.table_for(annotations))
+            .collect();
         resolve_keys(annotations.keys(), &tables)
     }
 }
@@ -221,14 +268,18 @@ impl Vocabularies {
 impl Vocabulary {
     /// Returns the translator's table, with only the rows of these annotations.
     fn table_for(&self, annotations: &BTreeMap<String, String>) -> Table {
-        let rows = annotations.keys().filter_map(|key| self.keys.get_key_value(strip_key_prefix(key)));
+        let rows = annotations
+            .keys()
+            .filter_map(|key| self.keys.get_key_value(strip_key_prefix(key)));
         let rows = rows.map(|(name, row)| (name.clone(), row.clone())).collect();
         Table::new(self.rank, self.prefixes.clone(), self.fallback_prefixes.clone(), rows)
     }
 
     /// Returns the entry for a key without a prefix, if the vocabulary reads those.
     fn unprefixed(&self, key: &str) -> Option<&Key> {
-        self.keys.get(key).filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))
+        self.keys
+            .get(key)
+            .filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))
     }
 }
 
@@ -238,7 +289,10 @@ pub(crate) fn strip_key_prefix(key: &str) -> &str {
 
 fn bundled(controller: &NginxInstallation) -> Vec<Vocabulary> {
     let mut all = Vec::new();
-    for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("annotation_vocabularies:")) {
+    for library in BUNDLED_LIBRARIES
+        .iter()
+        .filter(|library| library.text().contains("annotation_vocabularies:"))
+    {
         let manifest = library.object().value();
         let tables = manifest["spec"]["extraContext"]["annotation_vocabularies"].as_object();
         for table in tables.into_iter().flat_map(serde_json::Map::values) {
@@ -262,7 +316,12 @@ fn strip<'a>(prefixes: &[String], key: &'a str) -> Option<&'a str> {
 
 impl KeyReport {
     pub(crate) fn new(key: &str, class: SupportClass, detail: Option<String>) -> Self {
-        Self { key: key.to_owned(), class, detail, values: Vec::new() }
+        Self {
+            key: key.to_owned(),
+            class,
+            detail,
+            values: Vec::new(),
+        }
     }
 }
 
@@ -270,8 +329,14 @@ impl KeyReport {
 
 impl SupportClass {
     /// The classes in the order of the summary.
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Supported, Self::Approximated, Self::NoEffect, Self::Unknown, Self::Skipped, Self::Unsupported];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Supported,
+        Self::Approximated,
+        Self::NoEffect,
+        Self::Unknown,
+        Self::Skipped,
+        Self::Unsupported,
+    ];
 }
 
 impl From<route_options::Class> for SupportClass {

@@ -26,7 +26,12 @@ use crate::{
 };
 
 /// Sizes of the inputs generated from the cases.
-const SIZES: [(&str, usize); 4] = [("1 KiB", 1 << 10), ("100 KiB", 100 << 10), ("1 MiB", 1 << 20), ("5 MiB", 5 << 20)];
+const SIZES: [(&str, usize); 4] = [
+    ("1 KiB", 1 << 10),
+    ("100 KiB", 100 << 10),
+    ("1 MiB", 1 << 20),
+    ("5 MiB", 5 << 20),
+];
 
 /// Replaces the plugin's own timeout, so that a slow call is measured instead of being cancelled.
 const BENCH_TIMEOUT: Duration = Duration::from_mins(1);
@@ -108,14 +113,26 @@ pub enum BenchError {
 
 /// Benchmarks a plugin. Blocks for seconds to minutes. Results from a debug build of the host are not meaningful.
 pub fn bench(project: &Project, options: &BenchOptions) -> Result<BenchResults, BenchError> {
-    let read = |path: &PathBuf| fs::read(path).map_err(|source| BenchError::Read { path: path.clone(), source });
+    let read = |path: &PathBuf| {
+        fs::read(path).map_err(|source| BenchError::Read {
+            path: path.clone(),
+            source,
+        })
+    };
     let bytes = read(&project.module)?;
     let input = options.input.as_ref().map(read).transpose()?;
     let module_bytes = bytes.len() as u64;
     let probe = PluginUnderTest::new(project, bytes, options.cache_dir.clone())?;
     let base = probe.base().map_err(BenchError::Load)?;
-    let compilations = if module_bytes > LARGE_MODULE_BYTES { 1 } else { COMPILE_RUNS };
-    let mut rows = vec![compile(&probe, &base, options, compilations)?, load(&probe, &base, options)?];
+    let compilations = if module_bytes > LARGE_MODULE_BYTES {
+        1
+    } else {
+        COMPILE_RUNS
+    };
+    let mut rows = vec![
+        compile(&probe, &base, options, compilations)?,
+        load(&probe, &base, options)?,
+    ];
     for contract in base.plugin.contracts() {
         let name = match contract {
             Contract::AuxiliaryFile => "start, auxiliary file",
@@ -141,7 +158,9 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<BenchResults, 
         match &input {
             Some(content) => rows.push(call(&format!("{name}, {} B", content.len()), sample, content.clone())),
             None => rows.extend(
-                SIZES.iter().map(|(size, length)| call(&format!("{name}, {size}"), sample, scaled(sample, *length))),
+                SIZES
+                    .iter()
+                    .map(|(size, length)| call(&format!("{name}, {size}"), sample, scaled(sample, *length))),
             ),
         }
     }
@@ -157,7 +176,11 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<BenchResults, 
         haptic: env!("CARGO_PKG_VERSION"),
         runtime: RUNTIME,
         module_bytes,
-        timeout: if is_handler { project.request.timeout() } else { project.limits.timeout },
+        timeout: if is_handler {
+            project.request.timeout()
+        } else {
+            project.limits.timeout
+        },
         rows,
     })
 }
@@ -177,7 +200,10 @@ impl BenchRow {
     fn from_times(description: impl Into<String>, mut times: Vec<Duration>) -> Self {
         times.sort_unstable();
         let at = |percent: usize| {
-            times.get((times.len().saturating_sub(1) * percent).div_ceil(100)).copied().unwrap_or_default()
+            times
+                .get((times.len().saturating_sub(1) * percent).div_ceil(100))
+                .copied()
+                .unwrap_or_default()
         };
         Self {
             what: description.into(),
@@ -200,7 +226,10 @@ fn compile(
     let mut times = Vec::new();
     for run in 1..=runs {
         let host = PluginHost::new((run == 1).then(|| options.scratch.clone()))?;
-        let time = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time();
+        let time = probe
+            .load_in(&host, base.config)
+            .map_err(|error| BenchError::Load(Arc::new(error)))?
+            .compile_time();
         times.push(time);
     }
     Ok(BenchRow::from_times("compile", times))
@@ -215,7 +244,9 @@ fn load(
     let mut times = Vec::new();
     for _ in 0..COMPILE_RUNS * MIN_RUNS {
         let host = PluginHost::new(Some(options.scratch.clone()))?;
-        let plugin = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?;
+        let plugin = probe
+            .load_in(&host, base.config)
+            .map_err(|error| BenchError::Load(Arc::new(error)))?;
         if !plugin.from_cache() {
             return Err(BenchError::NotCached(options.scratch.clone()));
         }
@@ -235,7 +266,10 @@ fn scaled(sample: &Sample, length: usize) -> Vec<u8> {
 
 fn call(description: &str, sample: &Sample, content: Vec<u8>) -> BenchRow {
     let subject = sample.with_content(content);
-    let limits = Limits { timeout: BENCH_TIMEOUT, ..sample.plugin.limits() };
+    let limits = Limits {
+        timeout: BENCH_TIMEOUT,
+        ..sample.plugin.limits()
+    };
     let mut last = None;
     let mut memory = 0;
     let mut cost = repeated(description, || {
@@ -258,10 +292,16 @@ fn call(description: &str, sample: &Sample, content: Vec<u8>) -> BenchRow {
 fn filter(sample: &FilterSample) -> Result<[BenchRow; 2], BenchError> {
     let call = sample.call.json();
     let name = format!("{} ({})", sample.call.filter, sample.name);
-    let mut direct = sample.plugin.direct_filters().expect("a filter sample belongs to a plugin that exports filters");
+    let mut direct = sample
+        .plugin
+        .direct_filters()
+        .expect("a filter sample belongs to a plugin that exports filters");
     let mut new = measured_filter(&format!("filter {name}, uncached"), &mut direct, &call);
     new.memory_bytes = Some(direct.memory_bytes());
-    let used = PluginUse { plugin: Arc::clone(&sample.plugin), validators: Vec::new() };
+    let used = PluginUse {
+        plugin: Arc::clone(&sample.plugin),
+        validators: Vec::new(),
+    };
     let set = PluginSet::new(vec![used])?;
     let cached = measured_filter(&format!("filter {name}, cached"), &mut *set.session(), &call);
     Ok([new, cached])
@@ -269,13 +309,23 @@ fn filter(sample: &FilterSample) -> Result<[BenchRow; 2], BenchError> {
 
 /// Measures the start of an instance, and each request of a case in an instance that has already handled it.
 fn requests(base: &ConfiguredPlugin<'_>, sample: &RequestSample) -> Result<Vec<BenchRow>, StartError> {
-    let RequestSample { name, environment, requests } = sample;
+    let RequestSample {
+        name,
+        environment,
+        requests,
+    } = sample;
     let start = || Handler::start(&base.plugin, environment);
-    let mut rows = vec![repeated(&format!("start, request handler ({name})"), || probe::time(start).1)];
+    let mut rows = vec![repeated(&format!("start, request handler ({name})"), || {
+        probe::time(start).1
+    })];
     for (request, number) in requests.iter().zip(1..) {
         let mut handler = start()?;
         let mut result = handler.handle(request, BENCH_TIMEOUT).result;
-        let phase = if request.response.is_some() { "response" } else { "request" };
+        let phase = if request.response.is_some() {
+            "response"
+        } else {
+            "request"
+        };
         let mut cost = repeated(&format!("{phase} {number} ({name})"), || {
             let handled = handler.handle(request, BENCH_TIMEOUT);
             // Keep the first failure, because the instance is unusable afterwards.

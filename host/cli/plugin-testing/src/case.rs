@@ -53,7 +53,10 @@ pub struct UnreadableCase {
 
 #[derive(Clone, Debug)]
 pub(crate) enum CaseKind {
-    Document { document: Box<CaseDocument>, files: CaseFiles },
+    Document {
+        document: Box<CaseDocument>,
+        files: CaseFiles,
+    },
     Transcript(Transcript),
     Requests(Box<RequestDocument>),
 }
@@ -122,7 +125,10 @@ pub(crate) fn read_all(dir: &Path) -> Result<(Vec<Case>, Vec<UnreadableCase>), C
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         match read(&name, path) {
             Ok(read) => cases.extend(read),
-            Err(error) => unreadable.push(UnreadableCase { name, error: ErrorChain(&error).to_string() }),
+            Err(error) => unreadable.push(UnreadableCase {
+                name,
+                error: ErrorChain(&error).to_string(),
+            }),
         }
     }
     Ok((cases, unreadable))
@@ -137,17 +143,36 @@ fn read(name: &str, path: PathBuf) -> Result<Vec<Case>, CaseError> {
         let kind = if RequestDocument::accepts_format(&text) {
             CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
         } else {
-            CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: CaseFiles::read(&path)? }
+            CaseKind::Document {
+                document: Box::new(parse_document(&document, &text)?),
+                files: CaseFiles::read(&path)?,
+            }
         };
-        cases.push(Case { name: name.to_owned(), path: document, kind });
+        cases.push(Case {
+            name: name.to_owned(),
+            path: document,
+            kind,
+        });
     }
     let transcript = path.join("transcript.json");
     if transcript.is_file() {
-        let name = if cases.is_empty() { name.to_owned() } else { format!("{name} (transcript)") };
+        let name = if cases.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{name} (transcript)")
+        };
         let kind = CaseKind::Transcript(Transcript::read(&transcript)?);
-        cases.push(Case { name, path: transcript, kind });
+        cases.push(Case {
+            name,
+            path: transcript,
+            kind,
+        });
     }
-    if cases.is_empty() { Err(CaseError::Empty { path }) } else { Ok(cases) }
+    if cases.is_empty() {
+        Err(CaseError::Empty { path })
+    } else {
+        Ok(cases)
+    }
 }
 
 // === impl Case ===
@@ -196,7 +221,11 @@ impl Case {
             return Ok(wanted);
         }
         // The file name only matters if the plugin exports both validators. A single validator receives any file.
-        let validators: Vec<Contract> = exported.iter().copied().filter(|contract| contract.is_validator()).collect();
+        let validators: Vec<Contract> = exported
+            .iter()
+            .copied()
+            .filter(|contract| contract.is_validator())
+            .collect();
         match (wanted, validators.as_slice()) {
             (Contract::TemplateFilter | Contract::Request, _) | (_, []) => Err(format!(
                 "the case needs a {wanted}, which the plugin does not export; move the case to a plugin that does"
@@ -211,7 +240,9 @@ impl Case {
 impl CaseDocument {
     /// Builds the validator's input from the files of the case.
     pub(crate) fn subject(&self, source: &CaseFiles, contract: Contract) -> Result<Subject, String> {
-        let files = source.get().ok_or("the manifests are not rendered; run the case with `haptic plugin test`")?;
+        let files = source
+            .get()
+            .ok_or("the manifests are not rendered; run the case with `haptic plugin test`")?;
         let path = match (&self.file, contract) {
             (Some(file), _) => file.as_str(),
             (None, Contract::RenderedOutput) => CONFIG_PATH,
@@ -222,7 +253,10 @@ impl CaseDocument {
         };
         let Some(file) = files.get(path) else {
             return Err(match source.rendered() {
-                Some(_) => format!("`{path}` is not rendered; set `file` to one of {}", join(files.keys(), ", ")),
+                Some(_) => format!(
+                    "`{path}` is not rendered; set `file` to one of {}",
+                    join(files.keys(), ", ")
+                ),
                 None => format!("`{path}` is not in `files/`; add it, or set `file` to another file"),
             });
         };
@@ -234,8 +268,13 @@ impl CaseDocument {
             }
             return Ok(Subject::RenderedOutput { files: files.clone() });
         }
-        let data_files = files.values().filter(|other| ![path, ROUTES_PATH].contains(&other.path.as_str()));
-        Ok(Subject::AuxiliaryFile { file: file.clone(), data_files: data_files.cloned().collect() })
+        let data_files = files
+            .values()
+            .filter(|other| ![path, ROUTES_PATH].contains(&other.path.as_str()));
+        Ok(Subject::AuxiliaryFile {
+            file: file.clone(),
+            data_files: data_files.cloned().collect(),
+        })
     }
 
     pub(crate) fn clock(&self) -> Now {
@@ -244,25 +283,41 @@ impl CaseDocument {
 }
 
 pub(crate) fn file(path: &FilePath, content: &Bytes) -> File {
-    let kind = if path.as_str() == CONFIG_PATH { FileKind::Config } else { FileKind::General };
+    let kind = if path.as_str() == CONFIG_PATH {
+        FileKind::Config
+    } else {
+        FileKind::General
+    };
     File::new(path.clone(), kind, content.clone())
 }
 
 fn parse_requests(path: &Path, text: &str) -> Result<RequestDocument, CaseError> {
-    let document: RequestDocument =
-        serde_json::from_str(text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
-    document.check().map_err(|what| CaseError::Invalid { path: path.to_owned(), what })?;
+    let document: RequestDocument = serde_json::from_str(text).map_err(|source| CaseError::Decode {
+        path: path.to_owned(),
+        source,
+    })?;
+    document.check().map_err(|what| CaseError::Invalid {
+        path: path.to_owned(),
+        what,
+    })?;
     Ok(document)
 }
 
 fn parse_document(path: &Path, text: &str) -> Result<CaseDocument, CaseError> {
-    let document: CaseDocument =
-        serde_json::from_str(text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
-    let invalid = |description: String| CaseError::Invalid { path: path.to_owned(), what: description };
+    let document: CaseDocument = serde_json::from_str(text).map_err(|source| CaseError::Decode {
+        path: path.to_owned(),
+        source,
+    })?;
+    let invalid = |description: String| CaseError::Invalid {
+        path: path.to_owned(),
+        what: description,
+    };
     if let Some(expect) = &document.expect {
         expect.check(expected::ExpectationLevel::Case).map_err(invalid)?;
         if !document.calls.is_empty() {
-            return Err(invalid("a case with `calls` must set `expect` on each call, not on the case".to_owned()));
+            return Err(invalid(
+                "a case with `calls` must set `expect` on each call, not on the case".to_owned(),
+            ));
         }
     }
     for (index, call) in document.calls.iter().enumerate() {
@@ -276,16 +331,25 @@ fn parse_document(path: &Path, text: &str) -> Result<CaseDocument, CaseError> {
 }
 
 fn read_text(path: &Path) -> Result<String, CaseError> {
-    fs::read_to_string(path).map_err(|source| CaseError::Read { path: path.to_owned(), source })
+    fs::read_to_string(path).map_err(|source| CaseError::Read {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 fn write_text(path: &Path, text: &str) -> Result<(), CaseError> {
-    fs::write(path, text).map_err(|source| CaseError::Write { path: path.to_owned(), source })
+    fs::write(path, text).map_err(|source| CaseError::Write {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// Lists a directory in sorted order, so that runs are deterministic.
 fn list(dir: &Path) -> Result<Vec<PathBuf>, CaseError> {
-    let error = |source| CaseError::List { path: dir.to_owned(), source };
+    let error = |source| CaseError::List {
+        path: dir.to_owned(),
+        source,
+    };
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(error)? {
         paths.push(entry.map_err(error)?.path());

@@ -93,7 +93,12 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
         Applicability::Module,
         module::generation,
     ),
-    ConformanceCheck::new("cases", "Every exported contract has a test case.", Applicability::Plugin, module::cases),
+    ConformanceCheck::new(
+        "cases",
+        "Every exported contract has a test case.",
+        Applicability::Plugin,
+        module::cases,
+    ),
     ConformanceCheck::new(
         "config-unknown-field",
         "An unknown config field is rejected.",
@@ -148,8 +153,18 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
         Applicability::Validator,
         answers::clock,
     ),
-    ConformanceCheck::new("empty-input", "An empty file is handled.", Applicability::Validator, inputs::empty),
-    ConformanceCheck::new("one-byte", "A one-byte file is handled.", Applicability::Validator, inputs::one_byte),
+    ConformanceCheck::new(
+        "empty-input",
+        "An empty file is handled.",
+        Applicability::Validator,
+        inputs::empty,
+    ),
+    ConformanceCheck::new(
+        "one-byte",
+        "A one-byte file is handled.",
+        Applicability::Validator,
+        inputs::one_byte,
+    ),
     ConformanceCheck::new(
         "not-utf8",
         "A file that is not UTF-8 is handled.",
@@ -162,16 +177,36 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
         Applicability::Validator,
         inputs::control_characters,
     ),
-    ConformanceCheck::new("long-line", "A very long line is handled.", Applicability::Validator, inputs::long_line),
-    ConformanceCheck::new("truncated", "A truncated file is handled.", Applicability::Validator, inputs::truncated),
+    ConformanceCheck::new(
+        "long-line",
+        "A very long line is handled.",
+        Applicability::Validator,
+        inputs::long_line,
+    ),
+    ConformanceCheck::new(
+        "truncated",
+        "A truncated file is handled.",
+        Applicability::Validator,
+        inputs::truncated,
+    ),
     ConformanceCheck::new(
         "bit-flips",
         "A file with flipped bits is handled.",
         Applicability::Validator,
         inputs::bit_flips,
     ),
-    ConformanceCheck::new("line-ends", "Other line endings are handled.", Applicability::Validator, inputs::line_ends),
-    ConformanceCheck::new("duplicated", "Duplicated content is handled.", Applicability::Validator, inputs::duplicated),
+    ConformanceCheck::new(
+        "line-ends",
+        "Other line endings are handled.",
+        Applicability::Validator,
+        inputs::line_ends,
+    ),
+    ConformanceCheck::new(
+        "duplicated",
+        "Duplicated content is handled.",
+        Applicability::Validator,
+        inputs::duplicated,
+    ),
     ConformanceCheck::new(
         "data-files-absent",
         "A request without its data files is handled.",
@@ -298,7 +333,12 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
         Applicability::ConfiguredHandler,
         requests::leak,
     ),
-    ConformanceCheck::new("time", "Every case finishes well within the timeout.", Applicability::Plugin, limits::time),
+    ConformanceCheck::new(
+        "time",
+        "Every case finishes well within the timeout.",
+        Applicability::Plugin,
+        limits::time,
+    ),
     ConformanceCheck::new(
         "memory",
         "Every case stays well within the memory limit.",
@@ -316,7 +356,12 @@ impl ConformanceCheck {
         applies: Applicability,
         run: fn(&CheckContext<'_>) -> TestOutcome,
     ) -> Self {
-        Self { name, claim, applies, run }
+        Self {
+            name,
+            claim,
+            applies,
+            run,
+        }
     }
 
     /// Returns whether a report lists the check. It omits those for the other kind of plugin, because request
@@ -359,8 +404,16 @@ impl ConformanceCheck {
 
 impl<'p> CheckContext<'p> {
     pub(crate) fn new(probe: &'p PluginUnderTest<'p>, thoroughness: Thoroughness, costs: &'p [CaseCost]) -> Self {
-        let loaded = probe.base().map(|base| CheckFixture::new(probe, &base)).map_err(|error| error.reason.to_string());
-        Self { probe, thoroughness, costs, loaded }
+        let loaded = probe
+            .base()
+            .map(|base| CheckFixture::new(probe, &base))
+            .map_err(|error| error.reason.to_string());
+        Self {
+            probe,
+            thoroughness,
+            costs,
+            loaded,
+        }
     }
 
     /// Returns the loaded plugin. Panics in a check that also applies to modules that fail to load.
@@ -370,7 +423,11 @@ impl<'p> CheckContext<'p> {
 
     /// Returns `many` in a full run and `few` in a quick run.
     fn pick(&self, many: usize, few: usize) -> usize {
-        if self.thoroughness == Thoroughness::Full { many } else { few }
+        if self.thoroughness == Thoroughness::Full {
+            many
+        } else {
+            few
+        }
     }
 }
 
@@ -380,20 +437,31 @@ impl CheckFixture {
     fn new(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) -> Self {
         let samples = sample::samples(probe, base);
         let filters = sample::filter_samples(probe, base);
-        let results =
-            samples.iter().map(|sample| probe::validate(&sample.plugin, &sample.validator_request())).collect();
+        let results = samples
+            .iter()
+            .map(|sample| probe::validate(&sample.plugin, &sample.validator_request()))
+            .collect();
         let mutations = samples
             .iter()
             .flat_map(|sample| {
-                mutate::small_mutations(sample.content()).into_iter().map(|(description, content)| {
-                    let subject = sample.with_content(content);
-                    let result = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
-                    (format!("case `{}` {description}", sample.name), subject, result)
-                })
+                mutate::small_mutations(sample.content())
+                    .into_iter()
+                    .map(|(description, content)| {
+                        let subject = sample.with_content(content);
+                        let result = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
+                        (format!("case `{}` {description}", sample.name), subject, result)
+                    })
             })
             .collect();
         let requests = sample::request_samples(probe, base);
-        Self { base: Arc::clone(&base.plugin), samples, results, mutations, filters, requests }
+        Self {
+            base: Arc::clone(&base.plugin),
+            samples,
+            results,
+            mutations,
+            filters,
+            requests,
+        }
     }
 }
 
@@ -437,7 +505,10 @@ mod tests {
         for check in CONFORMANCE_CHECKS {
             assert!(
                 check.claim.ends_with('.')
-                    && check.name.bytes().all(|b| b.is_ascii_lowercase() || b == b'-' || b == b'8')
+                    && check
+                        .name
+                        .bytes()
+                        .all(|b| b.is_ascii_lowercase() || b == b'-' || b == b'8')
             );
         }
     }
@@ -445,9 +516,14 @@ mod tests {
     #[test]
     fn documentation_lists_exactly_the_existing_checks() {
         let text = include_str!("../../../../docs/plugins/testing.md");
-        let documented: BTreeSet<_> =
-            text.lines().filter_map(|line| line.strip_prefix("- `")?.split_once("`: ")).collect();
-        let checks: BTreeSet<_> = CONFORMANCE_CHECKS.iter().map(|check| (check.name, check.claim)).collect();
+        let documented: BTreeSet<_> = text
+            .lines()
+            .filter_map(|line| line.strip_prefix("- `")?.split_once("`: "))
+            .collect();
+        let checks: BTreeSet<_> = CONFORMANCE_CHECKS
+            .iter()
+            .map(|check| (check.name, check.claim))
+            .collect();
         assert_eq!(documented, checks);
     }
 }

@@ -117,7 +117,11 @@ pub enum ManifestError {
     #[error("{path}: {source}")]
     Decode { path: PathBuf, source: serde_norway::Error },
     #[error("{path}: `name: {name}`: {source}")]
-    Name { path: PathBuf, name: String, source: InvalidName },
+    Name {
+        path: PathBuf,
+        name: String,
+        source: InvalidName,
+    },
     #[error("{path}: `module: {module}` must be a relative path inside the project")]
     Module { path: PathBuf, module: PathBuf },
     #[error("{path}: `request.bodyBytes` must be at most {MAX_BODY_BYTES}")]
@@ -145,14 +149,24 @@ impl Manifest {
             Err(source) => return Err(ManifestError::Decode { path, source }),
         };
         if let Err(source) = check_name(&manifest.name) {
-            return Err(ManifestError::Name { path, name: manifest.name, source });
+            return Err(ManifestError::Name {
+                path,
+                name: manifest.name,
+                source,
+            });
         }
         let module = manifest.module();
-        let is_inside = module.components().all(|part| matches!(part, std::path::Component::Normal(_)));
+        let is_inside = module
+            .components()
+            .all(|part| matches!(part, std::path::Component::Normal(_)));
         if !is_inside || module.as_os_str().is_empty() {
             return Err(ManifestError::Module { path, module });
         }
-        if manifest.request.as_ref().is_some_and(|request| request.body_bytes > MAX_BODY_BYTES) {
+        if manifest
+            .request
+            .as_ref()
+            .is_some_and(|request| request.body_bytes > MAX_BODY_BYTES)
+        {
             return Err(ManifestError::BodyBytes { path });
         }
         if let Some(request) = &mut manifest.request {
@@ -163,7 +177,9 @@ impl Manifest {
 
     /// Returns the component's path, relative to the project.
     pub fn module(&self) -> PathBuf {
-        self.module.clone().unwrap_or_else(|| PathBuf::from("dist").join(format!("{}.wasm", self.name)))
+        self.module
+            .clone()
+            .unwrap_or_else(|| PathBuf::from("dist").join(format!("{}.wasm", self.name)))
     }
 
     pub fn purity(&self) -> Purity {
@@ -172,10 +188,17 @@ impl Manifest {
 }
 
 fn read_data(dir: &Path) -> Result<DataFiles, ManifestError> {
-    let paths =
-        fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_file());
+    let paths = fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_file());
     let read = |path: PathBuf| match fs::read(&path) {
-        Ok(content) => Ok((path.file_name().unwrap_or_default().to_string_lossy().into_owned(), content.into())),
+        Ok(content) => Ok((
+            path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            content.into(),
+        )),
         Err(source) => Err(ManifestError::Read { path, source }),
     };
     paths.map(read).collect::<Result<_, _>>().map(DataFiles::new)
@@ -183,9 +206,15 @@ fn read_data(dir: &Path) -> Result<DataFiles, ManifestError> {
 
 /// Validates a plugin name.
 pub fn check_name(name: &str) -> Result<(), InvalidName> {
-    let plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+    let plain = name
+        .bytes()
+        .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
     let starts = name.starts_with(|first: char| first.is_ascii_lowercase());
-    if (1..=63).contains(&name.len()) && plain && starts && !name.ends_with('-') { Ok(()) } else { Err(InvalidName) }
+    if (1..=63).contains(&name.len()) && plain && starts && !name.ends_with('-') {
+        Ok(())
+    } else {
+        Err(InvalidName)
+    }
 }
 
 // === impl ManifestLimits ===
@@ -210,7 +239,10 @@ impl ManifestRequest {
     pub fn without_project() -> Self {
         Self {
             body_bytes: 32 << 10,
-            grants: ManifestGrants { responses: true, ..ManifestGrants::default() },
+            grants: ManifestGrants {
+                responses: true,
+                ..ManifestGrants::default()
+            },
             ..Self::default()
         }
     }
@@ -220,13 +252,32 @@ impl ManifestRequest {
     }
 
     pub fn to_spec(&self) -> PluginRequest {
-        let ManifestGrants { clock, random, secrets, urls, responses, state, target, counters, log_fields } =
-            self.grants.clone();
+        let ManifestGrants {
+            clock,
+            random,
+            secrets,
+            urls,
+            responses,
+            state,
+            target,
+            counters,
+            log_fields,
+        } = self.grants.clone();
         PluginRequest {
             timeout: self.timeout.unwrap_or_else(|| PluginRequest::default().timeout),
             body_bytes: self.body_bytes,
             partial_body: self.partial_body,
-            grants: PluginGrants { clock, random, secrets, urls, responses, state, target, counters, log_fields },
+            grants: PluginGrants {
+                clock,
+                random,
+                secrets,
+                urls,
+                responses,
+                state,
+                target,
+                counters,
+                log_fields,
+            },
             data: Vec::new(),
         }
     }
@@ -236,13 +287,33 @@ impl ManifestRequest {
 
 impl ManifestGrants {
     pub fn to_grants(&self) -> Grants {
-        let Self { clock, random, urls, responses, state, target, counters, log_fields, secrets: _ } = self.clone();
-        Grants { clock, random, urls, responses, state, target, counters: counters.unwrap_or(0), log_fields }
+        let Self {
+            clock,
+            random,
+            urls,
+            responses,
+            state,
+            target,
+            counters,
+            log_fields,
+            secrets: _,
+        } = self.clone();
+        Grants {
+            clock,
+            random,
+            urls,
+            responses,
+            state,
+            target,
+            counters: counters.unwrap_or(0),
+            log_fields,
+        }
     }
 
     /// Returns whether `name` is `NAME/KEY` of a granted Secret.
     pub fn has_secret(&self, name: &str) -> bool {
-        name.rsplit_once('/').is_some_and(|(secret, _)| self.secrets.iter().any(|granted| granted == secret))
+        name.rsplit_once('/')
+            .is_some_and(|(secret, _)| self.secrets.iter().any(|granted| granted == secret))
     }
 }
 
@@ -280,13 +351,19 @@ mod tests {
             (Duration::from_secs(2), 128 << 20, 4096)
         );
         assert_eq!(manifest.purity(), Purity::Pure);
-        assert_eq!(serde_norway::from_str::<Manifest>(&serde_norway::to_string(&manifest).unwrap()).unwrap(), manifest);
+        assert_eq!(
+            serde_norway::from_str::<Manifest>(&serde_norway::to_string(&manifest).unwrap()).unwrap(),
+            manifest
+        );
     }
 
     #[test]
     fn rejects_invalid_manifest_with_location() {
         let unknown = read("name: a\nlanguage: rust\nlimits:\n  memroy: 1Mi\n").unwrap_err();
-        assert!(unknown.starts_with("plugin.yaml: limits: unknown field `memroy`"), "{unknown}");
+        assert!(
+            unknown.starts_with("plugin.yaml: limits: unknown field `memroy`"),
+            "{unknown}"
+        );
         assert!(unknown.contains("line 4"), "{unknown}");
         let language = read("name: a\nlanguage: cobol\n").unwrap_err();
         assert!(language.contains("unknown variant `cobol`"), "{language}");

@@ -25,18 +25,35 @@ pub fn text(report: &TestReport) -> String {
             continue;
         }
         let _ = writeln!(text, "\n{title}");
-        let width = results.iter().map(|result| result.name.chars().count()).max().unwrap_or(0);
+        let width = results
+            .iter()
+            .map(|result| result.name.chars().count())
+            .max()
+            .unwrap_or(0);
         for PluginTestResult { name, status, says, .. } in results {
             let mut lines = says.lines();
-            let _ = writeln!(text, "  {}  {name:<width$}  {}", mark(*status), lines.next().unwrap_or_default());
+            let _ = writeln!(
+                text,
+                "  {}  {name:<width$}  {}",
+                mark(*status),
+                lines.next().unwrap_or_default()
+            );
             for line in lines {
                 let _ = writeln!(text, "        {line}");
             }
         }
     }
     costs(&mut text, &report.costs);
-    let TestSummary { passed, warned, failed, skipped } = report.summary;
-    let _ = writeln!(text, "\n{passed} passed, {warned} warned, {failed} failed, {skipped} skipped");
+    let TestSummary {
+        passed,
+        warned,
+        failed,
+        skipped,
+    } = report.summary;
+    let _ = writeln!(
+        text,
+        "\n{passed} passed, {warned} warned, {failed} failed, {skipped} skipped"
+    );
     text
 }
 
@@ -47,7 +64,8 @@ pub fn junit(report: &TestReport) -> Result<String, OutputError> {
         let mut suite = TestSuite::new(format!("{} {title}", report.plugin));
         for result in report.results.iter().filter(|result| result.group == group) {
             let mut case = TestCase::new(result.name.as_str(), status(result));
-            case.set_classname(format!("{}.{title}", report.plugin)).set_time(result.elapsed);
+            case.set_classname(format!("{}.{title}", report.plugin))
+                .set_time(result.elapsed);
             if matches!(result.status, Status::Passed | Status::Warned) {
                 case.set_system_out(printable(&format!("{}: {}", mark(result.status).trim(), result.says)));
             }
@@ -59,24 +77,60 @@ pub fn junit(report: &TestReport) -> Result<String, OutputError> {
 }
 
 fn facts(text: &mut String, module: &ModuleFacts) {
-    let ModuleFacts { bytes, sha256, generation, contracts, pure } = module;
-    let contracts = if contracts.is_empty() { "none".to_owned() } else { contracts.join(", ") };
+    let ModuleFacts {
+        bytes,
+        sha256,
+        generation,
+        contracts,
+        pure,
+    } = module;
+    let contracts = if contracts.is_empty() {
+        "none".to_owned()
+    } else {
+        contracts.join(", ")
+    };
     let _ = writeln!(text, "  module      {bytes} bytes, sha256 {sha256}");
     let _ = writeln!(text, "  generation  {}", generation.as_deref().unwrap_or("none"));
     let _ = writeln!(text, "  contracts   {contracts}");
-    let _ = writeln!(text, "  imports     {}", if *pure { "haptic:plugin only" } else { "haptic:plugin and WASI" });
+    let _ = writeln!(
+        text,
+        "  imports     {}",
+        if *pure {
+            "haptic:plugin only"
+        } else {
+            "haptic:plugin and WASI"
+        }
+    );
 }
 
 fn costs(text: &mut String, costs: &[CaseCost]) {
     if costs.is_empty() {
         return;
     }
-    let width = costs.iter().map(|cost| cost.case.chars().count()).max().unwrap_or(0).max("case".len());
-    let _ =
-        writeln!(text, "\ncost per call (fastest of several)\n  {:<width$}      time     memory       read", "case");
-    for CaseCost { case, elapsed, memory_bytes, input_bytes } in costs {
+    let width = costs
+        .iter()
+        .map(|cost| cost.case.chars().count())
+        .max()
+        .unwrap_or(0)
+        .max("case".len());
+    let _ = writeln!(
+        text,
+        "\ncost per call (fastest of several)\n  {:<width$}      time     memory       read",
+        "case"
+    );
+    for CaseCost {
+        case,
+        elapsed,
+        memory_bytes,
+        input_bytes,
+    } in costs
+    {
         let millis = elapsed.as_secs_f64() * 1e3;
-        let _ = writeln!(text, "  {case:<width$}  {millis:>5.2} ms  {:>5} KiB  {input_bytes:>7} B", memory_bytes >> 10);
+        let _ = writeln!(
+            text,
+            "  {case:<width$}  {millis:>5.2} ms  {:>5} KiB  {input_bytes:>7} B",
+            memory_bytes >> 10
+        );
     }
 }
 
@@ -105,7 +159,9 @@ fn status(result: &PluginTestResult) -> TestCaseStatus {
 
 /// Replaces control characters in plugin output, which terminals and XML cannot represent.
 fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
+    text.chars()
+        .map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c })
+        .collect()
 }
 
 #[cfg(test)]
@@ -126,10 +182,25 @@ mod tests {
         };
         let results = vec![
             result(TestGroup::Case, "good", Status::Passed, "result as expected"),
-            result(TestGroup::Case, "bad", Status::Failed, "unexpected result:\n- result <valid>\n+ result error"),
+            result(
+                TestGroup::Case,
+                "bad",
+                Status::Failed,
+                "unexpected result:\n- result <valid>\n+ result error",
+            ),
             result(TestGroup::Check, "loads", Status::Passed, "auxiliary-file validator"),
-            result(TestGroup::Check, "config-unknown-field", Status::Warned, "unknown field ignored"),
-            result(TestGroup::Check, "filter-purity", Status::Skipped, "the plugin exports no filters"),
+            result(
+                TestGroup::Check,
+                "config-unknown-field",
+                Status::Warned,
+                "unknown field ignored",
+            ),
+            result(
+                TestGroup::Check,
+                "filter-purity",
+                Status::Skipped,
+                "the plugin exports no filters",
+            ),
         ];
         let module = ModuleFacts {
             bytes: 1234,
@@ -216,7 +287,10 @@ cost per call (fastest of several)
     #[test]
     fn json_contains_summary_results_and_costs() {
         let json = serde_json::to_value(report()).unwrap();
-        assert_eq!(json["summary"], serde_json::json!({ "passed": 2, "warned": 1, "failed": 1, "skipped": 1 }));
+        assert_eq!(
+            json["summary"],
+            serde_json::json!({ "passed": 2, "warned": 1, "failed": 1, "skipped": 1 })
+        );
         let bad = serde_json::json!({
             "group": "case",
             "name": "bad",

@@ -114,7 +114,10 @@ impl<'p> PluginUnderTest<'p> {
 
     /// Returns the exported contracts, or none if the module is not a valid component.
     pub(crate) fn contracts(&self) -> Vec<Contract> {
-        self.inspection.as_ref().map(|inspection| inspection.contracts.clone()).unwrap_or_default()
+        self.inspection
+            .as_ref()
+            .map(|inspection| inspection.contracts.clone())
+            .unwrap_or_default()
     }
 
     pub(crate) fn limits(&self) -> Limits {
@@ -149,8 +152,11 @@ pub(crate) fn call(filters: &mut DirectFilters, call: FilterCall<'_>) -> (Result
         Err(FilterError::Failed(failure)) => matches!(failure.kind, PluginFailureKind::Timeout { .. }),
         _ => false,
     };
-    let TimedResult { result, elapsed } =
-        retry::within(filters.timeout(), |timeout| filters.call_within(call, timeout), timed_out);
+    let TimedResult { result, elapsed } = retry::within(
+        filters.timeout(),
+        |timeout| filters.call_within(call, timeout),
+        timed_out,
+    );
     (result, elapsed)
 }
 

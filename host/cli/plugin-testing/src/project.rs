@@ -103,13 +103,20 @@ impl Project {
                 name: manifest.name,
                 request: manifest.request.unwrap_or_default(),
                 language: Some(manifest.language),
-                config: if manifest.config.is_empty() { Value::Null } else { Value::Object(manifest.config) },
+                config: if manifest.config.is_empty() {
+                    Value::Null
+                } else {
+                    Value::Object(manifest.config)
+                },
                 cases: Vec::new(),
                 unreadable_cases: Vec::new(),
             },
             (None, Some(module)) => {
                 let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-                Self { name: file_label(dir.file_name()), ..Self::from_module(module) }
+                Self {
+                    name: file_label(dir.file_name()),
+                    ..Self::from_module(module)
+                }
             }
             (None, None) => return Err(ProjectError::NoManifest(dir.to_owned())),
         };

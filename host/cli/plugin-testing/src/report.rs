@@ -139,19 +139,31 @@ impl TestSummary {
 
 impl TestOutcome {
     pub(crate) fn pass(says: impl Into<String>) -> Self {
-        Self { status: Status::Passed, says: says.into() }
+        Self {
+            status: Status::Passed,
+            says: says.into(),
+        }
     }
 
     pub(crate) fn warn(says: impl Into<String>) -> Self {
-        Self { status: Status::Warned, says: says.into() }
+        Self {
+            status: Status::Warned,
+            says: says.into(),
+        }
     }
 
     pub(crate) fn fail(says: impl Into<String>) -> Self {
-        Self { status: Status::Failed, says: says.into() }
+        Self {
+            status: Status::Failed,
+            says: says.into(),
+        }
     }
 
     pub(crate) fn skip(reason: impl Into<String>) -> Self {
-        Self { status: Status::Skipped, says: reason.into() }
+        Self {
+            status: Status::Skipped,
+            says: reason.into(),
+        }
     }
 }
 

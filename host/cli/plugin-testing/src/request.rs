@@ -97,8 +97,14 @@ impl RequestText {
             method: self.method.clone().unwrap_or_else(|| "GET".to_owned()),
             scheme: scheme.to_owned(),
             authority: authority.to_owned(),
-            target: if target.starts_with('/') { target.to_owned() } else { format!("/{target}") },
-            headers: std::iter::once(host).chain(self.headers.iter().map(HeaderLine::to_field)).collect(),
+            target: if target.starts_with('/') {
+                target.to_owned()
+            } else {
+                format!("/{target}")
+            },
+            headers: std::iter::once(host)
+                .chain(self.headers.iter().map(HeaderLine::to_field))
+                .collect(),
             client: self.client.unwrap_or(DEFAULT_CLIENT),
             route: self.route.clone().unwrap_or_else(|| DEFAULT_ROUTE.to_owned()),
             body: self.body.clone().into_bytes(),
@@ -114,7 +120,11 @@ impl RequestText {
 impl HeadText {
     pub fn to_head(&self) -> ResponseHead {
         let headers = self.headers.iter().map(HeaderLine::to_field).collect();
-        ResponseHead { status: self.status, headers, context: self.context.clone().unwrap_or_default().into() }
+        ResponseHead {
+            status: self.status,
+            headers,
+            context: self.context.clone().unwrap_or_default().into(),
+        }
     }
 }
 
@@ -122,7 +132,10 @@ impl HeadText {
 
 impl HeaderLine {
     fn new(name: &str, value: &[u8]) -> Self {
-        Self { name: name.to_ascii_lowercase(), value: String::from_utf8_lossy(value).into_owned() }
+        Self {
+            name: name.to_ascii_lowercase(),
+            value: String::from_utf8_lossy(value).into_owned(),
+        }
     }
 
     fn to_field(&self) -> (String, Vec<u8>) {
@@ -134,7 +147,9 @@ impl FromStr for HeaderLine {
     type Err = String;
 
     fn from_str(line: &str) -> Result<Self, String> {
-        let field = line.split_once(':').filter(|(name, _)| !name.is_empty() && !name.contains(' '));
+        let field = line
+            .split_once(':')
+            .filter(|(name, _)| !name.is_empty() && !name.contains(' '));
         let (name, value) = field.ok_or_else(|| format!("`{line}` is not a header such as `accept: text/html`"))?;
         Ok(Self::new(name, value.strip_prefix(' ').unwrap_or(value).as_bytes()))
     }

@@ -21,14 +21,21 @@ pub(crate) fn within<T>(
     timed_out: impl Fn(&T) -> bool,
 ) -> TimedResult<T> {
     let started = Instant::now();
-    let first = TimedResult { result: call(timeout), elapsed: started.elapsed() };
+    let first = TimedResult {
+        result: call(timeout),
+        elapsed: started.elapsed(),
+    };
     if !timed_out(&first.result) {
         return first;
     }
     let cpu_before = thread_cpu_time();
     let result = call(timeout.saturating_mul(GUARANTEED_CPU_DIVISOR));
     let elapsed = thread_cpu_time().saturating_sub(cpu_before);
-    if timed_out(&result) || elapsed > timeout { first } else { TimedResult { result, elapsed } }
+    if timed_out(&result) || elapsed > timeout {
+        first
+    } else {
+        TimedResult { result, elapsed }
+    }
 }
 
 #[cfg(test)]

@@ -43,27 +43,52 @@ pub enum RunError {
     #[error("starting the plugin host")]
     Host(#[from] HostError),
     #[error("no case or check matches `{filter}`; cases: {cases}; checks: {checks}")]
-    NothingToRun { filter: String, cases: String, checks: String },
+    NothingToRun {
+        filter: String,
+        cases: String,
+        checks: String,
+    },
 }
 
 /// Runs all cases and checks. Blocks for seconds to minutes. Plugin failures are returned in the report.
 pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, RunError> {
-    let chosen = |name: &str| options.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
+    let chosen = |name: &str| {
+        options
+            .filter
+            .as_ref()
+            .is_none_or(|filter| name.contains(filter.as_str()))
+    };
     let cases: Vec<_> = project.cases.iter().filter(|case| chosen(&case.name)).collect();
-    let unreadable: Vec<_> = project.unreadable_cases.iter().filter(|case| chosen(&case.name)).collect();
-    let mut checks: Vec<_> = CONFORMANCE_CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
+    let unreadable: Vec<_> = project
+        .unreadable_cases
+        .iter()
+        .filter(|case| chosen(&case.name))
+        .collect();
+    let mut checks: Vec<_> = CONFORMANCE_CHECKS
+        .iter()
+        .filter(|check| !options.bless && chosen(check.name))
+        .collect();
     if let Some(filter) = &options.filter
         && cases.is_empty()
         && unreadable.is_empty()
         && checks.is_empty()
     {
         let names = project.cases.iter().map(|case| &case.name);
-        let cases = haptic_util::join(names.chain(project.unreadable_cases.iter().map(|case| &case.name)), ", ");
+        let cases = haptic_util::join(
+            names.chain(project.unreadable_cases.iter().map(|case| &case.name)),
+            ", ",
+        );
         let checks = haptic_util::join(CONFORMANCE_CHECKS.iter().map(|check| check.name), ", ");
-        return Err(RunError::NothingToRun { filter: filter.clone(), cases, checks });
+        return Err(RunError::NothingToRun {
+            filter: filter.clone(),
+            cases,
+            checks,
+        });
     }
-    let bytes =
-        fs::read(&project.module).map_err(|source| RunError::Module { path: project.module.clone(), source })?;
+    let bytes = fs::read(&project.module).map_err(|source| RunError::Module {
+        path: project.module.clone(),
+        source,
+    })?;
     let probe = PluginUnderTest::new(project, bytes, options.cache_dir.clone())?;
     let mut has_file_errors = !unreadable.is_empty();
     let mut results = Vec::new();
@@ -71,7 +96,11 @@ pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, Ru
         results.push(result(TestGroup::Case, name, TestOutcome::fail(error), Duration::ZERO));
     }
     let mut costs = Vec::new();
-    let expectations = if options.bless { Expectations::Write } else { Expectations::Compare };
+    let expectations = if options.bless {
+        Expectations::Write
+    } else {
+        Expectations::Compare
+    };
     for case in cases {
         let (ran, elapsed) = probe::time(|| case.run(&probe, expectations));
         let outcome = match ran {
@@ -115,5 +144,11 @@ fn result(
     TestOutcome { status, says }: TestOutcome,
     elapsed: Duration,
 ) -> PluginTestResult {
-    PluginTestResult { group, name: name.to_owned(), status, says, elapsed }
+    PluginTestResult {
+        group,
+        name: name.to_owned(),
+        status,
+        says,
+        elapsed,
+    }
 }

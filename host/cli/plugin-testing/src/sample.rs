@@ -65,7 +65,9 @@ pub(crate) fn samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) 
     let exported = probe.contracts();
     let mut samples = Vec::new();
     for case in &probe.project.cases {
-        let Ok(contract) = case.contract(&exported) else { continue };
+        let Ok(contract) = case.contract(&exported) else {
+            continue;
+        };
         if !contract.is_validator() {
             continue;
         }
@@ -73,7 +75,14 @@ pub(crate) fn samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) 
             if let Ok(plugin) = probe.load(config) {
                 let name = case.name.clone();
                 let config = config.clone();
-                samples.push(Sample { name, config, plugin, subject, now, varied: VariedFile::Validated });
+                samples.push(Sample {
+                    name,
+                    config,
+                    plugin,
+                    subject,
+                    now,
+                    varied: VariedFile::Validated,
+                });
             }
         };
         match case.kind() {
@@ -98,7 +107,10 @@ pub(crate) fn samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) 
     for contract in exported.into_iter().filter(|contract| contract.is_validator()) {
         let has_routes = contract == Contract::RenderedOutput && probe.project.routes.is_some();
         let is_complete = |sample: &Sample| !has_routes || sample.subject.file(ROUTES_PATH).is_some();
-        if !samples.iter().any(|sample| sample.contract() == contract && is_complete(sample)) {
+        if !samples
+            .iter()
+            .any(|sample| sample.contract() == contract && is_complete(sample))
+        {
             samples.push(plain(base, contract, probe.project.routes));
         }
     }
@@ -115,8 +127,12 @@ pub(crate) fn samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) 
 pub(crate) fn filter_samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) -> Vec<FilterSample> {
     let mut samples = Vec::new();
     for case in &probe.project.cases {
-        let CaseKind::Document { document, .. } = case.kind() else { continue };
-        let Ok(plugin) = probe.load(&document.config) else { continue };
+        let CaseKind::Document { document, .. } = case.kind() else {
+            continue;
+        };
+        let Ok(plugin) = probe.load(&document.config) else {
+            continue;
+        };
         samples.extend(document.calls.iter().map(|call| FilterSample {
             name: case.name.clone(),
             config: document.config.clone(),
@@ -147,10 +163,18 @@ pub(crate) fn request_samples(
         return Ok(samples);
     }
     for case in &probe.project.cases {
-        let CaseKind::Requests(document) = case.kind() else { continue };
-        let Ok((environment, requests)) = document.inputs(&probe.project.request) else { continue };
+        let CaseKind::Requests(document) = case.kind() else {
+            continue;
+        };
+        let Ok((environment, requests)) = document.inputs(&probe.project.request) else {
+            continue;
+        };
         if !requests.is_empty() && Handler::start(&base.plugin, &environment).is_ok() {
-            samples.push(RequestSample { name: case.name.clone(), environment, requests });
+            samples.push(RequestSample {
+                name: case.name.clone(),
+                environment,
+                requests,
+            });
         }
     }
     if samples.is_empty() {
@@ -162,9 +186,16 @@ pub(crate) fn request_samples(
             ..HandlerEnvironment::default()
         };
         Handler::start(&base.plugin, &environment)?;
-        let request = RequestText { url: "https://shop.example/".to_owned(), ..RequestText::default() };
+        let request = RequestText {
+            url: "https://shop.example/".to_owned(),
+            ..RequestText::default()
+        };
         let requests = vec![request.to_request().expect("the URL is valid")];
-        samples.push(RequestSample { name: "a generic request".to_owned(), environment, requests });
+        samples.push(RequestSample {
+            name: "a generic request".to_owned(),
+            environment,
+            requests,
+        });
     }
     Ok(samples)
 }
@@ -173,7 +204,10 @@ pub(crate) fn request_samples(
 pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
     let mut chosen: Vec<&Sample> = Vec::new();
     for sample in samples {
-        match chosen.iter_mut().find(|other| other.contract() == sample.contract() && other.varied == sample.varied) {
+        match chosen
+            .iter_mut()
+            .find(|other| other.contract() == sample.contract() && other.varied == sample.varied)
+        {
             Some(other) if other.content().len() < sample.content().len() => *other = sample,
             Some(_) => {}
             None => chosen.push(sample),
@@ -185,7 +219,11 @@ pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
 /// Builds a generic request that suits any validator.
 fn plain(base: &ConfiguredPlugin<'_>, contract: Contract, routes: Option<RouteListVersion>) -> Sample {
     let text = "# a plain file\nglobal\n  maxconn 100\n\ndefaults\n  mode http\n";
-    let path = if contract == Contract::RenderedOutput { CONFIG_PATH } else { "general/plain.txt" };
+    let path = if contract == Contract::RenderedOutput {
+        CONFIG_PATH
+    } else {
+        "general/plain.txt"
+    };
     let path = FilePath::new(path).expect("the path is valid");
     let checked = file(&path, &Bytes::from_static(text.as_bytes()));
     let subject = match contract {
@@ -197,11 +235,21 @@ fn plain(base: &ConfiguredPlugin<'_>, contract: Contract, routes: Option<RouteLi
             }
             Subject::RenderedOutput { files }
         }
-        _ => Subject::AuxiliaryFile { file: checked, data_files: Vec::new() },
+        _ => Subject::AuxiliaryFile {
+            file: checked,
+            data_files: Vec::new(),
+        },
     };
     let config = base.config.clone();
     let plugin = Arc::clone(&base.plugin);
-    Sample { name: "a generic file".to_owned(), config, plugin, subject, now: Now(0), varied: VariedFile::Validated }
+    Sample {
+        name: "a generic file".to_owned(),
+        config,
+        plugin,
+        subject,
+        now: Now(0),
+        varied: VariedFile::Validated,
+    }
 }
 
 // === impl Sample ===
@@ -227,7 +275,11 @@ impl Sample {
     pub(crate) fn with_content(&self, content: impl Into<Bytes>) -> Subject {
         let content = content.into();
         let replace = |other: &File| {
-            Some(if other.path.as_str() == ROUTES_PATH { file(&other.path, &content) } else { other.clone() })
+            Some(if other.path.as_str() == ROUTES_PATH {
+                file(&other.path, &content)
+            } else {
+                other.clone()
+            })
         };
         match self.varied {
             VariedFile::Validated => self.subject.with_content(content.clone()),
@@ -238,6 +290,10 @@ impl Sample {
     /// Returns the same request as a sample of its route list, if it has one.
     fn with_route_list(&self) -> Option<Self> {
         let name = format!("{} (route list)", self.name);
-        self.subject.file(ROUTES_PATH).map(|_| Self { name, varied: VariedFile::RouteList, ..self.clone() })
+        self.subject.file(ROUTES_PATH).map(|_| Self {
+            name,
+            varied: VariedFile::RouteList,
+            ..self.clone()
+        })
     }
 }

@@ -33,10 +33,17 @@ impl BenchArguments {
             output::print_error(&format!("error: {}; the case is skipped", case.error));
         }
         let scratch = tempfile::tempdir().context("creating a temporary compilation cache")?;
-        let options =
-            haptic_plugin_testing::BenchOptions { input: self.input, scratch: scratch.path().to_owned(), cache_dir };
+        let options = haptic_plugin_testing::BenchOptions {
+            input: self.input,
+            scratch: scratch.path().to_owned(),
+            cache_dir,
+        };
         let costs = bench(&project, &options)?;
         self.output.print(&costs, || costs.text())?;
-        Ok(if project.unreadable_cases.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::FAILED) })
+        Ok(if project.unreadable_cases.is_empty() {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(exit::FAILED)
+        })
     }
 }

@@ -70,7 +70,9 @@ enum BuildOutcome {
 impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let ProjectDirectory { dir, manifest } = ProjectDirectory::open(&self.dir)?;
-        let dir = dir.canonicalize().with_context(|| format!("resolving {}", dir.display()))?;
+        let dir = dir
+            .canonicalize()
+            .with_context(|| format!("resolving {}", dir.display()))?;
         let pure = self.pure || manifest.pure;
         let grants = manifest.request.clone().unwrap_or_default().grants;
         if grants.clock || grants.random {
@@ -78,7 +80,10 @@ impl BuildOptions {
                 manifest.language != Language::Python,
                 "Python plugins have no clock and no random numbers; remove these grants from {MANIFEST}"
             );
-            ensure!(!pure, "the grants `clock` and `random` need WASI; set `pure: false` in {MANIFEST}");
+            ensure!(
+                !pure,
+                "the grants `clock` and `random` need WASI; set `pure: false` in {MANIFEST}"
+            );
         }
         let outcome = match manifest.language {
             Language::Rust => rust::build(&dir, pure)?,
@@ -87,20 +92,35 @@ impl BuildOptions {
             Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
         };
         let BuildOutcome::Built(bytes) = outcome else {
-            bail!(NegativeResult::new(format!("failed to build {}; see the errors above", manifest.name)));
+            bail!(NegativeResult::new(format!(
+                "failed to build {}; see the errors above",
+                manifest.name
+            )));
         };
         let inspection = module::inspect("the built module", &bytes)?;
         if inspection.contracts.is_empty() {
-            bail!(NegativeResult::new("the built component exports no haptic:plugin contract; export at least one"));
+            bail!(NegativeResult::new(
+                "the built component exports no haptic:plugin contract; export at least one"
+            ));
         }
         let path = dir.join(manifest.module());
         write(&path, &bytes)?;
-        let path = path.canonicalize().with_context(|| format!("resolving {}", path.display()))?;
+        let path = path
+            .canonicalize()
+            .with_context(|| format!("resolving {}", path.display()))?;
         let path = path.display().to_string();
         output::print_error(&format!("built {path}"));
         let result = json!({ "path": path });
-        let module = PluginModule { file: Some(haptic_api::FileModule { path }), ..PluginModule::default() };
-        let snippet = PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        let module = PluginModule {
+            file: Some(haptic_api::FileModule { path }),
+            ..PluginModule::default()
+        };
+        let snippet = PluginManifestSnippet {
+            manifest: &manifest,
+            inspection: &inspection,
+            module,
+            cosign_key: None,
+        };
         snippet.print(self.output, "", result)?;
         Ok(ExitCode::SUCCESS)
     }
@@ -147,5 +167,8 @@ fn tools() -> anyhow::Result<PathBuf> {
 fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     let dir = path.parent().expect("the module path is inside the project");
     fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
-    AtomicFile::new(path).mode(0o644).write(bytes).with_context(|| format!("writing {}", path.display()))
+    AtomicFile::new(path)
+        .mode(0o644)
+        .write(bytes)
+        .with_context(|| format!("writing {}", path.display()))
 }

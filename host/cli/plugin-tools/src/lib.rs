@@ -65,5 +65,7 @@ impl PluginCommand {
 
 /// Returns the directory for build tools: `HAPTIC_CACHE`, or else the user's cache directory if there is one.
 fn tools_dir() -> Option<PathBuf> {
-    env::var_os("HAPTIC_CACHE").map(PathBuf::from).or_else(haptic_command::plugin_host::user_cache)
+    env::var_os("HAPTIC_CACHE")
+        .map(PathBuf::from)
+        .or_else(haptic_command::plugin_host::user_cache)
 }

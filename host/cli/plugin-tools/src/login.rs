@@ -31,7 +31,9 @@ struct HelperResponse {
 pub(crate) async fn saved_credentials(image: &ImageReference) -> anyhow::Result<Vec<Credentials>> {
     let dir = env::var_os("DOCKER_CONFIG").map(PathBuf::from);
     let dir = dir.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".docker")));
-    let Some(path) = dir.map(|dir| dir.join("config.json")) else { return Ok(Vec::new()) };
+    let Some(path) = dir.map(|dir| dir.join("config.json")) else {
+        return Ok(Vec::new());
+    };
     let json = match fs::read(&path) {
         Ok(json) => json,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -49,10 +51,17 @@ pub(crate) async fn saved_credentials(image: &ImageReference) -> anyhow::Result<
 
 /// Runs `docker-credential-HELPER get`. Returns `None` if the helper has no credentials for the registry.
 async fn run_helper(helper: &str, image: &ImageReference) -> anyhow::Result<Option<Credentials>> {
-    ensure!(!helper.contains('/'), "`{helper}` is not a helper name; use the part after `docker-credential-`");
+    ensure!(
+        !helper.contains('/'),
+        "`{helper}` is not a helper name; use the part after `docker-credential-`"
+    );
     let program = format!("docker-credential-{helper}");
     let mut command = Command::new(&program);
-    command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+    command
+        .arg("get")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true);
     let mut child = match command.spawn() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             bail!("`{program}` is not in PATH; install it, or remove `{helper}` from that file")
@@ -76,7 +85,11 @@ async fn run_helper(helper: &str, image: &ImageReference) -> anyhow::Result<Opti
         // The protocol puts error messages on standard output.
         let text = String::from_utf8_lossy(&output.stdout);
         let message = text.trim().lines().next().unwrap_or_default();
-        ensure!(message == NOT_FOUND, "`{program}` failed ({}): {message}; {next_step}", output.status);
+        ensure!(
+            message == NOT_FOUND,
+            "`{program}` failed ({}): {message}; {next_step}",
+            output.status
+        );
         return Ok(None);
     }
     // The parser's error may quote the secret.

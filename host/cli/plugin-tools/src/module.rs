@@ -20,7 +20,11 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
     match (fs::read(path), ProjectDirectory::from_module(path)) {
         (Err(error), Some(project)) if error.kind() == io::ErrorKind::NotFound => {
-            bail!("{} does not exist; run `{}` first", path.display(), project.build_command())
+            bail!(
+                "{} does not exist; run `{}` first",
+                path.display(),
+                project.build_command()
+            )
         }
         (bytes, _) => bytes.with_context(|| format!("reading {}", path.display())),
     }
@@ -28,9 +32,18 @@ pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 /// Warns if the component belongs to a project whose source changed after the build.
 pub(crate) fn warn_if_stale(path: &Path) {
-    let Some(project) = ProjectDirectory::from_module(path) else { return };
-    let Some(source) = staleness::newer_source(&project) else { return };
-    let warning = format!("{} is older than {}; run `{}`", path.display(), source.display(), project.build_command());
+    let Some(project) = ProjectDirectory::from_module(path) else {
+        return;
+    };
+    let Some(source) = staleness::newer_source(&project) else {
+        return;
+    };
+    let warning = format!(
+        "{} is older than {}; run `{}`",
+        path.display(),
+        source.display(),
+        project.build_command()
+    );
     if logging::logs_errors_as_json() {
         tracing::warn!(target: "haptic::plugin::module", "{warning}");
     } else {
@@ -42,7 +55,8 @@ pub(crate) fn warn_if_stale(path: &Path) {
 pub(crate) fn inspect(label: &str, bytes: &[u8]) -> anyhow::Result<Inspection> {
     let host = plugin_host::create()?;
     announce_compilation(&host, bytes);
-    host.inspect(bytes).map_err(|reason| NegativeResult::new(format!("{label} is not a plugin: {reason}")).into())
+    host.inspect(bytes)
+        .map_err(|reason| NegativeResult::new(format!("{label} is not a plugin: {reason}")).into())
 }
 
 /// Reports the usual duration if the host is about to compile a large module.

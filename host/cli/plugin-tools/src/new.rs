@@ -125,7 +125,13 @@ const RESERVED_RUST_NAMES: [&str; 61] = [
 
 impl NewOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { name, language, contract, dir, output } = self;
+        let Self {
+            name,
+            language,
+            contract,
+            dir,
+            output,
+        } = self;
         check_name(&name).with_context(|| format!("invalid plugin name `{name}`"))?;
         ensure!(
             language != NewLanguage::Rust
@@ -135,7 +141,11 @@ impl NewOptions {
         );
         let dir = dir.unwrap_or_else(|| PathBuf::from(&name));
         ensure_empty(&dir)?;
-        let template = Template { name: &name, language, contract };
+        let template = Template {
+            name: &name,
+            language,
+            contract,
+        };
         let parts = template.parts();
         for ProjectFile { path, content } in &parts {
             let path = dir.join(path);
@@ -167,7 +177,10 @@ fn ensure_empty(dir: &Path) -> anyhow::Result<()> {
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
         Err(error) if error.kind() == std::io::ErrorKind::NotADirectory => {
-            bail!("{} is a file; choose another directory, or move the file", dir.display())
+            bail!(
+                "{} is a file; choose another directory, or move the file",
+                dir.display()
+            )
         }
         Err(error) => Err(error).with_context(|| format!("listing {}", dir.display())),
     }

@@ -20,14 +20,20 @@ impl ProjectDirectory {
         ensure!(dir.is_dir(), "{} is not a directory; {NEXT_STEP}", dir.display());
         let manifest =
             Manifest::read(dir)?.with_context(|| format!("{} contains no {MANIFEST}; {NEXT_STEP}", dir.display()))?;
-        Ok(Self { dir: dir.to_owned(), manifest })
+        Ok(Self {
+            dir: dir.to_owned(),
+            manifest,
+        })
     }
 
     /// Finds the project that builds `module`, among the directories in that path.
     pub(crate) fn from_module(module: &Path) -> Option<Self> {
         module.ancestors().skip(1).find_map(|dir| {
             let manifest = Manifest::read(dir).ok()??;
-            (module.strip_prefix(dir).ok()? == manifest.module()).then(|| Self { dir: dir.to_owned(), manifest })
+            (module.strip_prefix(dir).ok()? == manifest.module()).then(|| Self {
+                dir: dir.to_owned(),
+                manifest,
+            })
         })
     }
 

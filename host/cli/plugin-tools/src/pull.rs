@@ -37,18 +37,46 @@ pub struct PullOptions {
 
 impl PullOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { plugin, out, verification, output: format } = self;
+        let Self {
+            plugin,
+            out,
+            verification,
+            output: format,
+        } = self;
         let Module { name, bytes, origin } = Module::open(&plugin, &verification).await?;
         let path = out.unwrap_or_else(|| format!("{name}.wasm").into());
         let (module, cosign_key, annotations) = match origin {
-            ModuleOrigin::Image { image, cosign_key, annotations } => {
-                let oci = OciModule { image: image.to_string(), pull_secret: None };
-                (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key, Some(annotations))
+            ModuleOrigin::Image {
+                image,
+                cosign_key,
+                annotations,
+            } => {
+                let oci = OciModule {
+                    image: image.to_string(),
+                    pull_secret: None,
+                };
+                (
+                    PluginModule {
+                        oci: Some(oci),
+                        ..PluginModule::default()
+                    },
+                    cosign_key,
+                    Some(annotations),
+                )
             }
             ModuleOrigin::BuiltIn => {
                 let absolute = std::path::absolute(&path).with_context(|| format!("resolving {}", path.display()))?;
-                let file = FileModule { path: absolute.display().to_string() };
-                (PluginModule { file: Some(file), ..PluginModule::default() }, None, None)
+                let file = FileModule {
+                    path: absolute.display().to_string(),
+                };
+                (
+                    PluginModule {
+                        file: Some(file),
+                        ..PluginModule::default()
+                    },
+                    None,
+                    None,
+                )
             }
             ModuleOrigin::Project(_) | ModuleOrigin::File => {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
@@ -56,12 +84,28 @@ impl PullOptions {
         };
         let inspection = module::inspect(&plugin, &bytes)?;
         if inspection.contracts.is_empty() {
-            bail!(NegativeResult::new(format!("{plugin} exports no haptic:plugin contract; check the reference")));
+            bail!(NegativeResult::new(format!(
+                "{plugin} exports no haptic:plugin contract; check the reference"
+            )));
         }
-        AtomicFile::new(&path).mode(0o644).write(&bytes).with_context(|| format!("writing {}", path.display()))?;
-        let digest = if verification.sha256.is_some() { "matches --sha256" } else { "not pinned (see --sha256)" };
-        let signature = if cosign_key.is_some() { "verified" } else { "not checked (see --cosign-key)" };
-        output::print_error(&format!("wrote {}\n  digest     {digest}\n  signature  {signature}", path.display()));
+        AtomicFile::new(&path)
+            .mode(0o644)
+            .write(&bytes)
+            .with_context(|| format!("writing {}", path.display()))?;
+        let digest = if verification.sha256.is_some() {
+            "matches --sha256"
+        } else {
+            "not pinned (see --sha256)"
+        };
+        let signature = if cosign_key.is_some() {
+            "verified"
+        } else {
+            "not checked (see --cosign-key)"
+        };
+        output::print_error(&format!(
+            "wrote {}\n  digest     {digest}\n  signature  {signature}",
+            path.display()
+        ));
         // A repository name may contain `.` and `_`, which a plugin name may not.
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
         let name = name.unwrap_or_else(|| "plugin".to_owned());
@@ -69,13 +113,18 @@ impl PullOptions {
             Some(annotations) => manifest_from_annotations(name, &annotations)?,
             None => builtin_manifest(name)?,
         };
-        let heading = manifest
-            .request
-            .as_ref()
-            .map_or("", |_| "# The grants are those that the publisher asks for. Review them.\n");
+        let heading = manifest.request.as_ref().map_or(
+            "",
+            |_| "# The grants are those that the publisher asks for. Review them.\n",
+        );
         let result = json!({ "path": path.display().to_string(), "signatureVerified": cosign_key.is_some() });
-        PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key }
-            .print(format, heading, result)?;
+        PluginManifestSnippet {
+            manifest: &manifest,
+            inspection: &inspection,
+            module,
+            cosign_key,
+        }
+        .print(format, heading, result)?;
         Ok(ExitCode::SUCCESS)
     }
 }

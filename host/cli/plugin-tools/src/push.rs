@@ -61,7 +61,9 @@ impl PushOptions {
         let bytes = module::read(&path)?;
         let path = path.display().to_string();
         if !bytes.starts_with(b"\0asm") {
-            bail!(NegativeResult::new(format!("{path} is not a plugin; to push it as a data file, add --data")));
+            bail!(NegativeResult::new(format!(
+                "{path} is not a plugin; to push it as a data file, add --data"
+            )));
         }
         let inspection = module::inspect(&path, &bytes)?;
         if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
@@ -72,7 +74,11 @@ impl PushOptions {
         let credentials = self.credentials().await?;
         let exports = inspection.exports.clone();
         let imports = inspection.imports.clone();
-        let names = ComponentNames { exports, imports, annotations: manifest_annotations(&manifest) };
+        let names = ComponentNames {
+            exports,
+            imports,
+            annotations: manifest_annotations(&manifest),
+        };
         let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
         let image = match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {
@@ -83,16 +89,30 @@ impl PushOptions {
             "# pushed {image}\n# To sign it: cosign sign --key cosign.key {image}\n#   and set `cosignKey` below to the \
              contents of cosign.pub\n"
         );
-        let oci = OciModule { image: self.image.to_string(), pull_secret: None };
-        let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
-        let snippet = PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        let oci = OciModule {
+            image: self.image.to_string(),
+            pull_secret: None,
+        };
+        let module = PluginModule {
+            oci: Some(oci),
+            ..PluginModule::default()
+        };
+        let snippet = PluginManifestSnippet {
+            manifest: &manifest,
+            inspection: &inspection,
+            module,
+            cosign_key: None,
+        };
         snippet.print(self.output, &heading, json!({ "image": image }))?;
         Ok(ExitCode::SUCCESS)
     }
 
     async fn push_data_file(&self) -> anyhow::Result<ExitCode> {
         let path = self.plugin.display();
-        ensure!(!self.plugin.is_dir(), "{path} is a directory; specify a file with --data");
+        ensure!(
+            !self.plugin.is_dir(),
+            "{path} is a directory; specify a file with --data"
+        );
         let content = fs::read(&self.plugin).with_context(|| format!("reading {path}"))?;
         let name = self.plugin.file_name().unwrap_or_default().to_string_lossy();
         let credentials = self.credentials().await?;
@@ -105,7 +125,9 @@ impl PushOptions {
         let oci = json!({ "image": self.image.to_string() });
         let mut entry = json!({ "name": name, "oci": oci, "sha256": pushed.module.to_string() });
         let formats = [(".tar.gz", "TarGzip"), (".tgz", "TarGzip"), (".gz", "Gzip")];
-        let packed = formats.into_iter().find_map(|(suffix, format)| Some((name.strip_suffix(suffix)?, format)));
+        let packed = formats
+            .into_iter()
+            .find_map(|(suffix, format)| Some((name.strip_suffix(suffix)?, format)));
         if let Some((unpacked, format)) = packed {
             entry["name"] = json!(unpacked);
             entry["unpack"] = json!(format);
@@ -126,7 +148,9 @@ impl PushOptions {
         };
         let password = if self.password_stdin {
             let mut text = String::new();
-            io::stdin().read_to_string(&mut text).context("reading the password from standard input")?;
+            io::stdin()
+                .read_to_string(&mut text)
+                .context("reading the password from standard input")?;
             text.trim_end_matches(['\r', '\n']).to_owned()
         } else {
             let Ok(password) = env::var(PASSWORD) else {

@@ -119,9 +119,9 @@ impl RunOptions {
         let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
         let request = match &origin {
             ModuleOrigin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
-            ModuleOrigin::BuiltIn => {
-                builtin_manifest(name.clone())?.request.unwrap_or_else(ManifestRequest::without_project)
-            }
+            ModuleOrigin::BuiltIn => builtin_manifest(name.clone())?
+                .request
+                .unwrap_or_else(ManifestRequest::without_project),
             _ => ManifestRequest::without_project(),
         };
         let routes = match &origin {
@@ -132,9 +132,16 @@ impl RunOptions {
         let settings = self.settings(origin);
         let host = plugin_host::create()?;
         module::announce_compilation(&host, &bytes);
-        let plugin =
-            host.load(&name, &bytes, None, &settings).map_err(|error| NegativeResult::new(error.to_string()))?;
-        let CallOutcome { findings, value, decision, summary, skipped } = if let Some(filter) = &self.call.filter {
+        let plugin = host
+            .load(&name, &bytes, None, &settings)
+            .map_err(|error| NegativeResult::new(error.to_string()))?;
+        let CallOutcome {
+            findings,
+            value,
+            decision,
+            summary,
+            skipped,
+        } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
         } else if let Some(url) = &self.http.request {
             let timeout = self.limits.and_then(|limits| limits.timeout).or(request.timeout);
@@ -142,10 +149,19 @@ impl RunOptions {
             tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
         } else {
             let now = self.now.map_or_else(offline::now, Now);
-            let validator = validator::Validator { plugin: &plugin, requested: self.contract, routes, now };
+            let validator = validator::Validator {
+                plugin: &plugin,
+                requested: self.contract,
+                routes,
+                now,
+            };
             if self.manifests.is_empty() {
-                files::InputFiles { files: &self.files, data: &self.data, base: self.base.as_deref() }
-                    .validate(&validator)?
+                files::InputFiles {
+                    files: &self.files,
+                    data: &self.data,
+                    base: self.base.as_deref(),
+                }
+                .validate(&validator)?
             } else {
                 tokio::task::block_in_place(|| manifests::validate(&validator, &self.manifests, &self.files))?
             }
@@ -170,7 +186,11 @@ impl RunOptions {
         if !skipped.is_empty() {
             return Ok(ExitCode::from(exit::FAILED));
         }
-        Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
+        Ok(if passed {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        })
     }
 
     /// Returns the project's settings, overridden by the flags.

@@ -83,7 +83,9 @@ impl ServeOptions {
         let default = Timeouts::default();
         let timeouts = Timeouts {
             idle: self.idle_timeout.map_or(default.idle, haptic_api::Duration::get),
-            transfer: self.transfer_timeout.map_or(default.transfer, haptic_api::Duration::get),
+            transfer: self
+                .transfer_timeout
+                .map_or(default.transfer, haptic_api::Duration::get),
         };
         let workers = thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN);
         let socket = Socket::bind(&self.socket)?;
@@ -98,7 +100,11 @@ impl ServeOptions {
     fn load(&self) -> anyhow::Result<Arc<LoadedPlugin>> {
         let (dir, file) = match &self.plugin {
             Some(dir) if dir.is_dir() => {
-                ensure!(self.project.is_none(), "{} is a project directory; remove --project", dir.display());
+                ensure!(
+                    self.project.is_none(),
+                    "{} is a project directory; remove --project",
+                    dir.display()
+                );
                 (Some(dir), None)
             }
             file => (self.project.as_ref(), file.clone()),
@@ -109,9 +115,14 @@ impl ServeOptions {
             .context("specify a project or a component")?;
         let bytes = module::read(&path)?;
         let manifest = project.map(|project| project.manifest);
-        let from_manifest = manifest.as_ref().map(|manifest| (manifest.config.clone(), manifest.limits));
+        let from_manifest = manifest
+            .as_ref()
+            .map(|manifest| (manifest.config.clone(), manifest.limits));
         let (project_config, project_limits) = from_manifest.unwrap_or_default();
-        let pure = self.pure || manifest.as_ref().is_some_and(|manifest| manifest.purity() == Purity::Pure);
+        let pure = self.pure
+            || manifest
+                .as_ref()
+                .is_some_and(|manifest| manifest.purity() == Purity::Pure);
         let settings = PluginSettings {
             config: Value::Object(self.config.clone().unwrap_or(project_config)),
             limits: self.limits.unwrap_or(project_limits).limits(),
@@ -131,7 +142,10 @@ fn served(plugin: &LoadedPlugin, requested: Option<ValidatorContract>) -> anyhow
     let mut validators = plugin.contracts();
     validators.retain(|contract| contract.is_validator());
     if let Some(requested) = requested.map(Contract::from) {
-        ensure!(validators.contains(&requested), "plugin `{name}` exports no {requested}; see `haptic plugin inspect`");
+        ensure!(
+            validators.contains(&requested),
+            "plugin `{name}` exports no {requested}; see `haptic plugin inspect`"
+        );
         return Ok(requested);
     }
     match validators[..] {
@@ -145,7 +159,9 @@ fn served(plugin: &LoadedPlugin, requested: Option<ValidatorContract>) -> anyhow
 }
 
 fn stem(module: &Path) -> String {
-    module.file_stem().map_or_else(|| "plugin".to_owned(), |stem| stem.to_string_lossy().into_owned())
+    module
+        .file_stem()
+        .map_or_else(|| "plugin".to_owned(), |stem| stem.to_string_lossy().into_owned())
 }
 
 pub(crate) fn config(text: &str) -> Result<Map<String, Value>, String> {
@@ -159,7 +175,9 @@ pub(crate) fn config(text: &str) -> Result<Map<String, Value>, String> {
 pub(crate) fn limits(text: &str) -> Result<ManifestLimits, String> {
     let mut fields = Map::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
-        let (name, value) = part.split_once('=').ok_or_else(|| format!("`{part}` is not NAME=VALUE"))?;
+        let (name, value) = part
+            .split_once('=')
+            .ok_or_else(|| format!("`{part}` is not NAME=VALUE"))?;
         if fields.insert(name.to_owned(), value.into()).is_some() {
             return Err(format!("`{name}` is set twice"));
         }
@@ -208,7 +226,10 @@ mod tests {
     fn reads_config_object_inline_or_from_a_file() {
         let file = std::env::temp_dir().join(format!("haptic-serve-config-{}.json", std::process::id()));
         fs::write(&file, r#"{"a":1}"#).unwrap();
-        assert_eq!(config(&format!("@{}", file.display())).unwrap(), config(r#"{"a":1}"#).unwrap());
+        assert_eq!(
+            config(&format!("@{}", file.display())).unwrap(),
+            config(r#"{"a":1}"#).unwrap()
+        );
         fs::remove_file(file).unwrap();
         assert!(config("[]").unwrap_err().contains("not a JSON object"));
         assert!(config("@/nowhere.json").unwrap_err().contains("reading /nowhere.json"));

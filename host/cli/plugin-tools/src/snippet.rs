@@ -23,7 +23,12 @@ const NEEDS: &str = "rs.haptic.plugin.needs";
 
 /// Returns the annotations for the image of a project.
 pub(crate) fn manifest_annotations(manifest: &Manifest) -> BTreeMap<String, String> {
-    let Manifest { request, limits, routes, .. } = manifest;
+    let Manifest {
+        request,
+        limits,
+        routes,
+        ..
+    } = manifest;
     if request.is_none() && routes.is_none() {
         return BTreeMap::new();
     }
@@ -39,14 +44,21 @@ pub(crate) fn manifest_from_annotations(
     name: String,
     annotations: &BTreeMap<String, String>,
 ) -> anyhow::Result<Manifest> {
-    let Some(text) = annotations.get(NEEDS) else { return Ok(default_manifest(name)) };
+    let Some(text) = annotations.get(NEEDS) else {
+        return Ok(default_manifest(name));
+    };
     let read = || {
         let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
         let mut take = |name| needs.remove(name).unwrap_or_default();
         let request = serde_json::from_value(take("request"))?;
         let limits = serde_json::from_value(take("limits"))?;
         let routes = serde_json::from_value(take("routes"))?;
-        serde_json::Result::Ok(Manifest { limits, routes, request, ..default_manifest(name) })
+        serde_json::Result::Ok(Manifest {
+            limits,
+            routes,
+            request,
+            ..default_manifest(name)
+        })
     };
     read().with_context(|| format!("reading the image's annotation {NEEDS}, which a newer haptic may have written"))
 }
@@ -96,7 +108,9 @@ impl PluginManifestSnippet<'_> {
 
     /// Returns YAML comments that show how a configuration uses the plugin.
     fn hints(&self) -> anyhow::Result<String> {
-        let Self { manifest, inspection, .. } = self;
+        let Self {
+            manifest, inspection, ..
+        } = self;
         let name = &manifest.name;
         let quoted = haptic_api::yaml::write(name).context("writing the name")?;
         let quoted = quoted.trim_end();
@@ -127,7 +141,12 @@ impl PluginManifestSnippet<'_> {
     }
 
     fn object(self) -> HAProxyPlugin {
-        let Self { manifest, inspection, module, cosign_key } = self;
+        let Self {
+            manifest,
+            inspection,
+            module,
+            cosign_key,
+        } = self;
         let default = PluginLimits::default();
         let limits = PluginLimits {
             timeout: manifest.limits.timeout.unwrap_or(default.timeout),
@@ -135,7 +154,13 @@ impl PluginManifestSnippet<'_> {
             output_bytes: manifest.limits.output_bytes.unwrap_or(default.output_bytes),
         };
         let is_handler = inspection.contracts.contains(&Contract::Request);
-        let request = is_handler.then(|| manifest.request.as_ref().map(ManifestRequest::to_spec).unwrap_or_default());
+        let request = is_handler.then(|| {
+            manifest
+                .request
+                .as_ref()
+                .map(ManifestRequest::to_spec)
+                .unwrap_or_default()
+        });
         let spec = HAProxyPluginSpec {
             module,
             sha256: Some(inspection.sha256.to_string()),
@@ -157,9 +182,16 @@ mod tests {
     #[test]
     fn each_built_in_handler_has_the_grants_of_its_project() -> anyhow::Result<()> {
         for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../plugins/handlers"))? {
-            let Some(project) = Manifest::read(&entry?.path())? else { continue };
+            let Some(project) = Manifest::read(&entry?.path())? else {
+                continue;
+            };
             let request = |manifest: &Manifest| manifest.request.as_ref().map(ManifestRequest::to_spec);
-            assert_eq!(request(&builtin_manifest(project.name.clone())?), request(&project), "{}", project.name);
+            assert_eq!(
+                request(&builtin_manifest(project.name.clone())?),
+                request(&project),
+                "{}",
+                project.name
+            );
         }
         Ok(())
     }
@@ -167,7 +199,10 @@ mod tests {
     #[test]
     fn an_image_keeps_the_route_list_of_its_project() -> anyhow::Result<()> {
         let project: Manifest = serde_json::from_value(json!({ "name": "p", "language": "rust", "routes": "v1" }))?;
-        assert_eq!(manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?, project);
+        assert_eq!(
+            manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?,
+            project
+        );
         Ok(())
     }
 
@@ -176,7 +211,10 @@ mod tests {
         let request = json!({ "bodyBytes": 9, "grants": { "clock": true, "secrets": ["a"] } });
         let project = json!({ "name": "p", "language": "rust", "limits": { "memory": "8Mi" }, "request": request });
         let project: Manifest = serde_json::from_value(project)?;
-        assert_eq!(manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?, project);
+        assert_eq!(
+            manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?,
+            project
+        );
         assert!(manifest_annotations(&default_manifest("p".to_owned())).is_empty());
         Ok(())
     }

@@ -77,7 +77,11 @@ impl Module {
         if let Some(manifest) = path.is_dir().then(|| Manifest::read(path)).transpose()?.flatten() {
             let bytes = module::read(&path.join(manifest.module()))?;
             let name = manifest.name.clone();
-            return Ok(Some(Self { name, bytes: bytes.into(), origin: ModuleOrigin::Project(Box::new(manifest)) }));
+            return Ok(Some(Self {
+                name,
+                bytes: bytes.into(),
+                origin: ModuleOrigin::Project(Box::new(manifest)),
+            }));
         }
         if let Some(bytes) = built_in.get(plugin) {
             return Ok(Some(Self {
@@ -86,11 +90,18 @@ impl Module {
                 origin: ModuleOrigin::BuiltIn,
             }));
         }
-        ensure!(!path.is_dir(), "{plugin} contains no {MANIFEST}; specify a project directory or a .wasm file");
+        ensure!(
+            !path.is_dir(),
+            "{plugin} contains no {MANIFEST}; specify a project directory or a .wasm file"
+        );
         if path.exists() || path.extension().is_some_and(|extension| extension == "wasm") {
             let bytes = module::read(path)?;
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-            return Ok(Some(Self { name, bytes: bytes.into(), origin: ModuleOrigin::File }));
+            return Ok(Some(Self {
+                name,
+                bytes: bytes.into(),
+                origin: ModuleOrigin::File,
+            }));
         }
         ensure!(
             names_a_registry(plugin),
@@ -104,16 +115,26 @@ impl Module {
     async fn fetch(image: &ImageReference, verification: &Verification) -> anyhow::Result<Self> {
         let read = |path: &PathBuf| fs::read_to_string(path).with_context(|| format!("reading {}", path.display()));
         let cosign_key = verification.cosign_key.as_ref().map(read).transpose()?;
-        let key = cosign_key.as_deref().map(PublicKey::from_pem).transpose().context("invalid --cosign-key")?;
+        let key = cosign_key
+            .as_deref()
+            .map(PublicKey::from_pem)
+            .transpose()
+            .context("invalid --cosign-key")?;
         let credentials = login::saved_credentials(image).await?;
         let fetcher = Fetcher::new(Transport::new(Limits::default())?, None);
-        let pulled = fetcher.pull_image(image, &credentials, verification.sha256, key.as_ref()).await;
+        let pulled = fetcher
+            .pull_image(image, &credentials, verification.sha256, key.as_ref())
+            .await;
         let pulled = pulled.map_err(|error| fetch_error(image, &error))?;
         let name = image.repository().rsplit('/').next().unwrap_or_default().to_owned();
         Ok(Self {
             name,
             bytes: pulled.module,
-            origin: ModuleOrigin::Image { image: pulled.image, cosign_key, annotations: pulled.annotations },
+            origin: ModuleOrigin::Image {
+                image: pulled.image,
+                cosign_key,
+                annotations: pulled.annotations,
+            },
         })
     }
 }
@@ -127,7 +148,14 @@ fn names_a_registry(plugin: &str) -> bool {
 }
 
 /// Converts a fetch error, replacing the hints that name fields of an HAProxyPlugin.
-fn fetch_error(image: &ImageReference, FetchError { reason, message, next_step }: &FetchError) -> anyhow::Error {
+fn fetch_error(
+    image: &ImageReference,
+    FetchError {
+        reason,
+        message,
+        next_step,
+    }: &FetchError,
+) -> anyhow::Error {
     let next_step = match reason {
         Reason::Unauthorized if next_step.contains("pullSecret") => {
             format!("run `docker login {}` as a user with read access", image.registry())
@@ -142,7 +170,10 @@ fn fetch_error(image: &ImageReference, FetchError { reason, message, next_step }
 }
 
 fn digest(text: &str) -> Result<Digest, String> {
-    text.strip_prefix("sha256:").unwrap_or(text).parse().map_err(|_| "expected 64 hexadecimal digits".to_owned())
+    text.strip_prefix("sha256:")
+        .unwrap_or(text)
+        .parse()
+        .map_err(|_| "expected 64 hexadecimal digits".to_owned())
 }
 
 #[cfg(test)]

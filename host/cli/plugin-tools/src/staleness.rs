@@ -23,8 +23,13 @@ const OTHER_DIRS: [&str; 6] = ["benches", "cases", "dist", "examples", "target",
 pub(crate) fn newer_source(project: &ProjectDirectory) -> Option<PathBuf> {
     let modified = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     let built = modified(&project.module())?;
-    let sources = sources(project).into_iter().filter_map(|path| Some((modified(&path)?, path)));
-    sources.max().filter(|(changed, _)| *changed > built).map(|(_, path)| path)
+    let sources = sources(project)
+        .into_iter()
+        .filter_map(|path| Some((modified(&path)?, path)));
+    sources
+        .max()
+        .filter(|(changed, _)| *changed > built)
+        .map(|(_, path)| path)
 }
 
 fn sources(ProjectDirectory { dir, manifest }: &ProjectDirectory) -> Vec<PathBuf> {
@@ -33,7 +38,9 @@ fn sources(ProjectDirectory { dir, manifest }: &ProjectDirectory) -> Vec<PathBuf
     let mut visited = HashSet::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(parent) = pending.pop() {
-        let Ok(resolved) = Path::new(".").join(dir).join(&parent).canonicalize() else { continue };
+        let Ok(resolved) = Path::new(".").join(dir).join(&parent).canonicalize() else {
+            continue;
+        };
         let Ok(entries) = fs::read_dir(&resolved) else { continue };
         if !visited.insert(resolved) {
             continue;

@@ -63,7 +63,11 @@ impl TestOptions {
         let (project, cache_dir) = self.target.open()?;
         let options = TestRunOptions {
             filter: self.filter,
-            thoroughness: if self.quick { Thoroughness::Quick } else { Thoroughness::Full },
+            thoroughness: if self.quick {
+                Thoroughness::Quick
+            } else {
+                Thoroughness::Full
+            },
             bless: self.bless,
             cache_dir,
         };
@@ -81,7 +85,11 @@ impl TestOptions {
         if report.has_file_errors {
             return Ok(ExitCode::from(exit::FAILED));
         }
-        Ok(if report.passed() { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
+        Ok(if report.passed() {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        })
     }
 }
 
@@ -127,5 +135,9 @@ fn render(directory: &Path, routes: Option<RouteListVersion>) -> Result<Rendered
         .map_err(|error| failed(format!("{error:#}")))?
         .map_err(|findings| failed(haptic_util::join(&findings, "\n")))?;
     let files = input.files();
-    Ok(RenderedManifests { files, warnings, owner: Arc::new(move |diagnostic: &Diagnostic| input.owner(diagnostic)) })
+    Ok(RenderedManifests {
+        files,
+        warnings,
+        owner: Arc::new(move |diagnostic: &Diagnostic| input.owner(diagnostic)),
+    })
 }

@@ -40,7 +40,11 @@ pub enum ClientError {
     #[error("the validator responded with protocol version {0}, not {VERSION}")]
     Version(i64),
     #[error("the validator's result {result:?} contradicts {errors} errors and {warnings} warnings")]
-    Contradiction { result: ResponseVerdict, errors: usize, warnings: usize },
+    Contradiction {
+        result: ResponseVerdict,
+        errors: usize,
+        warnings: usize,
+    },
 }
 
 // === impl Client ===
@@ -49,8 +53,14 @@ impl Client {
     pub async fn connect(socket: &Path) -> Result<Self, ClientError> {
         let stream = UnixStream::connect(socket)
             .await
-            .map_err(|source| ClientError::Connect { socket: socket.display().to_string(), source })?;
-        Ok(Self { stream, frames: Frames::default() })
+            .map_err(|source| ClientError::Connect {
+                socket: socket.display().to_string(),
+                source,
+            })?;
+        Ok(Self {
+            stream,
+            frames: Frames::default(),
+        })
     }
 
     /// Sends a request and waits for its response.
@@ -84,8 +94,17 @@ impl Client {
             return Err(ClientError::Version(response.protocol_version));
         }
         if response.result != response.expected_verdict() {
-            let Response { result, errors, warnings, .. } = response;
-            return Err(ClientError::Contradiction { result, errors: errors.len(), warnings: warnings.len() });
+            let Response {
+                result,
+                errors,
+                warnings,
+                ..
+            } = response;
+            return Err(ClientError::Contradiction {
+                result,
+                errors: errors.len(),
+                warnings: warnings.len(),
+            });
         }
         Ok(response)
     }
@@ -96,8 +115,18 @@ impl Client {
             if let Some(body) = self.frames.next_body().map_err(ClientError::ResponseTooLarge)? {
                 return Ok(Some(body));
             }
-            if self.stream.read_buf(self.frames.buffer()).await.map_err(ClientError::Read)? == 0 {
-                return if self.frames.is_empty() { Ok(None) } else { Err(ClientError::Closed) };
+            if self
+                .stream
+                .read_buf(self.frames.buffer())
+                .await
+                .map_err(ClientError::Read)?
+                == 0
+            {
+                return if self.frames.is_empty() {
+                    Ok(None)
+                } else {
+                    Err(ClientError::Closed)
+                };
             }
         }
     }

@@ -19,27 +19,39 @@ struct RawRequest<F> {
 impl ValidationRequest {
     /// Decodes a request body. An unsupported version is reported as such, even if the other fields do not parse.
     pub fn decode(body: &[u8]) -> Result<Self, RequestError> {
-        let text = std::str::from_utf8(body).map_err(|error| RequestError::NotUtf8 { at: error.valid_up_to() })?;
-        let RawRequest { protocol_version, files, staged_root } =
-            match serde_json::from_str::<RawRequest<Vec<RequestFile>>>(text) {
-                Ok(raw) => raw,
-                Err(error) => {
-                    return Err(match serde_json::from_str::<RawRequest<IgnoredAny>>(text) {
-                        Ok(RawRequest { protocol_version: version, .. }) if version != VERSION => {
-                            RequestError::Version { version }
-                        }
-                        _ => RequestError::NotJson(error),
-                    });
-                }
-            };
+        let text = std::str::from_utf8(body).map_err(|error| RequestError::NotUtf8 {
+            at: error.valid_up_to(),
+        })?;
+        let RawRequest {
+            protocol_version,
+            files,
+            staged_root,
+        } = match serde_json::from_str::<RawRequest<Vec<RequestFile>>>(text) {
+            Ok(raw) => raw,
+            Err(error) => {
+                return Err(match serde_json::from_str::<RawRequest<IgnoredAny>>(text) {
+                    Ok(RawRequest {
+                        protocol_version: version,
+                        ..
+                    }) if version != VERSION => RequestError::Version { version },
+                    _ => RequestError::NotJson(error),
+                });
+            }
+        };
         if protocol_version != VERSION {
-            return Err(RequestError::Version { version: protocol_version });
+            return Err(RequestError::Version {
+                version: protocol_version,
+            });
         }
         let files = files.ok_or(RequestError::MissingFiles)?;
         if files.is_empty() {
             return Err(RequestError::NoFiles);
         }
-        Ok(Self { protocol_version, files, staged_root })
+        Ok(Self {
+            protocol_version,
+            files,
+            staged_root,
+        })
     }
 }
 
@@ -62,7 +74,10 @@ mod tests {
             {"path":"b","content":"","kind":"data"},{"path":"c","content":"","kind":null}]}"#;
         let request = ValidationRequest::decode(body).unwrap();
         assert_eq!(request.staged_root.as_deref(), Some("/tmp/x"));
-        assert_eq!(request.files.iter().map(|file| file.kind.is_some()).collect::<Vec<_>>(), [false, true, false]);
+        assert_eq!(
+            request.files.iter().map(|file| file.kind.is_some()).collect::<Vec<_>>(),
+            [false, true, false]
+        );
         assert_eq!(request.files[0].content, "ä");
     }
 
@@ -97,7 +112,10 @@ mod tests {
         let (message, connection) = decode_error(b"{\"protocol_version\":1,\"x\":\"\xff\"}");
         assert_eq!(
             (message.as_str(), connection),
-            ("request body is not valid JSON: invalid UTF-8 at byte 27", Connection::Closed)
+            (
+                "request body is not valid JSON: invalid UTF-8 at byte 27",
+                Connection::Closed
+            )
         );
     }
 
@@ -111,15 +129,34 @@ mod tests {
     #[test]
     fn invalid_request_keeps_the_connection_open() {
         for (body, message) in [
-            (r#"{"protocol_version":2,"files":[]}"#, "protocol version 2 not supported (max: 1)"),
-            (r#"{"protocol_version":2,"files":{"a":1}}"#, "protocol version 2 not supported (max: 1)"),
-            (r#"{"protocol_version":-1}"#, "protocol version -1 not supported (max: 1)"),
+            (
+                r#"{"protocol_version":2,"files":[]}"#,
+                "protocol version 2 not supported (max: 1)",
+            ),
+            (
+                r#"{"protocol_version":2,"files":{"a":1}}"#,
+                "protocol version 2 not supported (max: 1)",
+            ),
+            (
+                r#"{"protocol_version":-1}"#,
+                "protocol version -1 not supported (max: 1)",
+            ),
             ("{}", "protocol version 0 not supported (max: 1)"),
             (r#"{"protocol_version":1}"#, "missing required field 'files'"),
-            (r#"{"protocol_version":1,"files":null}"#, "missing required field 'files'"),
-            (r#"{"protocol_version":1,"files":[]}"#, "'files' array must be non-empty"),
+            (
+                r#"{"protocol_version":1,"files":null}"#,
+                "missing required field 'files'",
+            ),
+            (
+                r#"{"protocol_version":1,"files":[]}"#,
+                "'files' array must be non-empty",
+            ),
         ] {
-            assert_eq!(decode_error(body.as_bytes()), (message.to_owned(), Connection::Open), "{body}");
+            assert_eq!(
+                decode_error(body.as_bytes()),
+                (message.to_owned(), Connection::Open),
+                "{body}"
+            );
         }
     }
 }

@@ -60,7 +60,9 @@ impl Frames {
     /// Returns the next frame's body once it is complete. An error is final, because the next frame would start beyond
     /// the size limit.
     pub fn next_body(&mut self) -> Result<Option<Bytes>, FrameTooLarge> {
-        let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
+        let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else {
+            return Ok(None);
+        };
         let length = u32::from_be_bytes(*header) as usize;
         if length > MAX_FRAME_BYTES {
             return Err(FrameTooLarge { announced: length });

@@ -115,7 +115,12 @@ pub enum Connection {
 impl Response {
     /// Creates a response whose result is derived from the warnings and errors.
     pub fn new(warnings: Vec<Diagnostic>, errors: Vec<Diagnostic>) -> Self {
-        let mut response = Self { protocol_version: VERSION, result: ResponseVerdict::Valid, warnings, errors };
+        let mut response = Self {
+            protocol_version: VERSION,
+            result: ResponseVerdict::Valid,
+            warnings,
+            errors,
+        };
         response.result = response.expected_verdict();
         response
     }
@@ -134,7 +139,10 @@ impl Response {
         let mut errors = vec![general_error(failure.to_string())];
         if let PluginFailureKind::Timeout { limit_ms } = failure.kind {
             // The protocol's required message comes first, followed by the plugin name and limit.
-            errors.insert(0, general_error(format!("validation timed out after {}s", seconds(limit_ms))));
+            errors.insert(
+                0,
+                general_error(format!("validation timed out after {}s", seconds(limit_ms))),
+            );
         }
         Self::new(Vec::new(), errors)
     }
@@ -155,7 +163,12 @@ impl Response {
 }
 
 fn general_error(message: String) -> Diagnostic {
-    Diagnostic { path: String::new(), line: 0, column: 0, message }
+    Diagnostic {
+        path: String::new(),
+        line: 0,
+        column: 0,
+        message,
+    }
 }
 
 /// Formats milliseconds as seconds: `5000` becomes `5`, and `300` becomes `0.3`.
@@ -183,7 +196,14 @@ mod tests {
 
     #[test]
     fn formats_seconds_without_trailing_zeros() {
-        for (millis, text) in [(5000, "5"), (300, "0.3"), (1, "0.001"), (61_500, "61.5"), (0, "0"), (10_000, "10")] {
+        for (millis, text) in [
+            (5000, "5"),
+            (300, "0.3"),
+            (1, "0.001"),
+            (61_500, "61.5"),
+            (0, "0"),
+            (10_000, "10"),
+        ] {
             assert_eq!(seconds(millis), text);
         }
     }

@@ -70,7 +70,14 @@ pub async fn serve(
     let (listener, socket) = socket.listen()?;
     let (at_capacity_tx, at_capacity) = watch::channel(false);
     let in_flight = Arc::new(Semaphore::new(workers.get()));
-    let shared = Arc::new(ServerState { service, timeouts, in_flight, at_capacity, stop, stats: Stats::default() });
+    let shared = Arc::new(ServerState {
+        service,
+        timeouts,
+        in_flight,
+        at_capacity,
+        stop,
+        stats: Stats::default(),
+    });
     let mut connections = JoinSet::new();
     accept(&listener, &shared, &at_capacity_tx, &mut connections).await;
     drop(listener);
@@ -142,6 +149,9 @@ fn log_task_error(ended: Result<(), tokio::task::JoinError>) {
 impl Default for Timeouts {
     /// Allows one minute between requests and ten seconds per transfer.
     fn default() -> Self {
-        Self { idle: Duration::from_mins(1), transfer: Duration::from_secs(10) }
+        Self {
+            idle: Duration::from_mins(1),
+            transfer: Duration::from_secs(10),
+        }
     }
 }

@@ -41,7 +41,10 @@ impl ValidationRequest {
         for (index, RequestFile { path, content, kind }) in self.files.into_iter().enumerate() {
             let path = FilePath::new(&path).map_err(|source| RequestError::Path { index, source })?;
             if files.contains_key(&path) {
-                return Err(RequestError::DuplicatePath { index, path: path.to_string() });
+                return Err(RequestError::DuplicatePath {
+                    index,
+                    path: path.to_string(),
+                });
             }
             let is_config = path.as_str() == CONFIG_PATH;
             let is_data = kind == Some(RequestFileKind::Data);
@@ -63,11 +66,16 @@ impl ValidationRequest {
             files.insert(path.clone(), File::new(path, kind, content));
         }
         match (contract, to_check) {
-            (Contract::RenderedOutput, Some(_)) => Ok(Subject::RenderedOutput { files: files.into_iter().collect() }),
+            (Contract::RenderedOutput, Some(_)) => Ok(Subject::RenderedOutput {
+                files: files.into_iter().collect(),
+            }),
             (Contract::RenderedOutput, None) => Err(RequestError::NoConfig),
             (_, Some(path)) => {
                 let file = files.remove(&path).expect("the file was inserted above");
-                Ok(Subject::AuxiliaryFile { file, data_files: files.values().cloned().collect() })
+                Ok(Subject::AuxiliaryFile {
+                    file,
+                    data_files: files.values().cloned().collect(),
+                })
             }
             (_, None) => Err(RequestError::NothingToCheck),
         }
@@ -104,7 +112,10 @@ impl Subject {
     pub fn data(&self) -> Vec<&File> {
         match self {
             Self::AuxiliaryFile { data_files, .. } => data_files.iter().collect(),
-            Self::RenderedOutput { files } => files.values().filter(|file| file.path.as_str() != CONFIG_PATH).collect(),
+            Self::RenderedOutput { files } => files
+                .values()
+                .filter(|file| file.path.as_str() != CONFIG_PATH)
+                .collect(),
         }
     }
 
@@ -115,9 +126,13 @@ impl Subject {
         match &mut changed {
             Self::AuxiliaryFile { data_files, .. } => *data_files = data_files.iter().filter_map(keep).collect(),
             Self::RenderedOutput { files } => {
-                let changed = files
-                    .values()
-                    .filter_map(|file| if file.path.as_str() == CONFIG_PATH { Some(file.clone()) } else { keep(file) });
+                let changed = files.values().filter_map(|file| {
+                    if file.path.as_str() == CONFIG_PATH {
+                        Some(file.clone())
+                    } else {
+                        keep(file)
+                    }
+                });
                 *files = changed.map(|file| (file.path.clone(), file)).collect();
             }
         }
@@ -127,9 +142,9 @@ impl Subject {
     /// Looks up the validated file or a data file by path.
     pub fn file(&self, path: &str) -> Option<&File> {
         match self {
-            Self::AuxiliaryFile { file, data_files } => {
-                std::iter::once(file).chain(data_files).find(|file| file.path.as_str() == path)
-            }
+            Self::AuxiliaryFile { file, data_files } => std::iter::once(file)
+                .chain(data_files)
+                .find(|file| file.path.as_str() == path),
             Self::RenderedOutput { files } => files.get(path),
         }
     }
@@ -137,9 +152,11 @@ impl Subject {
     /// Builds the plugin request. The protocol carries no time, so the server supplies `now`.
     pub fn validator_request(&self, now: Now) -> ValidatorRequest<'_> {
         match self {
-            Self::AuxiliaryFile { file, data_files } => {
-                ValidatorRequest::AuxiliaryFile { file, data_files: data_files.iter().collect(), now }
-            }
+            Self::AuxiliaryFile { file, data_files } => ValidatorRequest::AuxiliaryFile {
+                file,
+                data_files: data_files.iter().collect(),
+                now,
+            },
             Self::RenderedOutput { files } => ValidatorRequest::RenderedOutput { files, now },
         }
     }
@@ -157,35 +174,71 @@ mod tests {
             content: path.to_uppercase(),
             kind: is_data.then_some(RequestFileKind::Data),
         };
-        ValidationRequest { protocol_version: 1, files: files.iter().map(file).collect(), staged_root: None }
+        ValidationRequest {
+            protocol_version: 1,
+            files: files.iter().map(file).collect(),
+            staged_root: None,
+        }
     }
 
     #[test]
     fn auxiliary_file_is_the_only_non_data_file() {
-        let subject = request(&[("z", true), ("m", false), ("a", true)]).subject(Contract::AuxiliaryFile).unwrap();
-        let Subject::AuxiliaryFile { file, data_files } = subject else { panic!("{subject:?}") };
+        let subject = request(&[("z", true), ("m", false), ("a", true)])
+            .subject(Contract::AuxiliaryFile)
+            .unwrap();
+        let Subject::AuxiliaryFile { file, data_files } = subject else {
+            panic!("{subject:?}")
+        };
         assert_eq!((file.path.as_str(), &file.content[..]), ("m", &b"M"[..]));
-        assert_eq!(data_files.iter().map(|file| file.path.as_str()).collect::<Vec<_>>(), ["a", "z"]);
+        assert_eq!(
+            data_files.iter().map(|file| file.path.as_str()).collect::<Vec<_>>(),
+            ["a", "z"]
+        );
     }
 
     #[test]
     fn rendered_output_includes_all_files() {
         let files = [("maps/b.map", false), ("haproxy.cfg", false), ("a", true)];
         let subject = request(&files).subject(Contract::RenderedOutput).unwrap();
-        let Subject::RenderedOutput { files } = &subject else { panic!("{subject:?}") };
-        assert_eq!(files.keys().map(FilePath::as_str).collect::<Vec<_>>(), ["a", "haproxy.cfg", "maps/b.map"]);
+        let Subject::RenderedOutput { files } = &subject else {
+            panic!("{subject:?}")
+        };
+        assert_eq!(
+            files.keys().map(FilePath::as_str).collect::<Vec<_>>(),
+            ["a", "haproxy.cfg", "maps/b.map"]
+        );
         assert_eq!(subject.validator_request(Now(0)).path(), "haproxy.cfg");
     }
 
     #[test]
     fn rejects_invalid_file_list_with_a_hint() {
         for (contract, files, expected) in [
-            (Contract::AuxiliaryFile, &[("a", true)][..], "the request contains only data files"),
-            (Contract::AuxiliaryFile, &[("a", false), ("b", false)], "more than one file to check, `a` and `b`"),
-            (Contract::AuxiliaryFile, &[("a", false), ("a", true)], "files[1]: `a` appears twice in the request"),
-            (Contract::AuxiliaryFile, &[("a", false), ("../b", true)], "files[1]: invalid file path `../b`"),
+            (
+                Contract::AuxiliaryFile,
+                &[("a", true)][..],
+                "the request contains only data files",
+            ),
+            (
+                Contract::AuxiliaryFile,
+                &[("a", false), ("b", false)],
+                "more than one file to check, `a` and `b`",
+            ),
+            (
+                Contract::AuxiliaryFile,
+                &[("a", false), ("a", true)],
+                "files[1]: `a` appears twice in the request",
+            ),
+            (
+                Contract::AuxiliaryFile,
+                &[("a", false), ("../b", true)],
+                "files[1]: invalid file path `../b`",
+            ),
             (Contract::RenderedOutput, &[("a", false)], "no `haproxy.cfg` to check"),
-            (Contract::RenderedOutput, &[("haproxy.cfg", true)], "no `haproxy.cfg` to check"),
+            (
+                Contract::RenderedOutput,
+                &[("haproxy.cfg", true)],
+                "no `haproxy.cfg` to check",
+            ),
         ] {
             let error = request(files).subject(contract).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

@@ -22,11 +22,15 @@ fn reference(mut stream: &[u8]) -> (Vec<Vec<u8>>, Tail) {
         if stream.len() < 4 {
             return (bodies, Tail::Partial);
         }
-        let length = stream[..4].iter().fold(0, |length: usize, byte| length * 256 + usize::from(*byte));
+        let length = stream[..4]
+            .iter()
+            .fold(0, |length: usize, byte| length * 256 + usize::from(*byte));
         if length > 8 * 1024 * 1024 {
             return (bodies, Tail::TooLarge(length));
         }
-        let Some(body) = stream.get(4..4 + length) else { return (bodies, Tail::Partial) };
+        let Some(body) = stream.get(4..4 + length) else {
+            return (bodies, Tail::Partial);
+        };
         bodies.push(body.to_vec());
         stream = &stream[4 + length..];
     }
@@ -89,7 +93,10 @@ proptest! {
 fn maximum_frame_size_is_8_mib() {
     let body = vec![b'x'; MAX_FRAME_BYTES];
     let largest = frame(&body).unwrap();
-    assert_eq!((largest.len(), &largest[..HEADER_BYTES]), (8_388_612, &[0, 0x80, 0, 0][..]));
+    assert_eq!(
+        (largest.len(), &largest[..HEADER_BYTES]),
+        (8_388_612, &[0, 0x80, 0, 0][..])
+    );
     let mut frames = Frames::default();
     frames.buffer().extend_from_slice(&largest);
     assert_eq!(frames.next_body().unwrap().unwrap(), body);
@@ -105,5 +112,8 @@ fn releases_buffer_after_a_large_frame() {
     frames.buffer().extend_from_slice(&frame(b"next").unwrap());
     assert_eq!(frames.next_body().unwrap().unwrap().len(), 4 << 20);
     assert_eq!(frames.next_body().unwrap().unwrap(), &b"next"[..]);
-    assert!(frames.buffer().capacity() < 64 << 10, "an idle connection keeps only a small buffer");
+    assert!(
+        frames.buffer().capacity() < 64 << 10,
+        "an idle connection keeps only a small buffer"
+    );
 }

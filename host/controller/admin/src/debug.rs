@@ -37,12 +37,17 @@ struct Registered {
 impl DebugState {
     /// Replaces the variables with those of `iteration`.
     pub fn register(&self, iteration: u64, variables: Variables) {
-        *self.registered.write() = Some(Registered { iteration, variables: Arc::new(variables) });
+        *self.registered.write() = Some(Registered {
+            iteration,
+            variables: Arc::new(variables),
+        });
     }
 
     /// Removes the variables of `iteration`, unless a later iteration has already replaced them.
     pub fn withdraw(&self, iteration: u64) {
-        self.registered.write().take_if(|registered| registered.iteration == iteration);
+        self.registered
+            .write()
+            .take_if(|registered| registered.iteration == iteration);
         self.overview.clear_active(iteration);
     }
 
@@ -51,10 +56,17 @@ impl DebugState {
     }
 
     pub(crate) fn values(&self) -> Map<String, Value> {
-        let registered =
-            self.registered.read().as_ref().map(|registered| (registered.iteration, registered.variables.clone()));
+        let registered = self
+            .registered
+            .read()
+            .as_ref()
+            .map(|registered| (registered.iteration, registered.variables.clone()));
         let mut values = Map::new();
-        values.extend(self.overview.route_list_work().map(|work| ("routeList".to_owned(), work)));
+        values.extend(
+            self.overview
+                .route_list_work()
+                .map(|work| ("routeList".to_owned(), work)),
+        );
         // Evaluate without the lock, because a variable may take its own lock.
         if let Some((iteration, variables)) = registered {
             values.extend(variables.0.iter().map(|(name, read)| ((*name).to_owned(), read())));
@@ -88,7 +100,9 @@ impl Variables {
         let epoch = fleet.seen_epoch();
         let rejected_json = |pod: &RejectedPod| json!({ "name": *pod.name, "reason": *pod.reason });
         self.with("pods", move || pods.borrow().iter().map(pod).collect())
-            .with("rejectedPods", move || rejected.borrow().iter().map(rejected_json).collect())
+            .with("rejectedPods", move || {
+                rejected.borrow().iter().map(rejected_json).collect()
+            })
             .with("seenEpoch", move || json!(*epoch.borrow()))
     }
 
@@ -103,7 +117,10 @@ impl Variables {
     pub fn resources(self, compiled: ActiveConfig) -> Self {
         self.with("resources", move || {
             let snapshot = compiled.get().store.lock().snapshot();
-            snapshot.resources().map(|name| (name.to_string(), json!(snapshot.count(name)))).collect()
+            snapshot
+                .resources()
+                .map(|name| (name.to_string(), json!(snapshot.count(name))))
+                .collect()
         })
     }
 
@@ -114,8 +131,10 @@ impl Variables {
             json!(history.entries().into_iter().rfind(|entry| entry.event == kind.name()))
         };
         let other = history.clone();
-        self.with("lastReconciliation", move || newest(&history, EventKind::ReconciliationCompleted))
-            .with("lastFailure", move || newest(&other, EventKind::ReconciliationFailed))
+        self.with("lastReconciliation", move || {
+            newest(&history, EventKind::ReconciliationCompleted)
+        })
+        .with("lastFailure", move || newest(&other, EventKind::ReconciliationFailed))
     }
 }
 

@@ -93,18 +93,33 @@ impl Health {
             stopping: false,
             unmet: BTreeMap::new(),
         };
-        Self(Arc::new(HealthState { grace, state: Mutex::new(state) }))
+        Self(Arc::new(HealthState {
+            grace,
+            state: Mutex::new(state),
+        }))
     }
 
     /// Registers a new iteration. Numbers must increase.
     pub fn iteration(&self, number: u64) -> IterationHealth {
         let mut state = self.0.state.lock();
-        state.iterations.retain(|_, known| !matches!(known.phase, Phase::Failed(_)));
-        state.iterations.insert(number, Iteration { stage: None, phase: Phase::Starting, components: BTreeMap::new() });
+        state
+            .iterations
+            .retain(|_, known| !matches!(known.phase, Phase::Failed(_)));
+        state.iterations.insert(
+            number,
+            Iteration {
+                stage: None,
+                phase: Phase::Starting,
+                components: BTreeMap::new(),
+            },
+        );
         if state.inactive_since.is_none() {
             state.reload_since.get_or_insert_with(Instant::now);
         }
-        IterationHealth { health: self.clone(), number }
+        IterationHealth {
+            health: self.clone(),
+            number,
+        }
     }
 
     /// Marks the process as shutting down. It is no longer ready, even with an active iteration.
@@ -140,8 +155,20 @@ impl Health {
                 },
             );
         }
-        let is_starting = matches!(newest, Some((_, Iteration { phase: Phase::Starting, .. })));
-        match state.reload_since.filter(|since| is_starting && since.elapsed() > self.0.grace) {
+        let is_starting = matches!(
+            newest,
+            Some((
+                _,
+                Iteration {
+                    phase: Phase::Starting,
+                    ..
+                }
+            ))
+        );
+        match state
+            .reload_since
+            .filter(|since| is_starting && since.elapsed() > self.0.grace)
+        {
             Some(since) => {
                 let reason = format!(
                     "a reload has been in progress for {} s; the previous iteration is active",
@@ -173,7 +200,9 @@ impl Health {
     /// period.
     pub fn livez(&self) -> HealthReport {
         let state = self.0.state.lock();
-        let dead = state.inactive_since.filter(|since| state.was_active && since.elapsed() > self.0.grace);
+        let dead = state
+            .inactive_since
+            .filter(|since| state.was_active && since.elapsed() > self.0.grace);
         match dead {
             Some(since) if !state.stopping => {
                 let reason = format!("no iteration has been active for {} s", since.elapsed().as_secs());
@@ -229,7 +258,13 @@ impl IterationHealth {
     pub fn retired(&self) {
         let mut state = self.health.0.state.lock();
         // Keep a failure visible until the next iteration starts.
-        if !matches!(state.iterations.get(&self.number), Some(Iteration { phase: Phase::Failed(_), .. })) {
+        if !matches!(
+            state.iterations.get(&self.number),
+            Some(Iteration {
+                phase: Phase::Failed(_),
+                ..
+            })
+        ) {
             state.iterations.remove(&self.number);
         }
         state.iteration_stopped();
@@ -239,7 +274,12 @@ impl IterationHealth {
     fn change(&self, change: impl FnOnce(&mut Iteration)) -> bool {
         let mut state = self.health.0.state.lock();
         let is_running = |iteration: &&mut Iteration| !matches!(iteration.phase, Phase::Failed(_));
-        state.iterations.get_mut(&self.number).filter(is_running).map(change).is_some()
+        state
+            .iterations
+            .get_mut(&self.number)
+            .filter(is_running)
+            .map(change)
+            .is_some()
     }
 }
 
@@ -247,7 +287,10 @@ impl IterationHealth {
 
 impl IterationStates {
     fn serving(&self) -> Option<(&u64, &Iteration)> {
-        self.iterations.iter().rev().find(|(_, iteration)| matches!(iteration.phase, Phase::Serving))
+        self.iterations
+            .iter()
+            .rev()
+            .find(|(_, iteration)| matches!(iteration.phase, Phase::Serving))
     }
 
     /// Updates the timers after an iteration has stopped.
@@ -255,14 +298,25 @@ impl IterationStates {
         if self.serving().is_none() {
             self.inactive_since.get_or_insert_with(Instant::now);
             self.reload_since = None;
-        } else if !self.iterations.values().any(|iteration| matches!(iteration.phase, Phase::Starting)) {
+        } else if !self
+            .iterations
+            .values()
+            .any(|iteration| matches!(iteration.phase, Phase::Starting))
+        {
             self.reload_since = None;
         }
     }
 
     fn report(&self, ok: bool, subject: Option<(&u64, &Iteration)>, reason: &str) -> HealthReport {
         let mut reason = reason.to_owned();
-        if let Some((_, Iteration { phase: Phase::Failed(failure), .. })) = subject {
+        if let Some((
+            _,
+            Iteration {
+                phase: Phase::Failed(failure),
+                ..
+            },
+        )) = subject
+        {
             reason = format!("{reason}; the newest iteration failed: {failure}");
         }
         HealthReport {
@@ -271,8 +325,14 @@ impl IterationStates {
             reason,
             iteration: subject.map(|(number, _)| *number),
             stage: subject.and_then(|(_, iteration)| iteration.stage),
-            components: subject.map(|(_, iteration)| iteration.components.clone()).unwrap_or_default(),
-            iterations: self.iterations.iter().map(|(number, iteration)| (*number, iteration.to_string())).collect(),
+            components: subject
+                .map(|(_, iteration)| iteration.components.clone())
+                .unwrap_or_default(),
+            iterations: self
+                .iterations
+                .iter()
+                .map(|(number, iteration)| (*number, iteration.to_string()))
+                .collect(),
         }
     }
 }

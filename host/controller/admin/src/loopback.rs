@@ -40,7 +40,8 @@ fn is_loopback(host: &str) -> bool {
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
     };
     let name = name.trim_end_matches('.').to_ascii_lowercase();
-    name.parse::<IpAddr>().map_or_else(|_| is_local_name(&name), |address| address.to_canonical().is_loopback())
+    name.parse::<IpAddr>()
+        .map_or_else(|_| is_local_name(&name), |address| address.to_canonical().is_loopback())
 }
 
 /// Returns whether `name` always refers to the local machine, regardless of DNS (RFC 6761).

@@ -134,8 +134,14 @@ impl Overview {
 
     /// Records that the first configuration was rejected, which happens before the bus starts.
     pub fn record_initial_rejection(&self, findings: &[Finding]) {
-        let Some(process) = self.0.process.read().clone() else { return };
-        self.0.record.lock().config.reject(findings.into(), process.clock.timestamp());
+        let Some(process) = self.0.process.read().clone() else {
+            return;
+        };
+        self.0
+            .record
+            .lock()
+            .config
+            .reject(findings.into(), process.clock.timestamp());
     }
 
     /// Records a follower's render. It is not deployed, but it can be searched.
@@ -161,7 +167,11 @@ impl Overview {
             EventKind::DeploymentCompleted,
             EventKind::ReconciliationCompleted,
         ];
-        Observer { events: bus.observe("Overview", &kinds), clock, overview: self.clone() }
+        Observer {
+            events: bus.observe("Overview", &kinds),
+            clock,
+            overview: self.clone(),
+        }
     }
 
     /// Builds the current status document. `health` is the `/healthz` report.
@@ -179,7 +189,13 @@ impl Overview {
             let active = compiled.as_ref().map(|compiled| &*compiled.plugins);
             self.0.plugins.lock().list(&states, active, process.clock.timestamp())
         });
-        StatusDocument::new(health, process.as_deref(), iteration.as_deref(), &record, plugins.unwrap_or_default())
+        StatusDocument::new(
+            health,
+            process.as_deref(),
+            iteration.as_deref(),
+            &record,
+            plugins.unwrap_or_default(),
+        )
     }
 
     /// Reads the decisions of checks from the pods. Returns `None` if the newest render has no checks.
@@ -196,7 +212,11 @@ impl Overview {
             return Ok(None);
         };
         let (names, is_complete) = traffic::backend_names(routes.targets());
-        let mut traffic = if names.is_empty() { FleetTraffic::default() } else { self.traffic(&names).await };
+        let mut traffic = if names.is_empty() {
+            FleetTraffic::default()
+        } else {
+            self.traffic(&names).await
+        };
         if !is_complete {
             let reason = format!("these routes have more than {MAX_TRAFFIC_BACKENDS} backends; narrow the search");
             traffic.unknown.push(reason);
@@ -232,7 +252,11 @@ impl Overview {
         let iteration = self.0.iteration.read().clone()?;
         let is_leader = is_leader(Some(&iteration));
         let (render, is_running) = self.0.record.lock().listed_render(is_leader)?;
-        let pod_findings = if is_leader { self.0.record.lock().failed_checks() } else { Vec::new() };
+        let pod_findings = if is_leader {
+            self.0.record.lock().failed_checks()
+        } else {
+            Vec::new()
+        };
         let list = self.0.routes.get(&render, &process.tracer, || {
             self.0.lists_built.fetch_add(1, Ordering::Relaxed);
         });

@@ -33,9 +33,15 @@ const MEASURING_TIME: Duration = Duration::from_secs(1);
 static PAGES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut pages = Environment::new();
     // Templates whose names end in .html are auto-escaped.
-    pages.add_template("page.html", include_str!("page/page.html")).expect("the template is a constant");
-    pages.add_template("answers.html", include_str!("page/answers.html")).expect("the template is a constant");
-    pages.add_template("routes.html", include_str!("page/routes.html")).expect("the template is a constant");
+    pages
+        .add_template("page.html", include_str!("page/page.html"))
+        .expect("the template is a constant");
+    pages
+        .add_template("answers.html", include_str!("page/answers.html"))
+        .expect("the template is a constant");
+    pages
+        .add_template("routes.html", include_str!("page/routes.html"))
+        .expect("the template is a constant");
     pages.add_filter("short", |digest: &str| digest.chars().take(12).collect::<String>());
     pages.add_filter("bytes", bytes);
     pages.add_filter("breakable", breakable);
@@ -85,9 +91,18 @@ struct SearchResults {
 pub(crate) fn router(health: Health, overview: Overview) -> Router {
     Router::new()
         .route("/", get(page))
-        .route("/status.css", get(|| async { asset("text/css; charset=utf-8", include_str!("page/status.css")) }))
-        .route("/status.js", get(|| async { asset("text/javascript; charset=utf-8", include_str!("page/status.js")) }))
-        .route("/icon.svg", get(|| async { asset("image/svg+xml", include_str!("page/icon.svg")) }))
+        .route(
+            "/status.css",
+            get(|| async { asset("text/css; charset=utf-8", include_str!("page/status.css")) }),
+        )
+        .route(
+            "/status.js",
+            get(|| async { asset("text/javascript; charset=utf-8", include_str!("page/status.js")) }),
+        )
+        .route(
+            "/icon.svg",
+            get(|| async { asset("image/svg+xml", include_str!("page/icon.svg")) }),
+        )
         .route("/debug/status", get(status))
         .route("/debug/routes", get(routes))
         .route("/debug/haproxy.cfg", get(config))
@@ -100,8 +115,10 @@ async fn page(
     Query(query): Query<Search>,
     Query(list): Query<RouteSearch>,
 ) -> Response {
-    let (request_checks, routes) =
-        tokio::join!(state.overview.request_checks(), state.overview.routes(list.text(), list.page));
+    let (request_checks, routes) = tokio::join!(
+        state.overview.request_checks(),
+        state.overview.routes(list.text(), list.page)
+    );
     let routes = match routes {
         Ok(routes) => routes,
         Err(error) => return internal_error(&error),
@@ -126,7 +143,11 @@ async fn page(
     match html {
         Ok(Ok(html)) => {
             let policy = HeaderName::from_static("content-security-policy");
-            ([(header::CONTENT_TYPE, "text/html; charset=utf-8"), (policy, POLICY)], html).into_response()
+            (
+                [(header::CONTENT_TYPE, "text/html; charset=utf-8"), (policy, POLICY)],
+                html,
+            )
+                .into_response()
         }
         Ok(Err(error)) => internal_error(&error),
         Err(error) => internal_error(&error),
@@ -171,9 +192,11 @@ async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -
 async fn config(State(state): State<PageState>) -> Response {
     match spawn_blocking(move || state.overview.explain(|explainer, _| explainer.config())).await {
         Ok(Some(Some(text))) => ([(header::X_CONTENT_TYPE_OPTIONS, "nosniff")], text).into_response(),
-        Ok(Some(None)) => {
-            (StatusCode::FORBIDDEN, "haproxy.cfg is withheld, because it has a private key\n").into_response()
-        }
+        Ok(Some(None)) => (
+            StatusCode::FORBIDDEN,
+            "haproxy.cfg is withheld, because it has a private key\n",
+        )
+            .into_response(),
         Ok(None) => nothing_rendered(),
         Err(error) => internal_error(&error),
     }
@@ -201,7 +224,9 @@ impl RouteSearch {
 
 impl Search {
     fn is_empty(&self) -> bool {
-        [&self.line, &self.host, &self.path].iter().all(|field| field.trim().is_empty())
+        [&self.line, &self.host, &self.path]
+            .iter()
+            .all(|field| field.trim().is_empty())
     }
 
     /// Truncates each field to a length that no real line, host or path exceeds.
@@ -245,7 +270,11 @@ fn nothing_rendered() -> Response {
 
 fn internal_error(error: &(dyn std::error::Error + 'static)) -> Response {
     tracing::error!(error, "failed to render the status page");
-    (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to render the status page: {error}\n")).into_response()
+    (
+        StatusCode::INTERNAL_SERVER_ERROR,
+        format!("failed to render the status page: {error}\n"),
+    )
+        .into_response()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "the size is displayed with one decimal place")]
@@ -259,14 +288,22 @@ fn bytes(size: u64) -> String {
 
 /// Escapes a name, and lets the browser break its line after each separator.
 fn breakable(name: &str) -> Value {
-    Value::from_safe_string(name.split_inclusive(['_', '/']).map(html_escape).collect::<Vec<_>>().join("<wbr>"))
+    Value::from_safe_string(
+        name.split_inclusive(['_', '/'])
+            .map(html_escape)
+            .collect::<Vec<_>>()
+            .join("<wbr>"),
+    )
 }
 
 /// Formats a number in at most five characters.
 fn count(number: f64) -> String {
     let units = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
     let unit = units.into_iter().find(|(size, _)| number >= size * 10.0);
-    unit.map_or_else(|| format!("{number:.0}"), |(size, unit)| format!("{:.0}{unit}", number / size))
+    unit.map_or_else(
+        || format!("{number:.0}"),
+        |(size, unit)| format!("{:.0}{unit}", number / size),
+    )
 }
 
 /// Formats a rate, so that only zero reads as zero.

@@ -109,9 +109,18 @@ impl ProbeServer {
         health: Health,
     ) -> Result<Self, ServeError> {
         let router = Router::new()
-            .route("/healthz", get(|State(health): State<Health>| async move { health.healthz() }))
-            .route("/readyz", get(|State(health): State<Health>| async move { health.readyz() }))
-            .route("/livez", get(|State(health): State<Health>| async move { health.livez() }))
+            .route(
+                "/healthz",
+                get(|State(health): State<Health>| async move { health.healthz() }),
+            )
+            .route(
+                "/readyz",
+                get(|State(health): State<Health>| async move { health.readyz() }),
+            )
+            .route(
+                "/livez",
+                get(|State(health): State<Health>| async move { health.livez() }),
+            )
             .with_state(health);
         Server::bind("probes", limits, address, router).await.map(Self)
     }
@@ -143,12 +152,21 @@ impl DebugServer {
         }
         let router = Router::new()
             .route("/debug/events", get(events))
-            .route("/debug/vars", get(|State(context): State<DebugContext>| async move { context.variables() }))
-            .with_state(DebugContext { health: health.clone(), history, debug_state: debug_state.clone() })
+            .route(
+                "/debug/vars",
+                get(|State(context): State<DebugContext>| async move { context.variables() }),
+            )
+            .with_state(DebugContext {
+                health: health.clone(),
+                history,
+                debug_state: debug_state.clone(),
+            })
             .merge(metrics_router(registry))
             .merge(page::router(health, debug_state.overview().clone()))
             .layer(from_fn(loopback::require_loopback));
-        Server::bind("debug", Limits::default(), address, router).await.map(Self)
+        Server::bind("debug", Limits::default(), address, router)
+            .await
+            .map(Self)
     }
 
     /// Appends `text` to the registry's metrics.
@@ -173,7 +191,9 @@ impl MetricsServer {
     /// # Errors
     /// Returns an error if the address cannot be bound.
     pub async fn bind(address: SocketAddr, registry: SharedRegistry) -> Result<Self, ServeError> {
-        Server::bind("metrics", Limits::default(), address, metrics_router(registry)).await.map(Self)
+        Server::bind("metrics", Limits::default(), address, metrics_router(registry))
+            .await
+            .map(Self)
     }
 
     /// Appends `text` to the registry's metrics.
@@ -196,7 +216,11 @@ impl MetricsServer {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { connections: 64, head: Duration::from_secs(5), connection: Duration::from_secs(30) }
+        Self {
+            connections: 64,
+            head: Duration::from_secs(5),
+            connection: Duration::from_secs(30),
+        }
     }
 }
 
@@ -207,15 +231,30 @@ impl Server {
         let failed = |source| ServeError::Listen { address, source };
         let listener = listen(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { name, limits, listener, address, router })
+        Ok(Self {
+            name,
+            limits,
+            listener,
+            address,
+            router,
+        })
     }
 
     fn with_metrics(self, text: MetricsText) -> Self {
-        Self { router: self.router.layer(Extension(text)), ..self }
+        Self {
+            router: self.router.layer(Extension(text)),
+            ..self
+        }
     }
 
     async fn run(self, shutdown: CancellationToken) {
-        let Self { name, limits, listener, address, router } = self;
+        let Self {
+            name,
+            limits,
+            listener,
+            address,
+            router,
+        } = self;
         tracing::info!(server = name, %address, "listening");
         let connections = ConnectionLimit::new(limits.connections);
         let settings = ServerSettings {
@@ -240,7 +279,11 @@ impl Server {
 
 impl IntoResponse for HealthReport {
     fn into_response(self) -> Response {
-        let status = if self.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        let status = if self.ok {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        };
         (status, Json(self)).into_response()
     }
 }
@@ -283,8 +326,10 @@ async fn metrics(State(registry): State<SharedRegistry>, appended: Option<Extens
     }
     match result.and_then(|()| text::encode_eof(&mut encoded)) {
         Ok(()) => ([(header::CONTENT_TYPE, OPEN_METRICS)], encoded).into_response(),
-        Err(error) => {
-            (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to encode the metrics: {error}\n")).into_response()
-        }
+        Err(error) => (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            format!("failed to encode the metrics: {error}\n"),
+        )
+            .into_response(),
     }
 }

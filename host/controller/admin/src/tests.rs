@@ -29,7 +29,10 @@ fn probe_results(health: &Health) -> (bool, bool, bool) {
 
 async fn get(address: SocketAddr, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
+    stream
+        .write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes())
+        .await
+        .unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
@@ -44,7 +47,10 @@ fn parse_json((status, body): (u16, String)) -> (u16, Value) {
 fn stage_names_match_the_log() {
     let labels: Vec<_> = Stage::ALL.iter().map(ToString::to_string).collect();
     assert_eq!(labels[0], "Stage 1: Creating config management components");
-    assert_eq!(labels[7], "Stage 8: Registering debug variables and updating health checker");
+    assert_eq!(
+        labels[7],
+        "Stage 8: Registering debug variables and updating health checker"
+    );
     for (index, stage) in Stage::ALL.into_iter().enumerate() {
         assert_eq!(usize::from(stage.number()), index + 1);
         assert!(labels[index].starts_with(&format!("Stage {}: ", index + 1)));
@@ -66,7 +72,11 @@ async fn startup_has_one_grace_period_that_retries_do_not_reset() {
     advance(MINUTE).await;
     assert!(health.healthz().ok, "healthy exactly at the end of the grace period");
     advance(Duration::from_secs(1)).await;
-    assert_eq!(probe_results(&health), (false, false, true), "a restart would not help a failing startup");
+    assert_eq!(
+        probe_results(&health),
+        (false, false, true),
+        "a restart would not help a failing startup"
+    );
     iteration.serving();
     assert_eq!(probe_results(&health), (true, true, true));
 }
@@ -84,7 +94,10 @@ async fn failing_reloads_keep_the_active_iteration_healthy() {
         assert_eq!(probe_results(&health), (true, true, true), "after it failed");
     }
     let report = health.healthz();
-    assert_eq!(report.iterations[&39], "failed in Stage 3: Waiting for resource watchers: a template does not compile");
+    assert_eq!(
+        report.iterations[&39],
+        "failed in Stage 3: Waiting for resource watchers: a template does not compile"
+    );
     assert_eq!(report.iterations[&1], "serving");
     advance(MINUTE * 60).await;
     assert_eq!(probe_results(&health), (true, true, true));
@@ -107,7 +120,11 @@ async fn hanging_reload_fails_healthz_but_not_readyz_or_livez() {
     assert_eq!(report.stage, Some(Stage::ResourceWatchers));
     third.serving();
     health.iteration(4);
-    assert_eq!(probe_results(&health), (true, true, true), "the next reload gets its own grace period");
+    assert_eq!(
+        probe_results(&health),
+        (true, true, true),
+        "the next reload gets its own grace period"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,7 +140,10 @@ async fn hand_over_does_not_affect_the_probes() {
     assert_eq!(probe_results(&health), (true, true, true));
     assert!(!health.healthz().iterations.contains_key(&1));
     first.serving();
-    assert!(!health.healthz().iterations.contains_key(&1), "updates from a retired iteration are ignored");
+    assert!(
+        !health.healthz().iterations.contains_key(&1),
+        "updates from a retired iteration are ignored"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -172,7 +192,9 @@ async fn shutdown_fails_readiness_but_not_liveness() {
 #[tokio::test]
 async fn probes_report_the_stage_and_reasons() {
     let health = Health::default();
-    let server = ProbeServer::bind(([127, 0, 0, 1], 0).into(), health.clone()).await.unwrap();
+    let server = ProbeServer::bind(([127, 0, 0, 1], 0).into(), health.clone())
+        .await
+        .unwrap();
     let address = server.address();
     let shutdown = CancellationToken::new();
     let serving = tokio::spawn(server.run(shutdown.clone()));
@@ -208,8 +230,14 @@ async fn probes_report_the_stage_and_reasons() {
 #[tokio::test]
 async fn hanging_client_is_evicted_and_cannot_block_a_probe() {
     let hour = Duration::from_hours(1);
-    let limits = server::Limits { connections: 3, head: hour, connection: hour };
-    let server = ProbeServer::bind_with_limits(limits, ([127, 0, 0, 1], 0).into(), Health::default()).await.unwrap();
+    let limits = server::Limits {
+        connections: 3,
+        head: hour,
+        connection: hour,
+    };
+    let server = ProbeServer::bind_with_limits(limits, ([127, 0, 0, 1], 0).into(), Health::default())
+        .await
+        .unwrap();
     let address = server.address();
     let shutdown = CancellationToken::new();
     let serving = tokio::spawn(server.run(shutdown.clone()));
@@ -222,7 +250,10 @@ async fn hanging_client_is_evicted_and_cannot_block_a_probe() {
     assert_eq!(get(address, "/livez").await.0, 200);
     closed(&mut hanging[0]).await;
     // The other connections still get a response.
-    hanging[1].write_all(b" HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    hanging[1]
+        .write_all(b" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .await
+        .unwrap();
     let mut response = String::new();
     hanging[1].read_to_string(&mut response).await.unwrap();
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
@@ -234,11 +265,20 @@ async fn hanging_client_is_evicted_and_cannot_block_a_probe() {
 async fn closes_connections_that_send_no_request() {
     let moment = Duration::from_millis(1);
     for limits in [
-        server::Limits { head: moment, connection: Duration::from_hours(1), connections: 1 },
-        server::Limits { head: Duration::from_hours(1), connection: moment, connections: 1 },
+        server::Limits {
+            head: moment,
+            connection: Duration::from_hours(1),
+            connections: 1,
+        },
+        server::Limits {
+            head: Duration::from_hours(1),
+            connection: moment,
+            connections: 1,
+        },
     ] {
-        let server =
-            ProbeServer::bind_with_limits(limits, ([127, 0, 0, 1], 0).into(), Health::default()).await.unwrap();
+        let server = ProbeServer::bind_with_limits(limits, ([127, 0, 0, 1], 0).into(), Health::default())
+            .await
+            .unwrap();
         let mut stream = TcpStream::connect(server.address()).await.unwrap();
         let shutdown = CancellationToken::new();
         let serving = tokio::spawn(server.run(shutdown.clone()));
@@ -251,8 +291,14 @@ async fn closes_connections_that_send_no_request() {
 /// Waits until the server has closed the connection.
 async fn closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
-    let read = tokio::time::timeout(MINUTE, stream.read_to_end(&mut rest)).await.expect("closed in time");
-    assert!(read.is_err() || !rest.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&rest));
+    let read = tokio::time::timeout(MINUTE, stream.read_to_end(&mut rest))
+        .await
+        .expect("closed in time");
+    assert!(
+        read.is_err() || !rest.starts_with(b"HTTP/1.1 200"),
+        "{}",
+        String::from_utf8_lossy(&rest)
+    );
 }
 
 #[tokio::test]
@@ -260,23 +306,38 @@ async fn debug_server_binds_only_to_loopback() {
     let registry = Arc::new(RwLock::new(Registry::default()));
     let bind = |address: &str| {
         let address: SocketAddr = address.parse().unwrap();
-        DebugServer::bind(address, Health::default(), History::default(), DebugState::default(), registry.clone())
+        DebugServer::bind(
+            address,
+            Health::default(),
+            History::default(),
+            DebugState::default(),
+            registry.clone(),
+        )
     };
     for address in ["0.0.0.0:0", "[::]:0", "10.0.0.1:0"] {
         let error = bind(address).await.err().unwrap().to_string();
-        assert!(error.contains("is not a loopback address; use one such as 127.0.0.1:6060"), "{error}");
+        assert!(
+            error.contains("is not a loopback address; use one such as 127.0.0.1:6060"),
+            "{error}"
+        );
     }
     assert!(bind("127.0.0.1:0").await.is_ok());
 }
 
 #[tokio::test]
 async fn probes_on_the_unspecified_ipv6_address_serve_both_families() {
-    let server = ProbeServer::bind("[::]:0".parse().unwrap(), Health::default()).await.unwrap();
+    let server = ProbeServer::bind("[::]:0".parse().unwrap(), Health::default())
+        .await
+        .unwrap();
     let port = server.address().port();
     let shutdown = CancellationToken::new();
     let serving = tokio::spawn(server.run(shutdown.clone()));
     for ip in ["127.0.0.1", "::1"] {
-        assert_eq!(get(SocketAddr::new(ip.parse().unwrap(), port), "/livez").await.0, 200, "{ip}");
+        assert_eq!(
+            get(SocketAddr::new(ip.parse().unwrap(), port), "/livez").await.0,
+            200,
+            "{ip}"
+        );
     }
     shutdown.cancel();
     serving.await.unwrap();
@@ -286,8 +347,15 @@ async fn probes_on_the_unspecified_ipv6_address_serve_both_families() {
 async fn bind_error_names_the_address() {
     let taken = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = taken.local_addr().unwrap();
-    let error = ProbeServer::bind(address, Health::default()).await.err().unwrap().to_string();
-    assert!(error.contains(&address.to_string()) && error.contains("its port is free"), "{error}");
+    let error = ProbeServer::bind(address, Health::default())
+        .await
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(
+        error.contains(&address.to_string()) && error.contains("its port is free"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -301,13 +369,22 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
     registry.register("haptic_test", "A test", counter.clone());
     let registry = Arc::new(RwLock::new(registry));
     let address = ([127, 0, 0, 1], 0).into();
-    let server = DebugServer::bind(address, health.clone(), history.clone(), debug_state.clone(), registry.clone());
+    let server = DebugServer::bind(
+        address,
+        health.clone(),
+        history.clone(),
+        debug_state.clone(),
+        registry.clone(),
+    );
     let server = server.await.unwrap();
     let address = server.address();
     let metrics = MetricsServer::bind(([127, 0, 0, 1], 0).into(), registry).await.unwrap();
     let metrics_address = metrics.address();
     let shutdown = CancellationToken::new();
-    let servers = (tokio::spawn(server.run(shutdown.clone())), tokio::spawn(metrics.run(shutdown.clone())));
+    let servers = (
+        tokio::spawn(server.run(shutdown.clone())),
+        tokio::spawn(metrics.run(shutdown.clone())),
+    );
 
     health.iteration(1).stage(Stage::ConfigWatchers);
     let stage = "Stage 4: Waiting for config and credentials watchers";
@@ -315,7 +392,9 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
     assert_eq!(parse_json(get(address, "/debug/vars").await), (200, before));
 
     let _waiting = bus.subscribe("Deployer", &[EventKind::DriftPreventionTriggered]);
-    bus.publish(Event::DriftPreventionTriggered { correlation: bus.correlate() });
+    bus.publish(Event::DriftPreventionTriggered {
+        correlation: bus.correlate(),
+    });
     bus.start();
     let (leadership, leadership_rx) =
         tokio::sync::watch::channel(haptic_kubernetes::Leadership::Follower { holder: None });
@@ -350,7 +429,10 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
     for address in [address, metrics_address] {
         let (status, text) = get(address, "/metrics").await;
         assert_eq!(status, 200);
-        assert!(text.contains("haptic_test_total 1") && text.ends_with("# EOF\n"), "{text}");
+        assert!(
+            text.contains("haptic_test_total 1") && text.ends_with("# EOF\n"),
+            "{text}"
+        );
     }
     assert_eq!(get(metrics_address, "/debug/vars").await.0, 404);
     shutdown.cancel();
@@ -364,7 +446,10 @@ async fn history_with(events: u64) -> History {
     let history = History::default();
     let commentator = Commentator::new(&bus, WallClock::fixed(0), history.clone());
     for number in 1..=events {
-        bus.publish(Event::BecameLeader { correlation: Correlation(number), epoch: number });
+        bus.publish(Event::BecameLeader {
+            correlation: Correlation(number),
+            epoch: number,
+        });
         if number == 1 {
             bus.start();
         }

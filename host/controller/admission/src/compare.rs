@@ -65,12 +65,19 @@ impl Admission {
             Err(EarlyExit(outcome)) => *outcome,
         };
         let located = |findings: Vec<Finding>| {
-            let owned = findings.into_iter().map(|finding| attribute_to_proposal(finding, proposals)).collect();
+            let owned = findings
+                .into_iter()
+                .map(|finding| attribute_to_proposal(finding, proposals))
+                .collect();
             compiled.sources.all_in_manifests(owned)
         };
         match outcome {
-            ReviewOutcome::Accepted { warnings } => ReviewOutcome::Accepted { warnings: located(warnings) },
-            ReviewOutcome::Rejected { errors } => ReviewOutcome::Rejected { errors: located(errors) },
+            ReviewOutcome::Accepted { warnings } => ReviewOutcome::Accepted {
+                warnings: located(warnings),
+            },
+            ReviewOutcome::Rejected { errors } => ReviewOutcome::Rejected {
+                errors: located(errors),
+            },
             undetermined @ ReviewOutcome::Undetermined(_) => undetermined,
         }
     }
@@ -82,8 +89,13 @@ impl Admission {
         context: &ReviewContext<'_>,
     ) -> Result<Vec<Finding>, EarlyExit> {
         let known = Vec::new();
-        let mut review =
-            ReviewInputs { compiled, proposals, known, rejected: Quarantined::default(), haproxy: (self.haproxy)() };
+        let mut review = ReviewInputs {
+            compiled,
+            proposals,
+            known,
+            rejected: Quarantined::default(),
+            haproxy: (self.haproxy)(),
+        };
         let mut warnings = Vec::new();
         for round in 1..=MAX_ROUNDS {
             let Some((states, after)) = self.rendered(&mut review, context.cancelled, &mut warnings)? else {
@@ -116,13 +128,17 @@ impl Admission {
                     return Ok(warnings);
                 }
                 ConfigCheckOutcome::AlreadyRejected(units) if units.is_empty() || round == MAX_ROUNDS => {
-                    let Some(units) = validate(ValidatorPhase::Output)? else { break };
+                    let Some(units) = validate(ValidatorPhase::Output)? else {
+                        break;
+                    };
                     review.exclude(&units);
                 }
                 ConfigCheckOutcome::AlreadyRejected(units) => review.exclude(&units),
             }
         }
-        warnings.push(partial_validation_warning("HAProxy rejects the configuration even without this change"));
+        warnings.push(partial_validation_warning(
+            "HAProxy rejects the configuration even without this change",
+        ));
         Ok(warnings)
     }
 
@@ -133,7 +149,9 @@ impl Admission {
         cancelled: &Cancellation,
         warnings: &mut Vec<Finding>,
     ) -> Result<Option<(States, Rendered)>, EarlyExit> {
-        let Some(mut states) = self.states(review) else { return Ok(None) };
+        let Some(mut states) = self.states(review) else {
+            return Ok(None);
+        };
         let mut fetch_error = None;
         for _ in 0..MAX_FETCH_ROUNDS {
             let known = review.known.len();
@@ -145,7 +163,9 @@ impl Admission {
             if review.known.len() == known {
                 break;
             }
-            let Some(again) = self.states(review) else { return Ok(None) };
+            let Some(again) = self.states(review) else {
+                return Ok(None);
+            };
             states = again;
         }
         let errors = states.new_errors(review.proposals);
@@ -168,11 +188,16 @@ impl Admission {
             return Ok(None);
         };
         // If the output is identical, the proposals cannot have caused any error in it.
-        let same = states.before.as_ref().is_ok_and(|before| before.plan.id == after.plan.id);
+        let same = states
+            .before
+            .as_ref()
+            .is_ok_and(|before| before.plan.id == after.plan.id);
         // The route list also has labels.
         let [earlier, proposed] = &states.snapshots;
         let list = |rendered: &Rendered, snapshot| {
-            review.route_list(rendered, snapshot).map(|list| list.map(|routes| routes.file().digest))
+            review
+                .route_list(rendered, snapshot)
+                .map(|list| list.map(|routes| routes.file().digest))
         };
         let same = match states.before.as_ref().ok().filter(|_| same) {
             Some(before) => list(before, earlier)? == list(&after, proposed)?,
@@ -193,7 +218,10 @@ impl Admission {
         let renderer = &review.compiled.pipeline.renderer;
         let now = self.clock.now();
         let pipeline = &review.compiled.pipeline;
-        let validators = pipeline.validators.for_admission().unwrap_or_else(|| Arc::clone(&pipeline.validators));
+        let validators = pipeline
+            .validators
+            .for_admission()
+            .unwrap_or_else(|| Arc::clone(&pipeline.validators));
         let call = |files: &FileSet| match phase {
             ValidatorPhase::Auxiliary => validators.validate_auxiliary(files, now),
             ValidatorPhase::Output => validators.validate_output(files, now),
@@ -203,7 +231,11 @@ impl Admission {
                 ValidatorPhase::Auxiliary => None,
                 ValidatorPhase::Output => review.route_list(rendered, snapshot)?,
             };
-            let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
+            let output = ValidatedOutput {
+                rendered,
+                renderer,
+                routes: routes.as_deref(),
+            };
             let reports = match phase {
                 ValidatorPhase::Auxiliary => call(&output.files()),
                 ValidatorPhase::Output => pipeline.validate_output(&*validators, output, &output.files(), now),
@@ -214,7 +246,10 @@ impl Admission {
         let (mut issues, proposed_routes, _) = validate(after, proposed)?;
         if let Some(list) = proposed_routes.filter(|_| pipeline.route_enforcement() > Enforcement::Audit) {
             let is_proposed = |error: &Finding| {
-                review.proposals.iter().any(|proposal| error.object.as_ref() == Some(&proposal.object))
+                review
+                    .proposals
+                    .iter()
+                    .any(|proposal| error.object.as_ref() == Some(&proposal.object))
             };
             let errors: Vec<_> = list.oversized_findings().filter(is_proposed).collect();
             if !errors.is_empty() {
@@ -229,8 +264,11 @@ impl Admission {
             Err(_) => Default::default(),
         };
         // Deleting a route can uncover a neighbour's with the same match. That one is then skipped, and must not deny it.
-        let has_routes =
-            |proposal: &&Proposal| routes.as_ref().is_some_and(|list| list.has_route_from(&proposal.object));
+        let has_routes = |proposal: &&Proposal| {
+            routes
+                .as_ref()
+                .is_some_and(|list| list.has_route_from(&proposal.object))
+        };
         if review.only_deletes() && review.proposals.iter().all(has_routes) {
             for (_, finding) in issues.iter_mut().filter(|(issue, _)| issue.is_about_route()) {
                 finding.severity = Severity::Warning;
@@ -241,11 +279,18 @@ impl Admission {
         let failure = issues.iter().map(|(_, finding)| finding).find(is_failure).cloned();
         // The reconciliations skip the objects on which a validator fails, so the review does too.
         if let (Some(failure), Ok(rendered)) = (&failure, &states.before) {
-            let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
+            let output = ValidatedOutput {
+                rendered,
+                renderer,
+                routes: routes.as_deref(),
+            };
             let mut suspects = Suspects::new(review.compiled.memo.lock().suspects.clone());
             let units = causes_of_failure(&reports, &output.files(), output, &mut suspects, &call);
             if !units.is_empty() {
-                return Ok(Some(TrappingUnits { units, failure: failure.clone() }));
+                return Ok(Some(TrappingUnits {
+                    units,
+                    failure: failure.clone(),
+                }));
             }
         }
         let new = new_issues(issues, known.into_iter().map(|(issue, _)| issue).collect());
@@ -273,7 +318,10 @@ impl Admission {
     ) -> Result<ConfigCheckOutcome, EarlyExit> {
         let cancelled = context.cancelled;
         let budget = review.compiled.pipeline.check_budget;
-        let request = ConfigCheckRequest { haproxy: review.haproxy, budget };
+        let request = ConfigCheckRequest {
+            haproxy: review.haproxy,
+            budget,
+        };
         let check = |files: &FileSet| self.checker.check(files, request, cancelled);
         if let Some(before) = before.filter(|before| scope::is_preferable(before, after, self.full_check_limit)) {
             if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {
@@ -286,13 +334,19 @@ impl Admission {
             Err(messages) => messages,
         };
         let known = match before {
-            Some(before) => known_issues(context.before(before.plan.id, || check(&before.files)), before, cancelled)?,
+            Some(before) => known_issues(
+                context.before(before.plan.id, || check(&before.files)),
+                before,
+                cancelled,
+            )?,
             None => Vec::new(),
         };
         let renderer = &review.compiled.pipeline.renderer;
         let new = new_messages(&messages, after, known);
         if new.is_empty() {
-            return Ok(ConfigCheckOutcome::AlreadyRejected(rejection(&messages, after, renderer).units));
+            return Ok(ConfigCheckOutcome::AlreadyRejected(
+                rejection(&messages, after, renderer).units,
+            ));
         }
         Err(EarlyExit::rejected(rejection(&new, after, renderer).findings))
     }
@@ -306,7 +360,9 @@ fn check_scope(
     check: impl Fn(&FileSet) -> ConfigCheckResult,
     cancelled: &Cancellation,
 ) -> Result<Option<ConfigCheckOutcome>, EarlyExit> {
-    let Some(scope) = CheckScope::from_change(before, after) else { return Ok(None) };
+    let Some(scope) = CheckScope::from_change(before, after) else {
+        return Ok(None);
+    };
     let messages = match to_verdict(scope.translate(check(&scope.files)), cancelled)? {
         Ok(warnings) => return Ok(Some(review.passed(&warnings, after))),
         Err(messages) => messages,
@@ -314,7 +370,9 @@ fn check_scope(
     if messages.iter().any(|message| scope.may_have_caused(message)) {
         return Ok(None);
     }
-    let Some(earlier) = scope.before(before) else { return Ok(None) };
+    let Some(earlier) = scope.before(before) else {
+        return Ok(None);
+    };
     let known = known_issues(earlier.translate(check(&earlier.files)), before, cancelled)?;
     let renderer = &review.compiled.pipeline.renderer;
     let new = new_messages(&messages, after, known);
@@ -351,20 +409,26 @@ fn known_issues(
     cancelled: &Cancellation,
 ) -> Result<Vec<Issue>, EarlyExit> {
     let messages = to_verdict(result, cancelled)?.err().unwrap_or_default();
-    Ok(relevant_messages(&messages, before).iter().map(|message| haproxy_issue(message, before)).collect())
+    Ok(relevant_messages(&messages, before)
+        .iter()
+        .map(|message| haproxy_issue(message, before))
+        .collect())
 }
 
 /// Returns HAProxy's errors about the proposed state that are not in `known`.
 fn new_messages(messages: &[ConfigCheckMessage], after: &Rendered, known: Vec<Issue>) -> Vec<ConfigCheckMessage> {
-    let issues =
-        relevant_messages(messages, after).into_iter().map(|message| (haproxy_issue(&message, after), message));
+    let issues = relevant_messages(messages, after)
+        .into_iter()
+        .map(|message| (haproxy_issue(&message, after), message));
     new_issues(issues.collect(), known)
 }
 
 /// Denies output that exceeds the agent's limits, because agents would reject it and every later change. If the output
 /// is already over a limit, a write that does not grow it passes.
 fn check_limits(before: Option<&Rendered>, after: &Rendered) -> Result<(), EarlyExit> {
-    let Err(error) = limits::check(&after.files) else { return Ok(()) };
+    let Err(error) = limits::check(&after.files) else {
+        return Ok(());
+    };
     let bytes = |rendered: &Rendered| rendered.files.values().map(|file| file.content.len()).sum::<usize>();
     let worse = |before: &Rendered| match (limits::check(&before.files), &error) {
         (Ok(()), _) => true,
@@ -375,7 +439,9 @@ fn check_limits(before: Option<&Rendered>, after: &Rendered) -> Result<(), Early
         return Ok(());
     }
     let message = format!("the output could not be deployed: {error}");
-    Err(EarlyExit::rejected(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(error.hint())]))
+    Err(EarlyExit::rejected(vec![
+        Finding::error(FindingCode::ConfigInvalid, message).hint(error.hint()),
+    ]))
 }
 
 /// Attributes a finding without an object, such as one on a line that several units share, to the proposal if it is the
@@ -387,7 +453,11 @@ fn attribute_to_proposal(finding: Finding, proposals: &[&Proposal]) -> Finding {
     }
     let hint = format!("fix {}, or the template that renders it", proposal.object);
     let finding = finding.about(Some(proposal.object.clone()));
-    if finding.code == FindingCode::RefusedByHAProxy { finding.hint(hint) } else { finding }
+    if finding.code == FindingCode::RefusedByHAProxy {
+        finding.hint(hint)
+    } else {
+        finding
+    }
 }
 
 /// A result of `haproxy -c` that does not deny the write.
@@ -402,7 +472,10 @@ enum ConfigCheckOutcome {
 
 impl<'a> ReviewContext<'a> {
     pub(crate) fn new(cancelled: &'a Cancellation) -> Self {
-        Self { cancelled, before: RefCell::default() }
+        Self {
+            cancelled,
+            before: RefCell::default(),
+        }
     }
 
     fn before(&self, plan: PlanId, check: impl FnOnce() -> ConfigCheckResult) -> ConfigCheckResult {
@@ -443,8 +516,11 @@ impl ReviewInputs<'_> {
     /// Returns the outcome of a passed check, with HAProxy's warnings about the proposed objects.
     fn passed(&self, warnings: &[ConfigCheckMessage], after: &Rendered) -> ConfigCheckOutcome {
         let notices = from_haproxy(warnings, after, &self.compiled.pipeline.renderer).into_iter();
-        let own =
-            |finding: &Finding| self.proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));
+        let own = |finding: &Finding| {
+            self.proposals
+                .iter()
+                .any(|proposal| finding.object.as_ref() == Some(&proposal.object))
+        };
         ConfigCheckOutcome::Passed(notices.filter(own).collect())
     }
 
@@ -457,18 +533,30 @@ impl ReviewInputs<'_> {
             }
             RawChange::Delete(_) => true,
         };
-        self.known.extend(found.into_iter().filter(|(_, change)| !proposed(change)).collect::<Vec<_>>());
+        self.known.extend(
+            found
+                .into_iter()
+                .filter(|(_, change)| !proposed(change))
+                .collect::<Vec<_>>(),
+        );
     }
 }
 
 fn partial_validation_warning(cause: &str) -> Finding {
-    Finding::warning(FindingCode::ConfigInvalid, format!("this change was only partially validated: {cause}"))
-        .hint("check the status of the HAProxyTemplateConfig, and reapply this change once the error is fixed")
+    Finding::warning(
+        FindingCode::ConfigInvalid,
+        format!("this change was only partially validated: {cause}"),
+    )
+    .hint("check the status of the HAProxyTemplateConfig, and reapply this change once the error is fixed")
 }
 
 /// Stops with an undetermined decision if the review was cancelled.
 fn check_cancelled(cancelled: &Cancellation) -> Result<(), EarlyExit> {
-    if cancelled.is_cancelled() { Err(unavailable("the admission request was cancelled", cancelled)) } else { Ok(()) }
+    if cancelled.is_cancelled() {
+        Err(unavailable("the admission request was cancelled", cancelled))
+    } else {
+        Ok(())
+    }
 }
 
 fn unavailable(cause: &str, cancelled: &Cancellation) -> EarlyExit {

@@ -33,11 +33,18 @@ enum Subject {
     /// A plugin failure, which does not depend on the content of the file.
     Plugin,
     /// A line, with the digest of all that its unit wrote to the file. Without a line, the digest is that of the file.
-    Content { line: Option<String>, digest: Option<Digest> },
+    Content {
+        line: Option<String>,
+        digest: Option<Digest>,
+    },
     /// One unit's part of a joined map entry.
     Part { key: String, value: Arc<str> },
     /// A route, with its line if its owner is under review. Other objects can change that line without causing the issue.
-    Route { owner: Option<ObjectRef>, description: String, line: Option<String> },
+    Route {
+        owner: Option<ObjectRef>,
+        description: String,
+        line: Option<String>,
+    },
 }
 
 /// Returns the issues that are not in `known`, counting duplicates.
@@ -65,11 +72,21 @@ pub(crate) fn validator_issues(
     for report in reports {
         let diagnostics = report.errors.iter().chain(&report.warnings).map(|diagnostic| {
             let path = diagnostic_path(report, diagnostic);
-            (path, diagnostic.message.clone(), Subject::from_diagnostic(path, diagnostic, output, proposals))
+            (
+                path,
+                diagnostic.message.clone(),
+                Subject::from_diagnostic(path, diagnostic, output, proposals),
+            )
         });
-        let failure = report.failure.as_ref().map(|failure| (&*report.path, failure.to_string(), Subject::Plugin));
+        let failure = report
+            .failure
+            .as_ref()
+            .map(|failure| (&*report.path, failure.to_string(), Subject::Plugin));
         for ((file, message, subject), finding) in diagnostics.chain(failure).zip(output.findings(report)) {
-            issues.push((Issue::new(report.plugin.clone(), finding.severity, file, &message, subject), finding));
+            issues.push((
+                Issue::new(report.plugin.clone(), finding.severity, file, &message, subject),
+                finding,
+            ));
         }
     }
     issues
@@ -84,7 +101,13 @@ pub(crate) fn haproxy_issue(message: &ConfigCheckMessage, rendered: &Rendered) -
 
 impl Issue {
     fn new(reporter: Arc<str>, severity: Severity, file: &str, message: &str, subject: Subject) -> Self {
-        Self { reporter, severity, file: file.to_owned(), message: without_line_numbers(message), subject }
+        Self {
+            reporter,
+            severity,
+            file: file.to_owned(),
+            message: without_line_numbers(message),
+            subject,
+        }
     }
 
     pub(crate) fn is_about_route(&self) -> bool {
@@ -102,13 +125,22 @@ impl Subject {
         proposals: &[&Proposal],
     ) -> Self {
         if let Some(route) = output.route_at(path, diagnostic.line) {
-            let is_proposed = proposals.iter().any(|proposal| route.object() == Some(&proposal.object));
+            let is_proposed = proposals
+                .iter()
+                .any(|proposal| route.object() == Some(&proposal.object));
             let owner = route.object().cloned();
             let description = route.description();
-            return Self::Route { owner, description, line: is_proposed.then(|| route.text.clone()) };
+            return Self::Route {
+                owner,
+                description,
+                line: is_proposed.then(|| route.text.clone()),
+            };
         }
         match output.part_at(path, diagnostic) {
-            Some((key, part)) => Self::Part { key: key.to_owned(), value: part.value },
+            Some((key, part)) => Self::Part {
+                key: key.to_owned(),
+                value: part.value,
+            },
             None => Self::from_line(path, diagnostic.line, output.rendered),
         }
     }
@@ -122,7 +154,12 @@ impl Subject {
         } else {
             rendered.files.get(file).map(|file| file.digest)
         };
-        Self::Content { line: (line > 0).then(|| attribution::read_line(file, line, rendered)).flatten(), digest }
+        Self::Content {
+            line: (line > 0)
+                .then(|| attribution::read_line(file, line, rendered))
+                .flatten(),
+            digest,
+        }
     }
 }
 

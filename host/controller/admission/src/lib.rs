@@ -89,7 +89,9 @@ pub struct Admission {
 
 impl Proposal {
     fn is_deletion(&self) -> bool {
-        self.changes.iter().all(|(_, change)| matches!(change, RawChange::Delete(_)))
+        self.changes
+            .iter()
+            .all(|(_, change)| matches!(change, RawChange::Delete(_)))
     }
 
     /// Returns whether a new error of a unit is only a warning for this write.
@@ -114,7 +116,16 @@ impl Admission {
     ) -> Self {
         let haproxy = Box::new(haproxy);
         let full_check_limit = scope::SCOPE_BREAK_EVEN;
-        Self { compiled, quarantine, checker, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
+        Self {
+            compiled,
+            quarantine,
+            checker,
+            clock,
+            haproxy,
+            fresh,
+            memo: Mutex::default(),
+            full_check_limit,
+        }
     }
 
     /// Frees the copy of the memo. Call it regularly: a copy keeps its own output of every unit that has changed since

@@ -85,7 +85,11 @@ struct Changes<'a> {
 pub fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
     let mut time = TIME_PER_BACKEND * saturated(rendered.plan.backends.len());
     rendered.files.values().any(|file| {
-        time += if file.kind == FileKind::Cert { TIME_PER_CERTIFICATE } else { TIME_PER_FILE };
+        time += if file.kind == FileKind::Cert {
+            TIME_PER_CERTIFICATE
+        } else {
+            TIME_PER_FILE
+        };
         time += TIME_PER_BYTE * saturated(file.content.len());
         time > limit
     })
@@ -95,15 +99,30 @@ pub fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
 /// with an unchanged backend gets the full check for as long as that is affordable.
 pub(crate) fn is_preferable(before: &Rendered, after: &Rendered, limit: Duration) -> bool {
     let has_unique_value = |backend: &BackendRecord| {
-        let keywords = backend.servers.iter().flat_map(|server| &server.keywords).map(|keyword| &*keyword.name);
-        backend.body.split_whitespace().chain(keywords).any(|word| UNIQUE_KEYWORDS.contains(&word))
+        let keywords = backend
+            .servers
+            .iter()
+            .flat_map(|server| &server.keywords)
+            .map(|keyword| &*keyword.name);
+        backend
+            .body
+            .split_whitespace()
+            .chain(keywords)
+            .any(|word| UNIQUE_KEYWORDS.contains(&word))
     };
     let may_conflict = before.plan.backends.diff(&after.plan.backends).any(|item| match item {
         DiffItem::Add(_, backend) | DiffItem::Update { new: (_, backend), .. } => has_unique_value(backend),
         DiffItem::Remove(..) => false,
     });
     let may_conflict = may_conflict || core_sections(before).ne(core_sections(after));
-    exceeds(after, if may_conflict && !limit.is_zero() { limit.max(FULL_CHECK_LIMIT) } else { limit })
+    exceeds(
+        after,
+        if may_conflict && !limit.is_zero() {
+            limit.max(FULL_CHECK_LIMIT)
+        } else {
+            limit
+        },
+    )
 }
 
 // === impl CheckScope ===
@@ -116,7 +135,11 @@ impl<'a> CheckScope<'a> {
 
     /// Returns the same scope of the state before the change.
     pub(crate) fn before(&self, before: &'a Rendered) -> Option<Self> {
-        Self::new(before, self.rendered, &self.backends.keys().copied().collect::<Vec<_>>())
+        Self::new(
+            before,
+            self.rendered,
+            &self.backends.keys().copied().collect::<Vec<_>>(),
+        )
     }
 
     fn new(rendered: &'a Rendered, other: &'a Rendered, backends: &[&'a str]) -> Option<Self> {
@@ -141,7 +164,10 @@ impl<'a> CheckScope<'a> {
             backends: BTreeMap::new(),
             changed_files: changes.files.clone(),
             lines: BTreeMap::new(),
-            sections: vec![KeptSection { range: text.core(), is_context: false }],
+            sections: vec![KeptSection {
+                range: text.core(),
+                is_context: false,
+            }],
             config: text,
             config_lines: OnceCell::new(),
         };
@@ -198,10 +224,16 @@ impl<'a> CheckScope<'a> {
         let mut text = core.into_bytes();
         for (name, backend) in &self.backends {
             let range = self.config.find(backend)?;
-            self.config.read(range.clone()).for_each(|piece| text.extend_from_slice(piece));
-            self.sections.push(KeptSection { range, is_context: !changes.backends.contains(name) });
+            self.config
+                .read(range.clone())
+                .for_each(|piece| text.extend_from_slice(piece));
+            self.sections.push(KeptSection {
+                range,
+                is_context: !changes.backends.contains(name),
+            });
         }
-        self.files.insert(config.path.clone(), with_content(config, String::from_utf8(text).ok()?));
+        self.files
+            .insert(config.path.clone(), with_content(config, String::from_utf8(text).ok()?));
         Some(())
     }
 
@@ -218,7 +250,10 @@ impl<'a> CheckScope<'a> {
                 let first = next + self.config.count_lines(position..range.start);
                 position = range.end;
                 next = first + self.config.count_lines(range.clone());
-                lines.extend((first..next).map(|number| KeptLine { number, is_context: *is_context }));
+                lines.extend((first..next).map(|number| KeptLine {
+                    number,
+                    is_context: *is_context,
+                }));
             }
             lines
         }))
@@ -235,7 +270,10 @@ impl<'a> Changes<'a> {
                 DiffItem::Add(name, _) => {
                     changes.backends.insert(name);
                 }
-                DiffItem::Update { old: (_, old), new: (name, new) } => {
+                DiffItem::Update {
+                    old: (_, old),
+                    new: (name, new),
+                } => {
                     changes.backends.insert(name);
                     changes.replaced.extend(may_break_users(old, new).then_some(&**name));
                 }
@@ -244,7 +282,9 @@ impl<'a> Changes<'a> {
         }
         let kept: HashSet<_> = core_sections(rendered).map(|section| section.text).collect();
         let replaced = core_sections(other).filter(|section| !kept.contains(&section.text));
-        changes.replaced.extend(replaced.filter_map(|section| Some(section.name.split_once(' ')?.1)));
+        changes
+            .replaced
+            .extend(replaced.filter_map(|section| Some(section.name.split_once(' ')?.1)));
         for item in other.plan.files.diff(&rendered.plan.files) {
             let (old, new) = match item {
                 DiffItem::Add(path, _) => (None, Some(path.as_str())),
@@ -256,26 +296,43 @@ impl<'a> Changes<'a> {
             let stem = old.or(new).and_then(|path| Some(path.rsplit_once('.')?.0));
             let stem = stem.filter(|stem| rendered.files.contains_key(*stem));
             let paths = old.filter(|path| *path != CONFIG_PATH).into_iter().chain(stem);
-            changes.replaced.extend(paths.filter_map(|path| path.rsplit('/').next()));
+            changes
+                .replaced
+                .extend(paths.filter_map(|path| path.rsplit('/').next()));
         }
         changes
     }
 }
 
 fn core_sections(rendered: &Rendered) -> impl Iterator<Item = &SectionRecord> {
-    rendered.plan.sections.iter().take_while(|section| section.kind == SectionKind::Core)
+    rendered
+        .plan
+        .sections
+        .iter()
+        .take_while(|section| section.kind == SectionKind::Core)
 }
 
 /// Returns whether a backend may have lost something that others use, such as a stick table or a tracked server.
 fn may_break_users(old: &BackendRecord, new: &BackendRecord) -> bool {
-    let kept: HashSet<_> = new.servers.iter().map(|server| (&server.name, &server.keywords)).collect();
+    let kept: HashSet<_> = new
+        .servers
+        .iter()
+        .map(|server| (&server.name, &server.keywords))
+        .collect();
     (&old.body, &old.profile) != (&new.body, &new.profile)
-        || old.servers.iter().any(|server| !kept.contains(&(&server.name, &server.keywords)))
+        || old
+            .servers
+            .iter()
+            .any(|server| !kept.contains(&(&server.name, &server.keywords)))
 }
 
 fn with_content(file: &File, content: String) -> File {
     let reduced = File::new(file.path.clone(), file.kind, content);
-    File { reload_on_change: file.reload_on_change, sensitive: file.sensitive, ..reduced }
+    File {
+        reload_on_change: file.reload_on_change,
+        sensitive: file.sensitive,
+        ..reduced
+    }
 }
 
 fn count_lines(text: &[u8]) -> u32 {

@@ -49,7 +49,11 @@ impl Admission {
         // The copy shares the outputs of all units with the reconciliations.
         let memo = memo.get_or_insert_with(|| review.compiled.memo.lock().clone());
         let mut render = |snapshot: Arc<Snapshot>| {
-            let inputs = Inputs { snapshot, quarantined: quarantined.clone(), haproxy: review.haproxy };
+            let inputs = Inputs {
+                snapshot,
+                quarantined: quarantined.clone(),
+                haproxy: review.haproxy,
+            };
             renderer.render(&inputs, memo)
         };
         let snapshots = [Arc::clone(&before), Arc::clone(&after)];
@@ -57,10 +61,22 @@ impl Admission {
         let after = render(after);
         // A review never fetches, because the write may be denied or be a dry run.
         drop(memo.take_missing_http());
-        let mut states = States { before, after, snapshots, skipped, missing: Vec::new() };
+        let mut states = States {
+            before,
+            after,
+            snapshots,
+            skipped,
+            missing: Vec::new(),
+        };
         let reference_findings = states.reference_findings();
-        let objects: BTreeSet<_> = reference_findings.iter().filter_map(|finding| finding.object.as_ref()).collect();
-        states.missing = objects.into_iter().flat_map(|object| memo.missed_lookups(object)).collect();
+        let objects: BTreeSet<_> = reference_findings
+            .iter()
+            .filter_map(|finding| finding.object.as_ref())
+            .collect();
+        states.missing = objects
+            .into_iter()
+            .flat_map(|object| memo.missed_lookups(object))
+            .collect();
         Some(states)
     }
 }
@@ -108,8 +124,11 @@ impl States {
     pub(crate) fn warnings(&self, proposals: &[&Proposal]) -> Vec<Finding> {
         let mut warnings = self.new_findings(|finding| !self.denies(finding, proposals));
         warnings.extend(self.skipped.iter().cloned());
-        let own =
-            |finding: &&Finding| proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));
+        let own = |finding: &&Finding| {
+            proposals
+                .iter()
+                .any(|proposal| finding.object.as_ref() == Some(&proposal.object))
+        };
         let known: BTreeSet<&Finding> = findings(&self.before).iter().collect();
         let is_advisory = |finding: &&Finding| !is_error(finding) || known.contains(*finding);
         warnings.extend(findings(&self.after).iter().filter(own).filter(is_advisory).cloned());
@@ -127,7 +146,9 @@ impl States {
 
     fn new_findings(&self, predicate: impl Fn(&Finding) -> bool) -> Vec<Finding> {
         let known: BTreeSet<&Finding> = findings(&self.before).iter().collect();
-        let new = findings(&self.after).iter().filter(|finding| predicate(finding) && !known.contains(finding));
+        let new = findings(&self.after)
+            .iter()
+            .filter(|finding| predicate(finding) && !known.contains(finding));
         new.cloned().collect()
     }
 }

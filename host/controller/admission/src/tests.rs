@@ -72,15 +72,26 @@ impl Fixture {
 
     fn from_config(compiled: CompiledConfig, api_server: FakeApiServer, quarantined: &[&str]) -> Self {
         let (checker, haproxy) = real_checker();
-        let checker = Arc::new(CountingChecker { checker, calls: AtomicUsize::new(0) });
+        let checker = Arc::new(CountingChecker {
+            checker,
+            calls: AtomicUsize::new(0),
+        });
         let quarantine = Arc::new(Quarantine::default());
         let snapshot = compiled.store.lock().snapshot();
         for name in quarantined {
             let object = ObjectRef::new("Service", "shop", name);
             let finding = Finding::error(haptic_model::FindingCode::RefusedByHAProxy, "refused");
             let unit = format!("app/Service/shop/{name}").into();
-            let unit = RejectedUnit { unit, object: Some(object), finding, file: None, output: None };
-            quarantine.add([unit], |object| haptic_pipeline::compiled::fingerprint(&snapshot, object));
+            let unit = RejectedUnit {
+                unit,
+                object: Some(object),
+                finding,
+                file: None,
+                output: None,
+            };
+            quarantine.add([unit], |object| {
+                haptic_pipeline::compiled::fingerprint(&snapshot, object)
+            });
         }
         let active = ActiveConfig::new(Arc::new(compiled));
         let admission = Admission::new(
@@ -116,12 +127,20 @@ impl ConfigCheck for CountingChecker {
 
 impl FreshObjects for FakeApiServer {
     fn read(&self, missing: &[Read]) -> Result<Vec<(Arc<str>, RawChange)>, Box<Finding>> {
-        if missing.iter().any(|read| matches!(read, Read::Fetch { keys, .. } if *keys[1] == *"throttled")) {
-            return Err(Box::new(Finding::error(haptic_model::FindingCode::ReadFailed, "too many requests")));
+        if missing
+            .iter()
+            .any(|read| matches!(read, Read::Fetch { keys, .. } if *keys[1] == *"throttled"))
+        {
+            return Err(Box::new(Finding::error(
+                haptic_model::FindingCode::ReadFailed,
+                "too many requests",
+            )));
         }
         let requested = |object: &&Arc<RawObject>| {
             missing.iter().any(|read| {
-                let Read::Fetch { resource, keys } = read else { return false };
+                let Read::Fetch { resource, keys } = read else {
+                    return false;
+                };
                 **resource == *"secrets" && keys[..] == [object.namespace.clone(), object.name.clone()]
             })
         };
@@ -185,15 +204,31 @@ fn with(mut object: Value, field: &str, value: &str) -> Value {
 
 fn write(object: &Value) -> Proposal {
     let object = raw(object);
-    let resource = if &*object.kind == "Secret" { "secrets" } else { "services" };
-    Proposal { object: object.reference(), changes: vec![(resource.into(), RawChange::Upsert(object))], lenient: None }
+    let resource = if &*object.kind == "Secret" {
+        "secrets"
+    } else {
+        "services"
+    };
+    Proposal {
+        object: object.reference(),
+        changes: vec![(resource.into(), RawChange::Upsert(object))],
+        lenient: None,
+    }
 }
 
 fn delete(object: &Value) -> Proposal {
     let object = raw(object);
-    let resource = if &*object.kind == "Secret" { "secrets" } else { "services" };
+    let resource = if &*object.kind == "Secret" {
+        "secrets"
+    } else {
+        "services"
+    };
     let changes = vec![(resource.into(), RawChange::Delete(object.key()))];
-    Proposal { object: object.reference(), changes, lenient: None }
+    Proposal {
+        object: object.reference(),
+        changes,
+        lenient: None,
+    }
 }
 
 fn allowed(decision: &AdmissionDecision) -> &[Finding] {
@@ -215,7 +250,12 @@ fn denied(decision: &AdmissionDecision) -> String {
 fn denial_for_haproxy_error_names_object_template_line_and_hint() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(write(&service("bad", "nonsense"))));
-    for expected in ["Service shop/bad", "nonsense", "snippet app, line 3", "next step: fix Service shop/bad"] {
+    for expected in [
+        "Service shop/bad",
+        "nonsense",
+        "snippet app, line 3",
+        "next step: fix Service shop/bad",
+    ] {
         assert!(reason.contains(expected), "{expected} is not in: {reason}");
     }
     assert!(allowed(&fixture.review_one(write(&service("good", "deny")))).is_empty());
@@ -235,7 +275,10 @@ fn denies_failing_unit_without_running_haproxy() {
 #[test]
 #[ignore = "make test"]
 fn fetches_objects_missing_from_store() {
-    let api_server = FakeApiServer(vec![raw(&with(secret("late"), "/spec/next", "later")), raw(&secret("later"))]);
+    let api_server = FakeApiServer(vec![
+        raw(&with(secret("late"), "/spec/next", "later")),
+        raw(&secret("later")),
+    ]);
     let fixture = Fixture::with(&[secret("key"), service("web", "deny")], api_server, &[]);
     let late = with(service("bad", "deny"), "/spec/secret", "late");
     assert!(allowed(&fixture.review_one(write(&late))).is_empty());
@@ -287,7 +330,12 @@ fn broken_object_accepts_only_changes_that_add_no_error() {
         let reason = denied(&fixture.review_one(write(&service("bad", "rubbish"))));
         assert!(reason.contains("rubbish"), "different output is a new error: {reason}");
         let reported = fixture.review_one(write(&with(failing.clone(), "/metadata/uid", "7")));
-        assert!(allowed(&reported).iter().any(|warning| warning.message.contains("undefined")), "{reported:?}");
+        assert!(
+            allowed(&reported)
+                .iter()
+                .any(|warning| warning.message.contains("undefined")),
+            "{reported:?}"
+        );
     }
 }
 
@@ -297,7 +345,10 @@ fn allows_change_invisible_to_templates_without_checks() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let managed = with(service("web", "deny"), "/metadata/resourceVersion", "8");
     assert!(allowed(&fixture.review_one(write(&managed))).is_empty());
-    assert!(allowed(&fixture.review_one(write(&secret("unused")))).is_empty(), "the output is identical");
+    assert!(
+        allowed(&fixture.review_one(write(&secret("unused")))).is_empty(),
+        "the output is identical"
+    );
     assert_eq!(fixture.checks(), 0);
 }
 
@@ -310,8 +361,10 @@ fn returns_warnings_to_the_proposal_that_causes_them() {
         write(&service("b", "deny")),
         write(&with(service("c", "deny"), "/spec/note", "third")),
     ]);
-    let reported: Vec<Vec<&str>> =
-        decisions.iter().map(|decision| allowed(decision).iter().map(|warning| &*warning.message).collect()).collect();
+    let reported: Vec<Vec<&str>> = decisions
+        .iter()
+        .map(|decision| allowed(decision).iter().map(|warning| &*warning.message).collect())
+        .collect();
     assert_eq!(reported, [vec!["first"], vec![], vec!["third"]]);
     assert_eq!(fixture.checks(), 1, "the proposals are reviewed as one batch");
 }
@@ -350,7 +403,10 @@ fn cancelled_review_is_undetermined() {
     let cancelled = Cancellation::new();
     cancelled.cancel();
     let decisions = fixture.admission.review(&[write(&service("good", "deny"))], &cancelled);
-    assert!(matches!(decisions[0], AdmissionDecision::Undetermined(_)), "{decisions:?}");
+    assert!(
+        matches!(decisions[0], AdmissionDecision::Undetermined(_)),
+        "{decisions:?}"
+    );
 }
 
 #[test]
@@ -367,8 +423,13 @@ fn review_without_matching_haproxy_is_undetermined() {
         Arc::new(FakeApiServer::default()),
     );
     let decisions = admission.review(&[write(&service("good", "deny"))], &Cancellation::new());
-    let AdmissionDecision::Undetermined(finding) = &decisions[0] else { panic!("{decisions:?}") };
-    assert!(finding.to_string().contains("NoCheckerForVersion") && finding.hint.is_some(), "{finding}");
+    let AdmissionDecision::Undetermined(finding) = &decisions[0] else {
+        panic!("{decisions:?}")
+    };
+    assert!(
+        finding.to_string().contains("NoCheckerForVersion") && finding.hint.is_some(),
+        "{finding}"
+    );
 }
 
 #[test]
@@ -386,7 +447,10 @@ fn review_does_not_modify_store() {
 fn denies_second_object_with_duplicate_name() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(write(&service("entry", "deny"))));
-    assert!(reason.contains("same name") && reason.contains("Service shop/entry"), "{reason}");
+    assert!(
+        reason.contains("same name") && reason.contains("Service shop/entry"),
+        "{reason}"
+    );
     // If the duplicate is already stored, it does not deny other writes, even when they move its line.
     let fixture = Fixture::new(&[secret("key"), service("entry", "deny"), service("web", "deny")]);
     allowed(&fixture.review_one(write(&service("a", "deny"))));
@@ -401,5 +465,8 @@ fn denies_output_over_agent_file_limit() {
     let with_files = |count| fixture.review_one(write(&with(service("many", "deny"), "/spec/files", count)));
     allowed(&with_files("49999"));
     let reason = denied(&with_files("50000"));
-    assert!(reason.contains("Service shop/many") && reason.contains("50001 files"), "{reason}");
+    assert!(
+        reason.contains("Service shop/many") && reason.contains("50001 files"),
+        "{reason}"
+    );
 }

@@ -29,7 +29,9 @@ pub(crate) fn decide(
         }
         match outcome {
             ReviewOutcome::Accepted { warnings }
-                if warnings.iter().all(|warning| is_about_batch(warning, &batch, proposals)) =>
+                if warnings
+                    .iter()
+                    .all(|warning| is_about_batch(warning, &batch, proposals)) =>
             {
                 for index in batch {
                     let own = |warning: &&Finding| warning.object.as_ref() == Some(&proposals[index].object);
@@ -54,7 +56,10 @@ pub(crate) fn decide(
             }
         }
     }
-    decisions.into_iter().map(|decision| decision.expect("splitting ends with a decision for every proposal")).collect()
+    decisions
+        .into_iter()
+        .map(|decision| decision.expect("splitting ends with a decision for every proposal"))
+        .collect()
 }
 
 // === impl AdmissionDecision ===
@@ -72,12 +77,18 @@ impl From<ReviewOutcome> for AdmissionDecision {
 /// Splits a batch into one batch per proposal named in `caused` and one for the rest. Bisects it if none is named.
 fn split_by_suspects(batch: &[usize], errors: &[Finding], proposals: &[Proposal]) -> Vec<Vec<usize>> {
     let named = |object: &ObjectRef| errors.iter().any(|finding| finding.object.as_ref() == Some(object));
-    let (suspects, others): (Vec<usize>, Vec<usize>) =
-        batch.iter().copied().partition(|index| named(&proposals[*index].object));
+    let (suspects, others): (Vec<usize>, Vec<usize>) = batch
+        .iter()
+        .copied()
+        .partition(|index| named(&proposals[*index].object));
     if suspects.is_empty() {
         return bisect(batch);
     }
-    suspects.into_iter().map(|suspect| vec![suspect]).chain([others]).collect()
+    suspects
+        .into_iter()
+        .map(|suspect| vec![suspect])
+        .chain([others])
+        .collect()
 }
 
 fn bisect(batch: &[usize]) -> Vec<Vec<usize>> {
@@ -87,5 +98,7 @@ fn bisect(batch: &[usize]) -> Vec<Vec<usize>> {
 
 /// Returns whether the finding is about one of the chosen proposals.
 fn is_about_batch(finding: &Finding, batch: &[usize], proposals: &[Proposal]) -> bool {
-    batch.iter().any(|index| finding.object.as_ref() == Some(&proposals[*index].object))
+    batch
+        .iter()
+        .any(|index| finding.object.as_ref() == Some(&proposals[*index].object))
 }

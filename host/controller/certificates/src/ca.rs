@@ -31,19 +31,31 @@ pub(crate) struct BrokenAuthority {
 
 impl Authority {
     pub(crate) fn read(secret: &Secret) -> Result<Self, BrokenAuthority> {
-        let bundle = secret.entry(CA).map(|pem| Certificate::parse_all(&pem)).unwrap_or_default();
+        let bundle = secret
+            .entry(CA)
+            .map(|pem| Certificate::parse_all(&pem))
+            .unwrap_or_default();
         let key = |name| {
             let pem = String::from_utf8(secret.entry(name)?).ok()?;
             KeyPair::from_pem(&pem).ok()
         };
         let Some(newest) = bundle.first() else {
-            return Err(BrokenAuthority { reason: "ca.crt is missing or invalid", remaining: bundle });
+            return Err(BrokenAuthority {
+                reason: "ca.crt is missing or invalid",
+                remaining: bundle,
+            });
         };
         let Some(own) = key(CA_KEY) else {
-            return Err(BrokenAuthority { reason: "ca.key is missing or invalid", remaining: bundle });
+            return Err(BrokenAuthority {
+                reason: "ca.key is missing or invalid",
+                remaining: bundle,
+            });
         };
         if !newest.matches_key(&own) {
-            return Err(BrokenAuthority { reason: "ca.key does not match ca.crt", remaining: bundle });
+            return Err(BrokenAuthority {
+                reason: "ca.key does not match ca.crt",
+                remaining: bundle,
+            });
         }
         let previous = key(PREVIOUS_KEY).filter(|key| bundle.get(1).is_some_and(|second| second.matches_key(key)));
         Ok(Self {
@@ -98,7 +110,9 @@ impl Authority {
     }
 
     pub(crate) fn has_signed(&self, certificate: &Certificate, usage: Usage) -> bool {
-        self.bundle.iter().any(|authority| certificate.is_signed_by(authority, usage))
+        self.bundle
+            .iter()
+            .any(|authority| certificate.is_signed_by(authority, usage))
     }
 }
 

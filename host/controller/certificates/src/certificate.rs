@@ -34,12 +34,18 @@ impl Certificate {
     pub(crate) fn read(der: CertificateDer<'static>) -> Option<Self> {
         EndEntityCert::try_from(&der).ok()?;
         let Validity { not_before, not_after } = CertificateFields::parse(&der)?.validity()?;
-        (not_before <= not_after).then_some(Self { der, not_before, not_after })
+        (not_before <= not_after).then_some(Self {
+            der,
+            not_before,
+            not_after,
+        })
     }
 
     /// Parses the certificates in `pem`, stopping at the first invalid one.
     pub(crate) fn parse_all(pem: &[u8]) -> Vec<Self> {
-        CertificateDer::pem_slice_iter(pem).map_while(|der| Self::read(der.ok()?)).collect()
+        CertificateDer::pem_slice_iter(pem)
+            .map_while(|der| Self::read(der.ok()?))
+            .collect()
     }
 
     pub(crate) fn pem(&self) -> String {
@@ -67,7 +73,10 @@ impl Certificate {
 
     pub(crate) fn names(&self) -> BTreeSet<String> {
         let own = EndEntityCert::try_from(&self.der);
-        own.iter().flat_map(|own| own.valid_dns_names()).map(str::to_owned).collect()
+        own.iter()
+            .flat_map(|own| own.valid_dns_names())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the renewal time: two thirds of the lifetime, plus the replica's jitter.

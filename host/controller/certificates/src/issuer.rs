@@ -85,7 +85,14 @@ impl CertificateIssuer {
             let namespace = &settings.namespace;
             let name = settings.names.secret(role);
             let resource = format!("secrets {namespace}/{name}");
-            wanted.push(WatchRequest::whole(watched(&resource, "v1", "secrets", "Secret", namespace, Some(name))?));
+            wanted.push(WatchRequest::whole(watched(
+                &resource,
+                "v1",
+                "secrets",
+                "Secret",
+                namespace,
+                Some(name),
+            )?));
         }
         let source = Source::start(api.clone(), wanted, SourceSettings::new(jitter.clone()));
         let jitter_fraction = jitter.sample();
@@ -119,7 +126,11 @@ impl CertificateIssuer {
                 Ok(until) => {
                     failures.reset();
                     let now = self.clock.now().0;
-                    let longest = if self.reported.is_empty() { RESYNC_INTERVAL } else { RETRY_INTERVAL };
+                    let longest = if self.reported.is_empty() {
+                        RESYNC_INTERVAL
+                    } else {
+                        RETRY_INTERVAL
+                    };
                     Duration::from_secs(until.unwrap_or(u64::MAX).saturating_sub(now).clamp(1, longest))
                 }
                 Err(error) => {
@@ -143,7 +154,11 @@ impl CertificateIssuer {
         for _ in 0..MAX_STEPS {
             let seen = self.observe().await?;
             let now = self.clock.now().0;
-            let policy = Policy { settings: &self.settings, keys: &self.keys, jitter_fraction: self.jitter_fraction };
+            let policy = Policy {
+                settings: &self.settings,
+                keys: &self.keys,
+                jitter_fraction: self.jitter_fraction,
+            };
             let decision = match policy.decide(&seen, now) {
                 Ok(decision) => decision,
                 Err(error) => {
@@ -153,7 +168,13 @@ impl CertificateIssuer {
                     return Ok(None);
                 }
             };
-            let Decision { step, until, findings, expiries, .. } = decision;
+            let Decision {
+                step,
+                until,
+                findings,
+                expiries,
+                ..
+            } = decision;
             for (role, end) in expiries {
                 self.metrics.expiry(role, end);
             }
@@ -203,15 +224,26 @@ impl CertificateIssuer {
                 Err(error) => return Err(error),
             }),
         };
-        Ok(Observation { secrets: found, configuration })
+        Ok(Observation {
+            secrets: found,
+            configuration,
+        })
     }
 
     /// Creates a Secret that was deleted. The configuration owns it, so an uninstallation still removes it.
     async fn create_empty(&self, name: &str) -> Option<core::Secret> {
         let owner = self.config_state.borrow().owner.clone()?;
-        let secret = core::Secret { metadata: owned_metadata(&owner, name.to_owned()), ..core::Secret::default() };
+        let secret = core::Secret {
+            metadata: owned_metadata(&owner, name.to_owned()),
+            ..core::Secret::default()
+        };
         // RBAC can limit server-side apply to a name, unlike a POST.
-        match self.secrets().apply(name, &to_json(&secret)).await.and_then(|object| decode(&object)) {
+        match self
+            .secrets()
+            .apply(name, &to_json(&secret))
+            .await
+            .and_then(|object| decode(&object))
+        {
             Ok(created) => Some(created),
             Err(error) => {
                 tracing::debug!(target: TARGET, name, %error, "cannot create the Secret");
@@ -222,9 +254,9 @@ impl CertificateIssuer {
 
     async fn write(&mut self, step: Step, mut findings: Vec<Finding>, now: u64) -> Result<WriteOutcome, ApiError> {
         let (role, result) = match &step {
-            Step::Write { role, summary: done, .. }
-                if done.kind == WriteKind::Issued && self.is_rate_limited(*role) =>
-            {
+            Step::Write {
+                role, summary: done, ..
+            } if done.kind == WriteKind::Issued && self.is_rate_limited(*role) => {
                 self.report(findings);
                 return Ok(WriteOutcome::RetryAt(now + 1));
             }
@@ -234,7 +266,10 @@ impl CertificateIssuer {
             }
             Step::Trust { patch } => {
                 let name = self.settings.names.configuration().unwrap_or_default();
-                (CertificateRole::Webhook, self.configurations().strategic_merge(name, &to_json(patch)).await)
+                (
+                    CertificateRole::Webhook,
+                    self.configurations().strategic_merge(name, &to_json(patch)).await,
+                )
             }
         };
         let issues = matches!(&step, Step::Write { summary, .. } if summary.kind == WriteKind::Issued);
@@ -273,7 +308,16 @@ impl CertificateIssuer {
     fn log(&self, step: &Step) {
         let namespace = &self.settings.namespace;
         match step {
-            Step::Write { role, summary: WriteSummary { kind: subject, reason, not_after }, .. } => {
+            Step::Write {
+                role,
+                summary:
+                    WriteSummary {
+                        kind: subject,
+                        reason,
+                        not_after,
+                    },
+                ..
+            } => {
                 let name = self.settings.names.secret(*role);
                 let certificate = role.name();
                 let not_after = Timestamp(*not_after);
@@ -324,7 +368,11 @@ impl CertificateIssuer {
             "see the API server's error; the request is retried"
         };
         let subject = if subject.is_empty() { "it " } else { subject };
-        self.finding(role, format!("{subject}cannot be read or written: {}", ErrorChain(error))).hint(hint)
+        self.finding(
+            role,
+            format!("{subject}cannot be read or written: {}", ErrorChain(error)),
+        )
+        .hint(hint)
     }
 
     fn finding(&self, role: CertificateRole, message: String) -> Finding {
@@ -337,7 +385,11 @@ impl CertificateIssuer {
     }
 
     fn configurations(&self) -> Objects {
-        Objects::in_cluster(&self.api, "admissionregistration.k8s.io/v1", "validatingwebhookconfigurations")
+        Objects::in_cluster(
+            &self.api,
+            "admissionregistration.k8s.io/v1",
+            "validatingwebhookconfigurations",
+        )
     }
 }
 

@@ -35,7 +35,11 @@ pub(crate) struct Leaf {
 impl Identity {
     /// Returns all managed identities, with the names that their peers verify.
     pub(crate) fn all(settings: &CertificateSettings) -> Vec<Self> {
-        let named = |role, name: &str, usage| Self { role, names: vec![name.to_owned()], usage };
+        let named = |role, name: &str, usage| Self {
+            role,
+            names: vec![name.to_owned()],
+            usage,
+        };
         let mut all = vec![
             named(CertificateRole::Agent, AGENT_NAME, Usage::Server),
             named(CertificateRole::Controller, CONTROLLER_NAME, Usage::Client),
@@ -44,7 +48,11 @@ impl Identity {
             let host = format!("{}.{}", webhook.service, settings.namespace);
             // The API server verifies the first name.
             let names = vec![format!("{host}.svc"), format!("{host}.svc.cluster.local"), host];
-            all.push(Self { role: CertificateRole::Webhook, names, usage: Usage::Server });
+            all.push(Self {
+                role: CertificateRole::Webhook,
+                names,
+                usage: Usage::Server,
+            });
         }
         all
     }
@@ -60,7 +68,10 @@ impl Leaf {
         let certificate = entry(CERTIFICATE)?;
         let key = entry(KEY)?;
         let trusted = entry(CA)?;
-        let certificate = Certificate::parse_all(&certificate).into_iter().next().ok_or("tls.crt is invalid")?;
+        let certificate = Certificate::parse_all(&certificate)
+            .into_iter()
+            .next()
+            .ok_or("tls.crt is invalid")?;
         let key = String::from_utf8(key).ok().and_then(|pem| KeyPair::from_pem(&pem).ok());
         if !certificate.matches_key(&key.ok_or("tls.key is invalid")?) {
             return Err("tls.key does not match tls.crt");
@@ -73,6 +84,9 @@ impl Leaf {
 
     /// Returns the CAs in the Secret's trust bundle, from which a lost CA certificate can be recovered.
     pub(crate) fn authorities(secret: &Secret) -> Vec<Certificate> {
-        secret.entry(CA).map(|pem| Certificate::parse_all(&pem)).unwrap_or_default()
+        secret
+            .entry(CA)
+            .map(|pem| Certificate::parse_all(&pem))
+            .unwrap_or_default()
     }
 }

@@ -135,7 +135,12 @@ impl CertificateNames {
     }
 
     fn roles(&self) -> impl Iterator<Item = CertificateRole> + use<> {
-        let always = [CertificateRole::Authority, CertificateRole::Agent, CertificateRole::Controller].into_iter();
+        let always = [
+            CertificateRole::Authority,
+            CertificateRole::Agent,
+            CertificateRole::Controller,
+        ]
+        .into_iter();
         always.chain(self.webhook.as_ref().map(|_| CertificateRole::Webhook))
     }
 }

@@ -44,7 +44,10 @@ impl CertificateMetrics {
     /// Registers `haptic_certificate_expiry_timestamp_seconds{certificate}` and
     /// `haptic_certificate_renewals_total{certificate,result}`.
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self { expiry: Family::default(), renewals: Family::default() };
+        let metrics = Self {
+            expiry: Family::default(),
+            renewals: Family::default(),
+        };
         registry.register(
             "haptic_certificate_expiry_timestamp_seconds",
             "Expiry time of the certificate in the Secret, in seconds since the Unix epoch",
@@ -59,7 +62,11 @@ impl CertificateMetrics {
     }
 
     pub(crate) fn expiry(&self, role: CertificateRole, at: u64) {
-        self.expiry.get_or_create(&CertificateLabel { certificate: role.name() }).set(at);
+        self.expiry
+            .get_or_create(&CertificateLabel {
+                certificate: role.name(),
+            })
+            .set(at);
     }
 
     pub(crate) fn renewal(&self, role: CertificateRole, result: Renewal) {
@@ -68,6 +75,11 @@ impl CertificateMetrics {
             Renewal::Overtaken => "overtaken",
             Renewal::Failed => "failed",
         };
-        self.renewals.get_or_create(&ResultLabel { certificate: role.name(), result }).inc();
+        self.renewals
+            .get_or_create(&ResultLabel {
+                certificate: role.name(),
+                result,
+            })
+            .inc();
     }
 }

@@ -84,7 +84,11 @@ pub(crate) struct Decision {
 
 pub(crate) enum Step {
     /// Replaces the Secret, conditional on the resource version that was read.
-    Write { role: CertificateRole, object: Box<core::Secret>, summary: WriteSummary },
+    Write {
+        role: CertificateRole,
+        object: Box<core::Secret>,
+        summary: WriteSummary,
+    },
     /// Patches the `caBundle` of the webhooks, conditional on the resource version that was read.
     Trust { patch: Box<CaBundlePatch> },
 }
@@ -139,10 +143,14 @@ impl Decision {
 impl Policy<'_> {
     pub(crate) fn decide(&self, seen: &Observation, now: u64) -> Result<Decision, IssueError> {
         let mut decision = Decision::default();
-        let Some(authority) = self.authority(seen, now, &mut decision)? else { return Ok(decision) };
+        let Some(authority) = self.authority(seen, now, &mut decision)? else {
+            return Ok(decision);
+        };
         let mut managed = Vec::new();
         for identity in Identity::all(self.settings) {
-            let Some(secret) = self.managed_secret(seen, identity.role, &mut decision) else { continue };
+            let Some(secret) = self.managed_secret(seen, identity.role, &mut decision) else {
+                continue;
+            };
             match self.leaf(secret, &identity, &authority, now, &mut decision)? {
                 Some(leaf) => managed.push(ManagedLeaf { identity, secret, leaf }),
                 None => return Ok(decision),
@@ -151,15 +159,27 @@ impl Policy<'_> {
         // Update the Secrets before the webhook configuration. The current serving certificate stays trusted through
         // the existing `caBundle`.
         let trusted = authority.trust_bundle();
-        if let Some(stale) = managed.iter().find(|managed| managed.leaf.trusted != trusted.as_bytes()) {
+        if let Some(stale) = managed
+            .iter()
+            .find(|managed| managed.leaf.trusted != trusted.as_bytes())
+        {
             let summary = WriteSummary {
                 kind: WriteKind::Updated,
                 reason: "the CA bundle changed",
                 not_after: stale.leaf.certificate.not_after,
             };
-            return Ok(write(stale.identity.role, stale.secret, &[(CA, Some(&trusted))], &[], summary, decision));
+            return Ok(write(
+                stale.identity.role,
+                stale.secret,
+                &[(CA, Some(&trusted))],
+                &[],
+                summary,
+                decision,
+            ));
         }
-        let webhook = managed.iter().any(|managed| managed.identity.role == CertificateRole::Webhook);
+        let webhook = managed
+            .iter()
+            .any(|managed| managed.identity.role == CertificateRole::Webhook);
         self.configuration(seen, webhook, &trusted, &mut decision);
         if decision.step.is_some() {
             return Ok(decision);
@@ -177,16 +197,24 @@ impl Policy<'_> {
         now: u64,
         decision: &mut Decision,
     ) -> Result<Option<Authority>, IssueError> {
-        let Some(secret) = self.managed_secret(seen, CertificateRole::Authority, decision) else { return Ok(None) };
+        let Some(secret) = self.managed_secret(seen, CertificateRole::Authority, decision) else {
+            return Ok(None);
+        };
         let read = if secret.is_blank() {
-            Err(BrokenAuthority { reason: "the Secret was empty", remaining: Vec::new() })
+            Err(BrokenAuthority {
+                reason: "the Secret was empty",
+                remaining: Vec::new(),
+            })
         } else {
             Authority::read(secret)
         };
         let (reason, before, previous_key) = match &read {
             Err(broken) => {
                 // Keep trusting a lost CA if another Secret's trust bundle still has it.
-                let known = seen.secrets.iter().filter(|(role, _)| **role != CertificateRole::Authority);
+                let known = seen
+                    .secrets
+                    .iter()
+                    .filter(|(role, _)| **role != CertificateRole::Authority);
                 let known = known.filter_map(|(role, seen)| match seen {
                     ObservedSecret::Found(secret) if secret.is_managed_as(*role) => Some(Leaf::authorities(secret)),
                     _ => None,
@@ -196,13 +224,19 @@ impl Policy<'_> {
                 (broken.reason, before, None)
             }
             Ok(authority) => {
-                decision.expiries.insert(CertificateRole::Authority, authority.newest().not_after);
+                decision
+                    .expiries
+                    .insert(CertificateRole::Authority, authority.newest().not_after);
                 let due = authority.newest().renewal_time(self.jitter_fraction);
                 if now < due || !authority.previous_certificates().is_empty() && now < authority.newest().not_after {
                     decision.not_before(due.max(now + 1));
                     return Ok(read.ok());
                 }
-                ("two thirds of the lifetime have passed", vec![authority.newest().clone()], Some(authority.key()))
+                (
+                    "two thirds of the lifetime have passed",
+                    vec![authority.newest().clone()],
+                    Some(authority.key()),
+                )
             }
         };
         let issued = self.keys.authority(now, self.settings.lifetimes.authority)?;
@@ -212,14 +246,31 @@ impl Policy<'_> {
                 all.push(certificate);
             }
         }
-        let previous_key = previous_key.filter(|_| all.len() > 1).map(rcgen::KeyPair::serialize_pem);
+        let previous_key = previous_key
+            .filter(|_| all.len() > 1)
+            .map(rcgen::KeyPair::serialize_pem);
         let trusted = bundle(&all);
         let key = issued.key.serialize_pem();
-        let entries = [(CA, Some(trusted.as_str())), (CA_KEY, Some(&key)), (PREVIOUS_KEY, previous_key.as_deref())];
-        let summary = WriteSummary { kind: WriteKind::Issued, reason, not_after: issued.certificate.not_after };
+        let entries = [
+            (CA, Some(trusted.as_str())),
+            (CA_KEY, Some(&key)),
+            (PREVIOUS_KEY, previous_key.as_deref()),
+        ];
+        let summary = WriteSummary {
+            kind: WriteKind::Issued,
+            reason,
+            not_after: issued.certificate.not_after,
+        };
         let taken = std::mem::take(decision);
         let timestamps = [(SIGNS_FROM, None), (PREVIOUS_UNTIL, None)];
-        *decision = write(CertificateRole::Authority, secret, &entries, &timestamps, summary, taken);
+        *decision = write(
+            CertificateRole::Authority,
+            secret,
+            &entries,
+            &timestamps,
+            summary,
+            taken,
+        );
         Ok(None)
     }
 
@@ -232,7 +283,11 @@ impl Policy<'_> {
         now: u64,
         decision: &mut Decision,
     ) -> Result<Option<Leaf>, IssueError> {
-        let read = if secret.is_blank() { Err("the Secret was empty") } else { Leaf::read(secret, identity) };
+        let read = if secret.is_blank() {
+            Err("the Secret was empty")
+        } else {
+            Leaf::read(secret, identity)
+        };
         let reason = match read {
             Err(reason) => reason,
             Ok(leaf) => {
@@ -257,12 +312,22 @@ impl Policy<'_> {
             }
         };
         let (signer, key) = authority.signer(now, self.propagation_delay());
-        let issued = self.keys.leaf(identity, (signer, key), now, self.settings.lifetimes.certificate)?;
+        let issued = self
+            .keys
+            .leaf(identity, (signer, key), now, self.settings.lifetimes.certificate)?;
         let certificate = issued.certificate.pem();
         let key = issued.key.serialize_pem();
         let trusted = authority.trust_bundle();
-        let entries = [(CERTIFICATE, Some(certificate.as_str())), (KEY, Some(&key)), (CA, Some(&trusted))];
-        let summary = WriteSummary { kind: WriteKind::Issued, reason, not_after: issued.certificate.not_after };
+        let entries = [
+            (CERTIFICATE, Some(certificate.as_str())),
+            (KEY, Some(&key)),
+            (CA, Some(&trusted)),
+        ];
+        let summary = WriteSummary {
+            kind: WriteKind::Issued,
+            reason,
+            not_after: issued.certificate.not_after,
+        };
         let taken = std::mem::take(decision);
         *decision = write(identity.role, secret, &entries, &[], summary, taken);
         Ok(None)
@@ -271,13 +336,17 @@ impl Policy<'_> {
     /// Plans an update of the `caBundle` with which the API server verifies the webhook.
     fn configuration(&self, seen: &Observation, webhook: bool, trusted: &str, decision: &mut Decision) {
         // Leave the `caBundle` alone unless haptic issued the webhook's certificate.
-        let Some(configuration) = seen.configuration.as_ref().filter(|_| webhook) else { return };
+        let Some(configuration) = seen.configuration.as_ref().filter(|_| webhook) else {
+            return;
+        };
         let object = match configuration {
             ObservedWebhookConfig::Missing => {
                 let name = self.settings.names.configuration().unwrap_or_default();
                 let message = format!("cannot set the caBundle: ValidatingWebhookConfiguration `{name}` not found");
                 let hint = "create it or correct --webhook-configuration; the controller keeps retrying";
-                decision.findings.push(self.finding(CertificateRole::Webhook, message, hint));
+                decision
+                    .findings
+                    .push(self.finding(CertificateRole::Webhook, message, hint));
                 return;
             }
             ObservedWebhookConfig::Unreadable(finding) => {
@@ -287,14 +356,30 @@ impl Policy<'_> {
             }
             ObservedWebhookConfig::Found(object) => object,
         };
-        let wanted = WebhookClientConfig { ca_bundle: Some(ByteString(trusted.into())), ..Default::default() };
-        let stale = object.webhooks.iter().flatten().filter(|hook| hook.client_config.ca_bundle != wanted.ca_bundle);
-        let webhooks: Vec<_> =
-            stale.map(|hook| WebhookPatch { name: hook.name.clone(), client_config: wanted.clone() }).collect();
+        let wanted = WebhookClientConfig {
+            ca_bundle: Some(ByteString(trusted.into())),
+            ..Default::default()
+        };
+        let stale = object
+            .webhooks
+            .iter()
+            .flatten()
+            .filter(|hook| hook.client_config.ca_bundle != wanted.ca_bundle);
+        let webhooks: Vec<_> = stale
+            .map(|hook| WebhookPatch {
+                name: hook.name.clone(),
+                client_config: wanted.clone(),
+            })
+            .collect();
         if !webhooks.is_empty() {
             let resource_version = object.metadata.resource_version.clone();
-            let metadata = ObjectMeta { resource_version, ..ObjectMeta::default() };
-            decision.step = Some(Step::Trust { patch: Box::new(CaBundlePatch { metadata, webhooks }) });
+            let metadata = ObjectMeta {
+                resource_version,
+                ..ObjectMeta::default()
+            };
+            decision.step = Some(Step::Trust {
+                patch: Box::new(CaBundlePatch { metadata, webhooks }),
+            });
         }
     }
 
@@ -307,12 +392,21 @@ impl Policy<'_> {
         now: u64,
         mut decision: Decision,
     ) -> Decision {
-        let Some(last) = authority.previous_certificates().iter().map(|other| other.not_after).max() else {
+        let Some(last) = authority
+            .previous_certificates()
+            .iter()
+            .map(|other| other.not_after)
+            .max()
+        else {
             return decision;
         };
         let propagation_delay = self.propagation_delay();
         let newest = authority.newest();
-        let note = |reason| WriteSummary { kind: WriteKind::Updated, reason, not_after: newest.not_after };
+        let note = |reason| WriteSummary {
+            kind: WriteKind::Updated,
+            reason,
+            not_after: newest.not_after,
+        };
         let role = CertificateRole::Authority;
         let Some(from) = authority.signs_from else {
             // Wait for unreadable objects only as long as the previous CA can still sign.
@@ -324,20 +418,31 @@ impl Policy<'_> {
             let from = if overdue { now } else { now + propagation_delay };
             let until = last.min(from + self.settings.lifetimes.certificate);
             let timestamps = [(SIGNS_FROM, Some(from)), (PREVIOUS_UNTIL, Some(until))];
-            return write(role, secret, &[], &timestamps, note("the new CA is in every trust bundle"), decision);
+            return write(
+                role,
+                secret,
+                &[],
+                &timestamps,
+                note("the new CA is in every trust bundle"),
+                decision,
+            );
         };
         if !self.is_settled(authority, now) {
             decision.not_before(self.settled_from(from));
             return decision;
         }
         // By this point, the newest CA has reissued every managed certificate.
-        let all_new =
-            managed.iter().all(|managed| managed.leaf.certificate.is_signed_by(newest, managed.identity.usage));
+        let all_new = managed
+            .iter()
+            .all(|managed| managed.leaf.certificate.is_signed_by(newest, managed.identity.usage));
         if authority.has_previous_key() && all_new {
             let entries = [(PREVIOUS_KEY, None)];
             return write(role, secret, &entries, &[], note("the new CA is signing"), decision);
         }
-        let until = authority.previous_until.unwrap_or(from + self.settings.lifetimes.certificate).min(last);
+        let until = authority
+            .previous_until
+            .unwrap_or(from + self.settings.lifetimes.certificate)
+            .min(last);
         if now < until || !all_new {
             decision.not_before(until.max(now + 1));
             return decision;
@@ -359,7 +464,11 @@ impl Policy<'_> {
         match seen.secrets.get(&role)? {
             ObservedSecret::Found(secret) if secret.is_blank() || secret.is_managed_as(role) => Some(secret),
             ObservedSecret::Found(secret) => {
-                let end = secret.entry(if role == CertificateRole::Authority { CA } else { CERTIFICATE });
+                let end = secret.entry(if role == CertificateRole::Authority {
+                    CA
+                } else {
+                    CERTIFICATE
+                });
                 let end = end.and_then(|pem| Certificate::parse_all(&pem).first().map(|first| first.not_after));
                 decision.expiries.extend(end.map(|end| (role, end)));
                 let message = "its contents are not managed by haptic and will not be changed or renewed";
@@ -371,14 +480,20 @@ impl Policy<'_> {
                     _ => "empty the Secret to let haptic issue the certificate, or keep renewing it externally",
                 };
                 let finding = self.finding(role, message.to_owned(), hint);
-                decision.findings.push(Finding { severity: haptic_model::Severity::Warning, ..finding });
+                decision.findings.push(Finding {
+                    severity: haptic_model::Severity::Warning,
+                    ..finding
+                });
                 None
             }
             ObservedSecret::Missing => {
                 let message = format!("not found; it is needed to store the {} certificate", role.name());
                 let hint = "create it empty, as the chart does, or correct the option that names it";
                 let finding = self.finding(role, message, hint);
-                decision.findings.push(Finding { code: FindingCode::UnresolvedReference, ..finding });
+                decision.findings.push(Finding {
+                    code: FindingCode::UnresolvedReference,
+                    ..finding
+                });
                 None
             }
             ObservedSecret::Unreadable(finding) => {
@@ -391,7 +506,9 @@ impl Policy<'_> {
 
     /// Returns when this replica switches to the new CA, with jitter so that replicas do not switch at once.
     fn settled_from(&self, from: u64) -> u64 {
-        from + std::time::Duration::from_secs(self.propagation_delay()).mul_f64(self.jitter_fraction / 2.0).as_secs()
+        from + std::time::Duration::from_secs(self.propagation_delay())
+            .mul_f64(self.jitter_fraction / 2.0)
+            .as_secs()
     }
 
     fn is_settled(&self, authority: &Authority, now: u64) -> bool {
@@ -405,7 +522,9 @@ impl Policy<'_> {
 
     fn finding(&self, role: CertificateRole, message: String, hint: &str) -> Finding {
         let object = ObjectRef::new("Secret", &self.settings.namespace, self.settings.names.secret(role));
-        Finding::error(FindingCode::InvalidValue, message).about(Some(object)).hint(hint)
+        Finding::error(FindingCode::InvalidValue, message)
+            .about(Some(object))
+            .hint(hint)
     }
 }
 
@@ -417,7 +536,11 @@ fn write(
     summary: WriteSummary,
     mut decision: Decision,
 ) -> Decision {
-    decision.step = Some(Step::Write { role, object: secret.with(role, entries, timestamps), summary });
+    decision.step = Some(Step::Write {
+        role,
+        object: secret.with(role, entries, timestamps),
+        summary,
+    });
     decision
 }
 

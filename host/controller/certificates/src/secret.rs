@@ -45,7 +45,9 @@ impl Secret {
 
     /// Returns whether the Secret holds no certificate or key.
     pub(crate) fn is_blank(&self) -> bool {
-        [CERTIFICATE, KEY, CA, CA_KEY].iter().all(|name| self.entry(name).is_none())
+        [CERTIFICATE, KEY, CA, CA_KEY]
+            .iter()
+            .all(|name| self.entry(name).is_none())
     }
 
     /// Returns whether the Secret is marked as managed in this role, regardless of its contents.
@@ -54,7 +56,10 @@ impl Secret {
     }
 
     pub(crate) fn timestamp(&self, name: &str) -> Option<u64> {
-        self.annotation(name)?.parse::<Timestamp>().ok().map(|Timestamp(seconds)| seconds)
+        self.annotation(name)?
+            .parse::<Timestamp>()
+            .ok()
+            .map(|Timestamp(seconds)| seconds)
     }
 
     /// Returns the full object with these updates applied, keeping the resource version that was read.
@@ -66,12 +71,20 @@ impl Secret {
     ) -> Box<core::Secret> {
         let mut object = self.0.clone();
         for (name, content) in entries {
-            set(object.data.get_or_insert_default(), name, content.map(|content| ByteString(content.into())));
+            set(
+                object.data.get_or_insert_default(),
+                name,
+                content.map(|content| ByteString(content.into())),
+            );
         }
         let annotations = object.metadata.annotations.get_or_insert_default();
         set(annotations, MANAGED_ANNOTATION, Some(role.name().to_owned()));
         for (name, timestamp) in timestamps {
-            set(annotations, name, timestamp.map(|seconds| Timestamp(seconds).to_string()));
+            set(
+                annotations,
+                name,
+                timestamp.map(|seconds| Timestamp(seconds).to_string()),
+            );
         }
         object
     }

@@ -34,9 +34,15 @@ fn settings(certificate: u64, authority: u64) -> CertificateSettings {
 fn lifetimes_must_leave_time_for_renewal_and_propagation() {
     assert_eq!(lifetimes(9, 100), Err(CertificateSettingsError::TooShort));
     assert_eq!(lifetimes(60, 179), Err(CertificateSettingsError::AuthorityTooShort));
-    assert_eq!(lifetimes(60, MAX_LIFETIME + 1), Err(CertificateSettingsError::AuthorityTooLong));
+    assert_eq!(
+        lifetimes(60, MAX_LIFETIME + 1),
+        Err(CertificateSettingsError::AuthorityTooLong)
+    );
     assert_eq!(lifetimes(60, 180).unwrap().propagation_delay(), 5);
-    assert_eq!(lifetimes(90 * DAY, 3650 * DAY).unwrap().propagation_delay(), PROPAGATION_DELAY);
+    assert_eq!(
+        lifetimes(90 * DAY, 3650 * DAY).unwrap().propagation_delay(),
+        PROPAGATION_DELAY
+    );
 }
 
 #[test]
@@ -44,5 +50,8 @@ fn rejects_one_secret_for_two_certificates() {
     let mut names = settings(60, 180).names;
     assert_eq!(names.check(), Ok(()));
     names.controller_secret.clone_from(&names.agent_secret);
-    assert_eq!(names.check(), Err(CertificateSettingsError::SameSecret("haptic-agent".to_owned())));
+    assert_eq!(
+        names.check(),
+        Err(CertificateSettingsError::SameSecret("haptic-agent".to_owned()))
+    );
 }

@@ -13,7 +13,14 @@ pub(crate) fn check(candidate: &Candidate) -> Vec<Finding> {
     let names = [
         ("maps", templates.maps.keys().collect::<Vec<_>>()),
         ("general", templates.files.keys().collect()),
-        ("ssl", templates.certificates.keys().chain(templates.crt_lists.keys()).collect()),
+        (
+            "ssl",
+            templates
+                .certificates
+                .keys()
+                .chain(templates.crt_lists.keys())
+                .collect(),
+        ),
     ];
     for (directory, names) in names {
         for name in names {
@@ -22,20 +29,32 @@ pub(crate) fn check(candidate: &Candidate) -> Vec<Finding> {
             }
         }
     }
-    for name in templates.certificates.keys().filter(|name| templates.crt_lists.contains_key(*name)) {
-        report(format!("`ssl/{name}` is both a certificate and a crt-list"), "rename one of them");
+    for name in templates
+        .certificates
+        .keys()
+        .filter(|name| templates.crt_lists.contains_key(*name))
+    {
+        report(
+            format!("`ssl/{name}` is both a certificate and a crt-list"),
+            "rename one of them",
+        );
     }
     let mut listed = Vec::new();
     for plugin in &candidate.plugins {
         if listed.contains(&&plugin.raw.name) {
-            report(format!("plugins lists `{}` twice", plugin.raw.name), "remove the duplicate");
+            report(
+                format!("plugins lists `{}` twice", plugin.raw.name),
+                "remove the duplicate",
+            );
         }
         listed.push(&plugin.raw.name);
     }
     for validator in &candidate.validators {
         if listed.iter().all(|name| ***name != *validator.plugin) {
-            let message =
-                format!("validators references the plugin `{}`, which is not listed in plugins", validator.plugin);
+            let message = format!(
+                "validators references the plugin `{}`, which is not listed in plugins",
+                validator.plugin
+            );
             report(message, "add it to plugins, or fix the name");
         }
     }

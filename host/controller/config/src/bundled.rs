@@ -67,7 +67,10 @@ impl BundledLibrary {
         MANIFESTS.get_or_init(read_checkout);
 
         let manifests = MANIFESTS.get().expect("the libraries are registered at start-up");
-        let (_, text) = manifests.iter().find(|(name, _)| *name == self.name).expect("every library is registered");
+        let (_, text) = manifests
+            .iter()
+            .find(|(name, _)| *name == self.name)
+            .expect("every library is registered");
         text
     }
 
@@ -94,12 +97,17 @@ impl BundledLibrary {
 
     /// Returns the text of a snippet.
     pub fn snippet(&self, name: &str) -> Option<&str> {
-        self.spec().template_snippets.get(name).map(|snippet| snippet.template.as_str())
+        self.spec()
+            .template_snippets
+            .get(name)
+            .map(|snippet| snippet.template.as_str())
     }
 
     fn decoded(&self) -> &Library {
         self.decoded.get_or_init(|| {
-            let raw = haptic_store::parse_manifest(self.file, self.text()).pop().expect("a bundled library is valid");
+            let raw = haptic_store::parse_manifest(self.file, self.text())
+                .pop()
+                .expect("a bundled library is valid");
             let library = raw.decode().expect("a bundled library is valid");
             (Arc::new(raw), library)
         })
@@ -111,7 +119,12 @@ impl BundledLibrary {
 fn read_checkout() -> Manifests {
     let read = |library: &BundledLibrary| {
         let path = haptic_test_support::repository_path(format!("charts/libraries/{}.yaml", library.name));
-        (library.name, &*std::fs::read_to_string(path).expect("the checkout has every library").leak())
+        (
+            library.name,
+            &*std::fs::read_to_string(path)
+                .expect("the checkout has every library")
+                .leak(),
+        )
     };
     BUNDLED_LIBRARIES.iter().map(read).collect::<Vec<_>>().leak()
 }

@@ -16,12 +16,20 @@ pub struct ConfigCheckBudget {
 
 impl ConfigCheckBudget {
     pub fn limits(self) -> ConfigCheckLimits {
-        ConfigCheckLimits { wall: self.time, cpu: self.time, memory_bytes: self.memory, ..ConfigCheckLimits::STANDARD }
+        ConfigCheckLimits {
+            wall: self.time,
+            cpu: self.time,
+            memory_bytes: self.memory,
+            ..ConfigCheckLimits::STANDARD
+        }
     }
 }
 
 impl Default for ConfigCheckBudget {
     fn default() -> Self {
-        Self { time: ConfigCheckLimits::STANDARD.wall, memory: ConfigCheckLimits::STANDARD.memory_bytes }
+        Self {
+            time: ConfigCheckLimits::STANDARD.wall,
+            memory: ConfigCheckLimits::STANDARD.memory_bytes,
+        }
     }
 }

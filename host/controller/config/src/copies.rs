@@ -39,7 +39,11 @@ pub(crate) struct LoadedLibrary {
 
 impl LoadedLibrary {
     pub(crate) fn from_bundled(library: &'static BundledLibrary) -> Self {
-        Self { raw: library.object().clone(), spec: library.spec().clone(), original: Some(library) }
+        Self {
+            raw: library.object().clone(),
+            spec: library.spec().clone(),
+            original: Some(library),
+        }
     }
 
     /// Returns what to load for a library's object.
@@ -56,15 +60,26 @@ impl LoadedLibrary {
         let annotations = library.metadata.annotations.unwrap_or_default();
         if let Some((name, release)) = annotations.get(COPY_OF).and_then(|value| value.split_once('@')) {
             return match BundledLibrary::find(name) {
-                Some(original) if release == RELEASE => Ok(Self { raw, spec, original: Some(original) }),
+                Some(original) if release == RELEASE => Ok(Self {
+                    raw,
+                    spec,
+                    original: Some(original),
+                }),
                 _ => Err(outdated_copy(&raw, &format!("release {release}"))),
             };
         }
 
         if annotations.contains_key(EDITION) || has_private_snippets(&raw.name, &spec) {
-            return Err(outdated_copy(&raw, "another release, or without the annotation of an export"));
+            return Err(outdated_copy(
+                &raw,
+                "another release, or without the annotation of an export",
+            ));
         }
-        Ok(Self { raw, spec, original: None })
+        Ok(Self {
+            raw,
+            spec,
+            original: None,
+        })
     }
 
     /// Returns whether this library meets a requirement of that name.
@@ -116,7 +131,9 @@ fn find_unedited(name: &str, spec: &HAProxyTemplateLibrarySpec) -> Option<&'stat
         return BundledLibrary::find(original);
     }
 
-    BUNDLED_LIBRARIES.iter().find(|bundled| name.ends_with(bundled.name) && content_digest(bundled.spec()) == digest)
+    BUNDLED_LIBRARIES
+        .iter()
+        .find(|bundled| name.ends_with(bundled.name) && content_digest(bundled.spec()) == digest)
 }
 
 /// Returns a digest that does not depend on how Helm or the API server have stored the library.

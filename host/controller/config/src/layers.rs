@@ -28,7 +28,11 @@ pub(crate) struct LayerGroup {
 
 impl Layers {
     pub(crate) fn add_library(&mut self, LoadedLibrary { raw, spec, original }: &LoadedLibrary) {
-        let group = if original.is_some() { &mut self.bundled } else { &mut self.own };
+        let group = if original.is_some() {
+            &mut self.bundled
+        } else {
+            &mut self.own
+        };
         group.add(raw, &spec.extra_context);
         group.schemas.extend(spec.extra_context_schema.clone());
     }
@@ -48,7 +52,10 @@ impl LayerGroup {
 
     /// Returns the last layer that has a value at `path`, and that value.
     pub(crate) fn last_with(&self, path: &[Step]) -> Option<(&Arc<RawObject>, Value)> {
-        self.objects.iter().rev().find_map(|raw| Some((raw, value_at(raw, path)?)))
+        self.objects
+            .iter()
+            .rev()
+            .find_map(|raw| Some((raw, value_at(raw, path)?)))
     }
 }
 
@@ -62,5 +69,7 @@ pub(crate) fn value_at(raw: &RawObject, path: &[Step]) -> Option<Value> {
 }
 
 pub(crate) fn setting_path(name: &str) -> Vec<Step> {
-    ["spec", "extraContext", name].map(|field| Step::Field(field.to_owned())).into()
+    ["spec", "extraContext", name]
+        .map(|field| Step::Field(field.to_owned()))
+        .into()
 }

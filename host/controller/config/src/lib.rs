@@ -116,7 +116,9 @@ pub fn decode_errors<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) 
             kind => {
                 let message = format!("`{kind}` is not a kind of {}", haptic_api::GROUP);
                 let known: Vec<_> = USER_KINDS.into_iter().chain(library_kinds()).collect();
-                Err(vec![invalid_config(object, message).hint(format!("use one of {}", known.join(", ")))])
+                Err(vec![
+                    invalid_config(object, message).hint(format!("use one of {}", known.join(", "))),
+                ])
             }
         };
         findings.extend(decoded.err().into_iter().flatten());
@@ -128,8 +130,12 @@ pub fn decode_errors<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) 
 /// Returns the kinds of haptic's API group that the bundled libraries watch. Their templates validate the objects.
 fn library_kinds() -> impl Iterator<Item = &'static str> {
     let is_own = |version: &str| version.split('/').next() == Some(haptic_api::GROUP);
-    let watched = BUNDLED_LIBRARIES.iter().flat_map(|library| library.spec().watched_resources.values());
-    watched.filter(move |resource| resource.versions().any(is_own)).filter_map(|resource| resource.kind.as_deref())
+    let watched = BUNDLED_LIBRARIES
+        .iter()
+        .flat_map(|library| library.spec().watched_resources.values());
+    watched
+        .filter(move |resource| resource.versions().any(is_own))
+        .filter_map(|resource| resource.kind.as_deref())
 }
 
 /// The kinds of a configuration. haptic writes the published kinds itself.
@@ -153,7 +159,12 @@ impl ConfigObjects {
         selected.references = selected.plugins.iter().flat_map(|plugin| references(plugin)).collect();
         let references = &selected.references;
         selected.attached.retain(|object| references.contains(&object.key()));
-        for kind in [&mut selected.configs, &mut selected.libraries, &mut selected.plugins, &mut selected.attached] {
+        for kind in [
+            &mut selected.configs,
+            &mut selected.libraries,
+            &mut selected.plugins,
+            &mut selected.attached,
+        ] {
             kind.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
         }
         selected
@@ -161,11 +172,17 @@ impl ConfigObjects {
 
     /// Returns whether both sets hold the same objects, in which case no reload is needed.
     pub fn is_same(&self, other: &Self) -> bool {
-        self.all().map(|object| object.serial()).eq(other.all().map(|object| object.serial()))
+        self.all()
+            .map(|object| object.serial())
+            .eq(other.all().map(|object| object.serial()))
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Arc<RawObject>> {
-        self.configs.iter().chain(&self.libraries).chain(&self.plugins).chain(&self.attached)
+        self.configs
+            .iter()
+            .chain(&self.libraries)
+            .chain(&self.plugins)
+            .chain(&self.attached)
     }
 
     /// Returns whether `change` can affect the configuration.
@@ -179,7 +196,10 @@ impl ConfigObjects {
 
     /// Returns the display name.
     pub fn name(&self) -> Arc<str> {
-        self.configs.first().map_or_else(|| "the configuration".into(), |config| config.reference().to_string().into())
+        self.configs.first().map_or_else(
+            || "the configuration".into(),
+            |config| config.reference().to_string().into(),
+        )
     }
 
     /// Decodes and merges the objects.
@@ -195,11 +215,13 @@ impl ConfigObjects {
             }
             [one] => one,
             [_, second, ..] => {
-                let finding =
-                    Finding::error(FindingCode::ConfigInvalid, "there is more than one HAProxyTemplateConfig")
-                        .about(Some(second.reference()))
-                        .at(second.source.file.clone(), second.source.line, 0)
-                        .hint("keep only one in the manifest directories");
+                let finding = Finding::error(
+                    FindingCode::ConfigInvalid,
+                    "there is more than one HAProxyTemplateConfig",
+                )
+                .about(Some(second.reference()))
+                .at(second.source.file.clone(), second.source.line, 0)
+                .hint("keep only one in the manifest directories");
                 return Err(vec![finding]);
             }
         };
@@ -232,7 +254,12 @@ impl ConfigObjects {
         let mut warnings = self.unused_libraries(&config);
         let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
-        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
+        Ok(Candidate {
+            required_plugins,
+            attached: self.attached.clone(),
+            warnings,
+            ..candidate
+        })
     }
 
     /// Reports the user's libraries that the configuration does not name. Copies of bundled ones may be for reference.
@@ -246,10 +273,20 @@ impl ConfigObjects {
                 library,
                 "the library has no effect, because the configuration does not name it".to_owned(),
             );
-            let hint = format!("add `{{name: {}}}` to spec.libraryRefs, or remove the library", library.name);
-            Finding { severity: haptic_model::Severity::Warning, ..finding.hint(hint) }
+            let hint = format!(
+                "add `{{name: {}}}` to spec.libraryRefs, or remove the library",
+                library.name
+            );
+            Finding {
+                severity: haptic_model::Severity::Warning,
+                ..finding.hint(hint)
+            }
         };
-        self.libraries.iter().filter(|library| !is_used(&library.name)).map(warning).collect()
+        self.libraries
+            .iter()
+            .filter(|library| !is_used(&library.name))
+            .map(warning)
+            .collect()
     }
 
     fn resolve_library(&self, reference: &LibraryRef, config: &RawObject) -> Result<LoadedLibrary, Vec<Finding>> {
@@ -267,7 +304,9 @@ impl ConfigObjects {
                     None if reference.bundled => format!("use a bundled library: {}", BundledLibrary::names()),
                     None => "add its manifest, or fix libraryRefs".to_owned(),
                 };
-                return Err(vec![invalid_config(config, format!("the library `{name}` is missing")).hint(hint)]);
+                return Err(vec![
+                    invalid_config(config, format!("the library `{name}` is missing")).hint(hint),
+                ]);
             }
         };
 
@@ -302,8 +341,16 @@ impl ConfigObjects {
                     if is_only_audit(config, &reference.name) && decoded.spec.request.is_none() {
                         decoded.spec.failure_policy = haptic_api::FailurePolicy::Ignore;
                     }
-                    let directory = plugin.source.file.rsplit_once('/').map_or(".", |(directory, _)| directory);
-                    plugins.push(NamedPlugin { plugin: decoded, directory: directory.into(), raw: plugin.clone() });
+                    let directory = plugin
+                        .source
+                        .file
+                        .rsplit_once('/')
+                        .map_or(".", |(directory, _)| directory);
+                    plugins.push(NamedPlugin {
+                        plugin: decoded,
+                        directory: directory.into(),
+                        raw: plugin.clone(),
+                    });
                 }
             }
         }
@@ -318,7 +365,9 @@ fn check_edition(raw: &RawObject, config: &HAProxyTemplateConfig) -> Option<Find
     }
 
     let error = FieldError {
-        path: ["spec", "templating", "libraryEdition"].map(|field| Step::Field(field.to_owned())).into(),
+        path: ["spec", "templating", "libraryEdition"]
+            .map(|field| Step::Field(field.to_owned()))
+            .into(),
         message: "spec.templating.libraryEdition names libraries that this release does not have".to_owned(),
         hint: Some("remove the field, and see `haptic docs templates#private-snippets` for your overrides".to_owned()),
     };
@@ -327,14 +376,23 @@ fn check_edition(raw: &RawObject, config: &HAProxyTemplateConfig) -> Option<Find
 
 /// Returns whether a plugin is a validator, and has the mode `Audit` in each of its entries.
 fn is_only_audit(config: &HAProxyTemplateConfig, plugin: &str) -> bool {
-    let mut entries = config.spec.validators.iter().filter(|validator| validator.plugin == plugin).peekable();
+    let mut entries = config
+        .spec
+        .validators
+        .iter()
+        .filter(|validator| validator.plugin == plugin)
+        .peekable();
     entries.peek().is_some() && entries.all(|validator| validator.mode == haptic_api::ValidatorMode::Audit)
 }
 
 /// Returns the objects that a plugin references. It reads the raw manifest, so it also works if decoding fails.
 pub fn references(plugin: &RawObject) -> Vec<RawKey> {
     let value = plugin.value();
-    let data = value.pointer("/spec/request/data").and_then(|files| files.as_array()).into_iter().flatten();
+    let data = value
+        .pointer("/spec/request/data")
+        .and_then(|files| files.as_array())
+        .into_iter()
+        .flatten();
     let sources = value.pointer("/spec/module").into_iter().chain(data);
     let key = |kind: &str, name: Option<&serde_json::Value>| {
         Some(RawKey {
@@ -355,11 +413,9 @@ pub fn references(plugin: &RawObject) -> Vec<RawKey> {
 }
 
 fn invalid_config(raw: &RawObject, message: String) -> Finding {
-    Finding::error(FindingCode::ConfigInvalid, message).about(Some(raw.reference())).at(
-        raw.source.file.clone(),
-        raw.source.line,
-        0,
-    )
+    Finding::error(FindingCode::ConfigInvalid, message)
+        .about(Some(raw.reference()))
+        .at(raw.source.file.clone(), raw.source.line, 0)
 }
 
 // === impl Candidate ===
@@ -399,7 +455,11 @@ impl Candidate {
                 Err(decode_errors) => findings.extend(decode_errors),
             }
         }
-        if findings.is_empty() { Ok(resources) } else { Err(findings) }
+        if findings.is_empty() {
+            Ok(resources)
+        } else {
+            Err(findings)
+        }
     }
 }
 

@@ -22,7 +22,10 @@ fn manifest(kind: &str, name: &str, spec: Value) -> Value {
 
 fn load(names: &str, objects: &[Value], mut spec: Value) -> Result<Candidate, Vec<Finding>> {
     let is_bundled = |name: &str| objects.iter().all(|object| object["metadata"]["name"] != name);
-    spec["libraryRefs"] = names.split(' ').map(|name| json!({ "name": name, "bundled": is_bundled(name) })).collect();
+    spec["libraryRefs"] = names
+        .split(' ')
+        .map(|name| json!({ "name": name, "bundled": is_bundled(name) }))
+        .collect();
     let config = manifest("HAProxyTemplateConfig", "test", spec);
     ConfigObjects::select(objects.iter().chain([&config]).map(raw)).candidate()
 }
@@ -33,8 +36,12 @@ fn snippet(name: &str, text: &str) -> Value {
 
 /// Returns the only error of a configuration, with its hint.
 fn error(names: &str, objects: &[Value], spec: Value) -> String {
-    let findings = load(names, objects, spec).map(|candidate| candidate.warnings).unwrap_err();
-    let [finding] = &findings[..] else { panic!("{findings:#?}") };
+    let findings = load(names, objects, spec)
+        .map(|candidate| candidate.warnings)
+        .unwrap_err();
+    let [finding] = &findings[..] else {
+        panic!("{findings:#?}")
+    };
     finding.to_string()
 }
 
@@ -44,7 +51,11 @@ fn every_library_of_the_chart_is_bundled() {
     assert_eq!(std::fs::read_dir(directory).unwrap().count(), BUNDLED_LIBRARIES.len());
     for library in &BUNDLED_LIBRARIES {
         assert_eq!(&*library.object().name, library.name);
-        assert!(!library.text().contains("find_templates"), "{} searches other templates", library.name);
+        assert!(
+            !library.text().contains("find_templates"),
+            "{} searches other templates",
+            library.name
+        );
     }
 }
 
@@ -54,17 +65,31 @@ fn requirements_load_once_and_before_their_library() {
     for (listed, loaded) in [
         ("base ingress", "base ingress".to_owned()),
         ("base annotations", format!("base {parts}")),
-        ("base ingress-nginx haproxytech", format!("base {parts} ingress-nginx haproxytech")),
-        ("base annotations haproxy-ingress", format!("base {parts} haproxy-ingress")),
+        (
+            "base ingress-nginx haproxytech",
+            format!("base {parts} ingress-nginx haproxytech"),
+        ),
+        (
+            "base annotations haproxy-ingress",
+            format!("base {parts} haproxy-ingress"),
+        ),
         ("ingress-nginx", format!("base ssl {parts} ingress-nginx builtin:nginx")),
-        ("haproxytech gateway", format!("base ssl {parts} haproxytech gateway-listeners gateway-routes gateway")),
+        (
+            "haproxytech gateway",
+            format!("base ssl {parts} haproxytech gateway-listeners gateway-routes gateway"),
+        ),
     ] {
-        let listed: Vec<_> =
-            listed.split(' ').map(|name| LoadedLibrary::from_bundled(BundledLibrary::find(name).unwrap())).collect();
+        let listed: Vec<_> = listed
+            .split(' ')
+            .map(|name| LoadedLibrary::from_bundled(BundledLibrary::find(name).unwrap()))
+            .collect();
         let dependencies = Dependencies::new(&HAProxyTemplateConfigSpec::default(), &listed);
         let libraries = dependencies.libraries(&listed).unwrap();
         let plugins = dependencies.plugins(&libraries, &[]);
-        let objects = libraries.iter().map(|library| &library.raw).chain(plugins.iter().map(|plugin| &plugin.raw));
+        let objects = libraries
+            .iter()
+            .map(|library| &library.raw)
+            .chain(plugins.iter().map(|plugin| &plugin.raw));
         assert_eq!(objects.map(|raw| &*raw.name).collect::<Vec<_>>().join(" "), loaded);
     }
 }
@@ -79,7 +104,12 @@ fn an_own_main_template_keeps_the_snippets_of_required_libraries() {
 #[test]
 fn an_unknown_requirement_is_an_error() {
     let spec = json!({ "revision": "1", "requires": { "libraries": ["ingres"] } });
-    let findings = load("base mine", &[manifest("HAProxyTemplateLibrary", "mine", spec)], json!({})).unwrap_err();
+    let findings = load(
+        "base mine",
+        &[manifest("HAProxyTemplateLibrary", "mine", spec)],
+        json!({}),
+    )
+    .unwrap_err();
     assert!(findings[0].message.contains("`ingres`"), "{findings:?}");
 }
 
@@ -98,23 +128,41 @@ fn every_library_but_service_servers_needs_haproxy_3_2() {
         let candidate = load(name, &[], json!({})).unwrap();
         assert_eq!(candidate.check_haproxy_version(MinorVersion::new(3, 2)), Ok(()));
         let findings = candidate.check_haproxy_version(MinorVersion::new(3, 0)).unwrap_err();
-        assert!(findings[0].message.contains("needs HAProxy 3.2"), "{name}: {findings:?}");
+        assert!(
+            findings[0].message.contains("needs HAProxy 3.2"),
+            "{name}: {findings:?}"
+        );
     }
 
-    let own = load("service-servers", &[], json!({ "haproxyConfig": { "template": "global" } })).unwrap();
+    let own = load(
+        "service-servers",
+        &[],
+        json!({ "haproxyConfig": { "template": "global" } }),
+    )
+    .unwrap();
     assert_eq!(own.min_haproxy(), None);
 }
 
 #[test]
 fn a_value_of_the_wrong_type_is_an_error_whoever_reads_or_declares_it() {
-    let schemas = BUNDLED_LIBRARIES.iter().flat_map(|library| &library.spec().extra_context_schema);
+    let schemas = BUNDLED_LIBRARIES
+        .iter()
+        .flat_map(|library| &library.spec().extra_context_schema);
     for (name, schema) in schemas {
-        let wrong = if schema["type"] == "boolean" { json!("true") } else { json!(1.5) };
+        let wrong = if schema["type"] == "boolean" {
+            json!("true")
+        } else {
+            json!(1.5)
+        };
         let own = json!({ "revision": "1", "extraContextSchema": { name: {} } });
         let mut spec = snippet("frontend/40-mine", &format!("{{% if {name} %}}{{% endif %}}"));
         spec["extraContext"] = json!({ name: wrong });
 
-        let message = error(&format!("{ALL} mine"), &[manifest("HAProxyTemplateLibrary", "mine", own)], spec);
+        let message = error(
+            &format!("{ALL} mine"),
+            &[manifest("HAProxyTemplateLibrary", "mine", own)],
+            spec,
+        );
         assert!(message.contains(&format!("spec.extraContext.{name} ")), "{message}");
     }
 }
@@ -123,15 +171,30 @@ fn a_value_of_the_wrong_type_is_an_error_whoever_reads_or_declares_it() {
 fn lines_that_break_beside_an_spoe_filter_are_errors() {
     let frontend = "frontend a\n{{ hook('frontend') }}\n";
     for (cause, spec) in [
-        ("default-path", snippet("sections/mine", "global\n  default-path  config")),
-        ("compression algo", snippet("frontends/mine", &format!("{frontend}compression algo gzip"))),
-        ("cache-use", snippet("frontends/mine", &format!("{frontend}http-request cache-use a"))),
+        (
+            "default-path",
+            snippet("sections/mine", "global\n  default-path  config"),
+        ),
+        (
+            "compression algo",
+            snippet("frontends/mine", &format!("{frontend}compression algo gzip")),
+        ),
+        (
+            "cache-use",
+            snippet("frontends/mine", &format!("{frontend}http-request cache-use a")),
+        ),
     ] {
         assert!(error("annotations", &[], spec.clone()).contains(cause), "{cause}");
-        assert!(load("ingress", &[], spec).is_ok(), "{cause}: this library has no filter");
+        assert!(
+            load("ingress", &[], spec).is_ok(),
+            "{cause}: this library has no filter"
+        );
     }
 
-    let mut in_a_backend = snippet("frontends/mine", &format!("{frontend}backend b\nhttp-request cache-use a"));
+    let mut in_a_backend = snippet(
+        "frontends/mine",
+        &format!("{frontend}backend b\nhttp-request cache-use a"),
+    );
     in_a_backend["templateSnippets"]["route-backend/cache"] = json!({ "template": "http-request cache-use a" });
     for spec in [
         in_a_backend,

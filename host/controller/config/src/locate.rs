@@ -26,20 +26,35 @@ struct TemplateSource {
 
 impl TemplateSources {
     pub(crate) fn add(&mut self, template: Arc<str>, raw: &Arc<RawObject>, path: Vec<Step>) {
-        self.0.insert(template, Arc::new(TemplateSource { raw: raw.clone(), path, first_line: OnceLock::new() }));
+        self.0.insert(
+            template,
+            Arc::new(TemplateSource {
+                raw: raw.clone(),
+                path,
+                first_line: OnceLock::new(),
+            }),
+        );
     }
 
     /// Returns the object that defines a template, and the path of the template's text in it.
     pub(crate) fn origin(&self, template: &Template) -> Option<(&Arc<RawObject>, &[Step])> {
-        self.0.get(&template.name).map(|source| (&source.raw, source.path.as_slice()))
+        self.0
+            .get(&template.name)
+            .map(|source| (&source.raw, source.path.as_slice()))
     }
 
     /// Rewrites a finding's template location as a manifest location. The template name moves into the message.
     #[must_use]
     pub fn in_manifest(&self, mut finding: Finding) -> Finding {
-        let Some(location) = &finding.location else { return finding };
-        let Some(place) = self.0.get(&location.file) else { return finding };
-        let source = self.place(&location.file, location.line).unwrap_or_else(|| place.raw.source.clone());
+        let Some(location) = &finding.location else {
+            return finding;
+        };
+        let Some(place) = self.0.get(&location.file) else {
+            return finding;
+        };
+        let source = self
+            .place(&location.file, location.line)
+            .unwrap_or_else(|| place.raw.source.clone());
         finding.message = match location.line {
             0 => format!("{}: {}", location.file, finding.message),
             line => format!("{}, line {line}: {}", location.file, finding.message),
@@ -52,10 +67,18 @@ impl TemplateSources {
     pub fn place(&self, template: &str, line: u32) -> Option<SourceLocation> {
         let place = self.0.get(template)?;
         if let Some(file) = haptic_store::template_file(&place.raw, &place.path) {
-            return Some(SourceLocation { file, line: line.max(1), column: 0 });
+            return Some(SourceLocation {
+                file,
+                line: line.max(1),
+                column: 0,
+            });
         }
         let first = Some(place.first_line()).filter(|first| *first > 0)?;
-        Some(SourceLocation { file: place.raw.source.file.clone(), line: first + line.saturating_sub(1), column: 0 })
+        Some(SourceLocation {
+            file: place.raw.source.file.clone(),
+            line: first + line.saturating_sub(1),
+            column: 0,
+        })
     }
 
     #[must_use]
@@ -84,6 +107,10 @@ impl TemplateSource {
         let text = manifest.text.lines().nth(index)?;
         let value = text.split_once(':').map_or("", |(_, value)| value.trim_start());
         // A block scalar begins on the line after its indicator.
-        Some(if value.starts_with(['|', '>']) { field.line + 1 } else { field.line })
+        Some(if value.starts_with(['|', '>']) {
+            field.line + 1
+        } else {
+            field.line
+        })
     }
 }

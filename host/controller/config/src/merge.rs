@@ -52,12 +52,14 @@ fn invalid_settings(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Fi
             "deployment.deploymentTimeout is 0, so every deployment would time out",
             "set a longer timeout",
         )),
-        gate.timeout
-            .get()
-            .is_zero()
-            .then_some(("renderGate.timeout is 0, so every check would time out", "set a longer timeout")),
-        (gate.memory.get() < MIN_CHECK_MEMORY)
-            .then_some(("renderGate.memory is less than HAProxy needs to start", "set it to 64Mi or more")),
+        gate.timeout.get().is_zero().then_some((
+            "renderGate.timeout is 0, so every check would time out",
+            "set a longer timeout",
+        )),
+        (gate.memory.get() < MIN_CHECK_MEMORY).then_some((
+            "renderGate.memory is less than HAProxy needs to start",
+            "set it to 64Mi or more",
+        )),
     ];
     let finding = |(message, hint): (&str, &str)| {
         Finding::error(FindingCode::ConfigInvalid, format!("spec.{message}"))
@@ -90,7 +92,9 @@ pub(crate) fn candidate(
         layers.push(Arc::clone(&raw));
         let layer = Layer::from_raw(&raw);
         merged.findings.extend(
-            settings::check_schemas(&spec.extra_context_schema).into_iter().map(|error| config_error(&raw, error)),
+            settings::check_schemas(&spec.extra_context_schema)
+                .into_iter()
+                .map(|error| config_error(&raw, error)),
         );
         merged.config(&layer, spec.haproxy_config);
         merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
@@ -106,7 +110,11 @@ pub(crate) fn candidate(
         return Err(invalid_settings);
     }
     let http_sources = HttpSources::new(&spec.http_sources).map_err(|(index, message)| {
-        let path = vec![Step::Field("spec".to_owned()), Step::Field("httpSources".to_owned()), Step::Item(index)];
+        let path = vec![
+            Step::Field("spec".to_owned()),
+            Step::Field("httpSources".to_owned()),
+            Step::Item(index),
+        ];
         let message = format!("spec.httpSources[{index}].{message}");
         let hint = Some("correct the entry".to_owned());
         vec![config_error(raw, FieldError { path, message, hint })]
@@ -117,7 +125,10 @@ pub(crate) fn candidate(
     merged.files(&layer, spec.maps, spec.files);
     merged.watched.extend(spec.watched_resources);
     merged.owned.extend(spec.owned_resources);
-    merged.files.extend(spec.haproxy_pod.map(|declared| pod::declarations_file(&layer.name, declared)));
+    merged.files.extend(
+        spec.haproxy_pod
+            .map(|declared| pod::declarations_file(&layer.name, declared)),
+    );
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
@@ -128,7 +139,10 @@ pub(crate) fn candidate(
         settings::normalize(schemas, &mut merged.extra_context);
         for error in settings::check(schemas, &merged.extra_context) {
             // The last layer that has the value is the one to correct.
-            let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());
+            let layer = layers
+                .iter()
+                .chain([raw])
+                .rfind(|layer| value_at(layer, &error.path).is_some());
             merged.findings.push(config_error(layer.unwrap_or(raw), error));
         }
     }
@@ -201,7 +215,10 @@ pub(crate) fn candidate(
             ingress_status: spec.controller.ingress_status,
             address_lists,
             pod_selector: haptic_util::join(
-                spec.pod_selector.match_labels.iter().map(|(label, value)| format!("{label}={value}")),
+                spec.pod_selector
+                    .match_labels
+                    .iter()
+                    .map(|(label, value)| format!("{label}={value}")),
                 ",",
             ),
         }),
@@ -232,7 +249,10 @@ pub fn merge_values(into: &mut Map<String, Value>, from: Map<String, Value>) {
 
 impl<'a> Layer<'a> {
     fn from_raw(raw: &'a Arc<RawObject>) -> Self {
-        Self { raw, name: raw.reference().to_string().into() }
+        Self {
+            raw,
+            name: raw.reference().to_string().into(),
+        }
     }
 
     /// Registers and returns a template. `path` leads from `spec` to the field that holds the text.
@@ -242,7 +262,10 @@ impl<'a> Layer<'a> {
         steps.extend(path.iter().map(|step| Step::Field((*step).to_owned())));
         steps.push(Step::Field("template".to_owned()));
         sources.add(name.clone(), self.raw, steps);
-        Template { name, source: text.into() }
+        Template {
+            name,
+            source: text.into(),
+        }
     }
 }
 
@@ -251,12 +274,16 @@ impl<'a> Layer<'a> {
 impl Merged {
     /// Checks the names of the user's settings and templates. Records the errors, and returns the warnings.
     fn check_names(&mut self, layers: &Layers) -> Vec<Finding> {
-        let plain = self
-            .config
-            .iter()
-            .chain([&self.snippets, &self.certificates, &self.crt_lists].into_iter().flat_map(BTreeMap::values));
+        let plain = self.config.iter().chain(
+            [&self.snippets, &self.certificates, &self.crt_lists]
+                .into_iter()
+                .flat_map(BTreeMap::values),
+        );
         let maps = self.maps.values().map(|map| &map.template);
-        let templates: Vec<_> = plain.chain(maps).chain(self.files.values().map(|file| &file.template)).collect();
+        let templates: Vec<_> = plain
+            .chain(maps)
+            .chain(self.files.values().map(|file| &file.template))
+            .collect();
         let uses = Uses::new(layers, &templates, &self.sources);
 
         let findings = [
@@ -265,8 +292,10 @@ impl Merged {
             uses.unused_snippets(&self.snippets),
             uses.retired_files(&self.files),
         ];
-        let (errors, warnings): (Vec<_>, Vec<_>) =
-            findings.into_iter().flatten().partition(|finding| finding.severity == Severity::Error);
+        let (errors, warnings): (Vec<_>, Vec<_>) = findings
+            .into_iter()
+            .flatten()
+            .partition(|finding| finding.severity == Severity::Error);
         self.findings.extend(errors);
         warnings
     }
@@ -317,13 +346,27 @@ impl Merged {
         for (name, map) in maps {
             let label = format!("map {name}");
             let template = layer.template(map.template, &label, &["maps", &name], &mut self.sources);
-            self.maps.insert(name, MapTemplate { template, ordered: map.ordered, sensitive: map.sensitive });
+            self.maps.insert(
+                name,
+                MapTemplate {
+                    template,
+                    ordered: map.ordered,
+                    sensitive: map.sensitive,
+                },
+            );
         }
         for (name, file) in files {
             let label = format!("file {name}");
             let template = layer.template(file.template, &label, &["files", &name], &mut self.sources);
             let reload_on_change = file.reload_on_change.unwrap_or(true);
-            self.files.insert(name, FileTemplate { template, reload_on_change, sensitive: file.sensitive });
+            self.files.insert(
+                name,
+                FileTemplate {
+                    template,
+                    reload_on_change,
+                    sensitive: file.sensitive,
+                },
+            );
         }
     }
 
@@ -345,7 +388,10 @@ impl Merged {
                     merge_values(&mut known.extra_context, test.extra_context);
                 }
                 Some((first, _)) => {
-                    let message = format!("the validation test `{name}` is defined in both {first} and {}", layer.name);
+                    let message = format!(
+                        "the validation test `{name}` is defined in both {first} and {}",
+                        layer.name
+                    );
                     let finding = Finding::error(FindingCode::ConfigInvalid, message)
                         .about(Some(layer.raw.reference()))
                         .at(layer.raw.source.file.clone(), layer.raw.source.line, 0)

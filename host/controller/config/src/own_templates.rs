@@ -32,13 +32,36 @@ macro_rules! templates_in {
             .haproxy_config
             .iter()
             .map(|main| (TemplateKind::Main, "", &*main.template))
-            .chain($spec.template_snippets.iter().map(|(name, own)| (TemplateKind::Snippet, &**name, &*own.template)))
-            .chain($spec.maps.iter().map(|(name, own)| (TemplateKind::Map, &**name, &*own.template)))
-            .chain($spec.files.iter().map(|(name, own)| (TemplateKind::File, &**name, &*own.template)))
             .chain(
-                $spec.ssl_certificates.iter().map(|(name, own)| (TemplateKind::Certificate, &**name, &*own.template)),
+                $spec
+                    .template_snippets
+                    .iter()
+                    .map(|(name, own)| (TemplateKind::Snippet, &**name, &*own.template)),
             )
-            .chain($spec.crt_lists.iter().map(|(name, own)| (TemplateKind::CrtList, &**name, &*own.template)))
+            .chain(
+                $spec
+                    .maps
+                    .iter()
+                    .map(|(name, own)| (TemplateKind::Map, &**name, &*own.template)),
+            )
+            .chain(
+                $spec
+                    .files
+                    .iter()
+                    .map(|(name, own)| (TemplateKind::File, &**name, &*own.template)),
+            )
+            .chain(
+                $spec
+                    .ssl_certificates
+                    .iter()
+                    .map(|(name, own)| (TemplateKind::Certificate, &**name, &*own.template)),
+            )
+            .chain(
+                $spec
+                    .crt_lists
+                    .iter()
+                    .map(|(name, own)| (TemplateKind::CrtList, &**name, &*own.template)),
+            )
     };
 }
 
@@ -58,7 +81,13 @@ pub(crate) fn list<'a>(
 
 impl<'a> OwnTemplate<'a> {
     fn new(raw: &'a RawObject, (kind, name, text): (TemplateKind, &'a str, &'a str)) -> Self {
-        Self { raw, kind, name, text, usage: Usage::scan(text) }
+        Self {
+            raw,
+            kind,
+            name,
+            text,
+            usage: Usage::scan(text),
+        }
     }
 
     /// Returns the path of the template in its object.
@@ -76,7 +105,10 @@ impl<'a> OwnTemplate<'a> {
 
     /// Returns the hook that renders this template, if it is a snippet in one.
     pub(crate) fn hook(&self) -> Option<&'a str> {
-        let (hook, _) = self.name.split_once('/').filter(|_| self.kind == TemplateKind::Snippet)?;
+        let (hook, _) = self
+            .name
+            .split_once('/')
+            .filter(|_| self.kind == TemplateKind::Snippet)?;
         Some(hook)
     }
 }

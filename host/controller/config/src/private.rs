@@ -40,26 +40,68 @@ const RETIRED_NAMES: &str = include_str!("private/retired.txt");
 /// What to use instead of a private template, by the start of its name. The first match applies.
 const ALTERNATIVES: [(&[&str], &str); 15] = [
     (
-        &["ingress-annotations", "ingress-backend", "ingress-policy", "ingress-protocol", "backend", "gateway-backend"],
+        &[
+            "ingress-annotations",
+            "ingress-backend",
+            "ingress-policy",
+            "ingress-protocol",
+            "backend",
+            "gateway-backend",
+        ],
         "the hook `route-backend`, or the setting default_annotations",
     ),
     (&["ingress-unhandled"], "the hook `handled-annotations`"),
-    (&["access-log", "frontend/00-access-log", "log-macros"], "the setting access_log"),
-    (&["gateway-http-frontend"], "the hook `frontend-gateway`, or the setting bind_options"),
-    (&["frontends/50-https"], "the hook `frontend-https`, or the setting bind_options"),
-    (&["http/", "haptic-http/"], "the hook `frontend-http`, or the setting bind_options"),
     (
-        &["frontends/70-tcp", "tls-passthrough", "gateway-tcp-frontend", "gateway-tls-frontend"],
+        &["access-log", "frontend/00-access-log", "log-macros"],
+        "the setting access_log",
+    ),
+    (
+        &["gateway-http-frontend"],
+        "the hook `frontend-gateway`, or the setting bind_options",
+    ),
+    (
+        &["frontends/50-https"],
+        "the hook `frontend-https`, or the setting bind_options",
+    ),
+    (
+        &["http/", "haptic-http/"],
+        "the hook `frontend-http`, or the setting bind_options",
+    ),
+    (
+        &[
+            "frontends/70-tcp",
+            "tls-passthrough",
+            "gateway-tcp-frontend",
+            "gateway-tls-frontend",
+        ],
         "the hook `frontend-tcp`, or the setting bind_options",
     ),
-    (&["frontend/50-routing"], "the hook `routing-path`, or a rule that sets txn.backend in the hook `routed`"),
-    (&["routed/20-https-redirect", "routed/30-hsts"], "the settings https_redirect and hsts, or the hook `routed`"),
-    (&["frontend/10-forwarded", "frontend/00-identify"], "the setting trusted_proxy_headers, or the hook `frontend`"),
-    (&["frontend-macros", "routing-listeners"], "the result of `hook(\"frontend\")` as it is"),
+    (
+        &["frontend/50-routing"],
+        "the hook `routing-path`, or a rule that sets txn.backend in the hook `routed`",
+    ),
+    (
+        &["routed/20-https-redirect", "routed/30-hsts"],
+        "the settings https_redirect and hsts, or the hook `routed`",
+    ),
+    (
+        &["frontend/10-forwarded", "frontend/00-identify"],
+        "the setting trusted_proxy_headers, or the hook `frontend`",
+    ),
+    (
+        &["frontend-macros", "routing-listeners"],
+        "the result of `hook(\"frontend\")` as it is",
+    ),
     (&["connections"], "the snippet `haptic-connections`"),
     (&["route-declarations"], "its macros as they are, in the hook `units`"),
-    (&["ingress", "annotat", "gateway", "tcp-"], "declare_route and declare_backend in the hook `units`"),
-    (&["route-", "routing", "request-engine"], "the hook `routed` or `filters`, or a request plugin"),
+    (
+        &["ingress", "annotat", "gateway", "tcp-"],
+        "declare_route and declare_backend in the hook `units`",
+    ),
+    (
+        &["route-", "routing", "request-engine"],
+        "the hook `routed` or `filters`, or a request plugin",
+    ),
 ];
 
 /// What a user's templates may do with a bundled snippet.
@@ -108,8 +150,14 @@ pub(crate) fn check(libraries: &[LoadedLibrary], templates: &[OwnTemplate<'_>]) 
             continue;
         }
         for name in used_snippets(template) {
-            let is_own = templates.iter().any(|own| own.kind == TemplateKind::Snippet && own.name == name);
-            let error = if is_own { None } else { check_use(template, &name, &bundled) };
+            let is_own = templates
+                .iter()
+                .any(|own| own.kind == TemplateKind::Snippet && own.name == name);
+            let error = if is_own {
+                None
+            } else {
+                check_use(template, &name, &bundled)
+            };
             findings.extend(error.map(|error| config_error(template.raw, error)));
         }
     }
@@ -124,7 +172,9 @@ pub(crate) fn is_retired(name: &str) -> bool {
 /// Returns the next step for a user who has replaced or used this template.
 pub(crate) fn alternative(name: &str) -> String {
     let name = name.trim_start_matches('_');
-    let listed = ALTERNATIVES.iter().find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)));
+    let listed = ALTERNATIVES
+        .iter()
+        .find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)));
     let advice = match (listed, name.split_once('/')) {
         (Some((_, alternative)), _) => (*alternative).to_owned(),
         (None, Some((hook, _))) => format!("a setting, or another name in the hook `{hook}`"),
@@ -139,12 +189,18 @@ fn check_name(template: &OwnTemplate<'_>, bundled: &[&LoadedLibrary]) -> Option<
         TemplateKind::Snippet if Access::for_snippet(name) != Access::Replace => {
             ("snippet", find_owner(name, bundled)?)
         }
-        TemplateKind::File => ("file", *bundled.iter().find(|library| library.spec.files.contains_key(name))?),
+        TemplateKind::File => (
+            "file",
+            *bundled.iter().find(|library| library.spec.files.contains_key(name))?,
+        ),
         _ => return None,
     };
     Some(FieldError {
         path: template.path(),
-        message: format!("`{name}` would replace a private {noun} of the library {}", owner.raw.name),
+        message: format!(
+            "`{name}` would replace a private {noun} of the library {}",
+            owner.raw.name
+        ),
         hint: Some(format!("rename it if it is your own, or else {}", alternative(name))),
     })
 }
@@ -152,22 +208,37 @@ fn check_name(template: &OwnTemplate<'_>, bundled: &[&LoadedLibrary]) -> Option<
 fn check_use(template: &OwnTemplate<'_>, name: &str, bundled: &[&LoadedLibrary]) -> Option<FieldError> {
     let message = match find_owner(name, bundled) {
         Some(owner) if Access::for_snippet(name) == Access::Private => {
-            format!("this template uses `{name}`, which is a private snippet of the library {}", owner.raw.name)
+            format!(
+                "this template uses `{name}`, which is a private snippet of the library {}",
+                owner.raw.name
+            )
         }
         None if is_retired(name) => format!("this template uses `{name}`, which the bundled libraries no longer have"),
         _ => return None,
     };
-    Some(FieldError { path: template.path(), message, hint: Some(alternative(name)) })
+    Some(FieldError {
+        path: template.path(),
+        message,
+        hint: Some(alternative(name)),
+    })
 }
 
 fn find_owner<'a>(snippet: &str, bundled: &[&'a LoadedLibrary]) -> Option<&'a LoadedLibrary> {
-    bundled.iter().copied().find(|library| library.spec.template_snippets.contains_key(snippet))
+    bundled
+        .iter()
+        .copied()
+        .find(|library| library.spec.template_snippets.contains_key(snippet))
 }
 
 /// Returns the snippets that a template includes, imports or renders. For a computed name, that is its literal start
 /// followed by each string of the template.
 fn used_snippets(template: &OwnTemplate<'_>) -> BTreeSet<String> {
-    let Usage { snippets, computed_snippets, strings, .. } = &template.usage;
+    let Usage {
+        snippets,
+        computed_snippets,
+        strings,
+        ..
+    } = &template.usage;
     let mut names: BTreeSet<_> = snippets.iter().map(|name| (*name).to_owned()).collect();
     for start in computed_snippets {
         // A plain word such as `ingress` is more likely to be any other string.

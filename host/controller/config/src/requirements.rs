@@ -20,24 +20,34 @@ pub(crate) struct Dependencies {
 impl Dependencies {
     pub(crate) fn new(config: &HAProxyTemplateConfigSpec, listed: &[LoadedLibrary]) -> Self {
         let in_library = listed.iter().any(|library| library.spec.haproxy_config.is_some());
-        Self { has_main_template: in_library || config.haproxy_config.is_some() }
+        Self {
+            has_main_template: in_library || config.haproxy_config.is_some(),
+        }
     }
 
     /// Returns the listed libraries, each after the bundled ones that it needs and that are not listed.
     pub(crate) fn libraries(&self, listed: &[LoadedLibrary]) -> Result<Vec<LoadedLibrary>, Vec<Finding>> {
         let mut all = Vec::new();
-        listed.iter().try_for_each(|library| self.push(library.clone(), listed, &mut all))?;
+        listed
+            .iter()
+            .try_for_each(|library| self.push(library.clone(), listed, &mut all))?;
         Ok(all)
     }
 
     /// Returns the built-in plugins that the libraries need and that are not listed.
     pub(crate) fn plugins(&self, libraries: &[LoadedLibrary], listed: &[NamedPlugin]) -> Vec<NamedPlugin> {
-        let modules = listed.iter().filter_map(|named| named.plugin.spec.module.builtin.as_ref());
+        let modules = listed
+            .iter()
+            .filter_map(|named| named.plugin.spec.module.builtin.as_ref());
         let mut loaded: BTreeSet<_> = modules.map(|module| &module.name).collect();
         let mut plugins = Vec::new();
         for LoadedLibrary { raw, spec, .. } in libraries {
             let names = self.wanted(spec).flat_map(|(_, wanted)| &wanted.plugins);
-            plugins.extend(names.filter(|name| loaded.insert(name)).map(|name| builtin_plugin(name, Some(raw))));
+            plugins.extend(
+                names
+                    .filter(|name| loaded.insert(name))
+                    .map(|name| builtin_plugin(name, Some(raw))),
+            );
         }
         plugins
     }
@@ -78,9 +88,14 @@ impl Dependencies {
 
 fn missing(library: &RawObject, field: &str, name: &str) -> Finding {
     let error = FieldError {
-        path: ["spec", field, "libraries"].map(|field| Step::Field(field.to_owned())).into(),
+        path: ["spec", field, "libraries"]
+            .map(|field| Step::Field(field.to_owned()))
+            .into(),
         message: format!("spec.{field} names the library `{name}`, which is missing"),
-        hint: Some(format!("add it to libraryRefs, or use a bundled library: {}", BundledLibrary::names())),
+        hint: Some(format!(
+            "add it to libraryRefs, or use a bundled library: {}",
+            BundledLibrary::names()
+        )),
     };
     config_error(library, error)
 }
@@ -94,11 +109,22 @@ pub fn builtin_plugin(name: &str, library: Option<&RawObject>) -> NamedPlugin {
     let metadata = json!({ "name": format!("builtin:{name}") });
     let value =
         json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": metadata, "spec": spec });
-    let (namespace, source) = library
-        .map_or(("default", SourceLocation { file: "".into(), line: 0, column: 0 }), |raw| {
-            (&*raw.namespace, raw.source.clone())
-        });
+    let (namespace, source) = library.map_or(
+        (
+            "default",
+            SourceLocation {
+                file: "".into(),
+                line: 0,
+                column: 0,
+            },
+        ),
+        |raw| (&*raw.namespace, raw.source.clone()),
+    );
     let raw = RawObject::new(&value, namespace, source).expect("the manifest has a name");
     let plugin = serde_json::from_value(value).expect("the manifest is valid");
-    NamedPlugin { plugin, directory: ".".into(), raw: Arc::new(raw) }
+    NamedPlugin {
+        plugin,
+        directory: ".".into(),
+        raw: Arc::new(raw),
+    }
 }

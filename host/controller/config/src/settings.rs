@@ -72,14 +72,23 @@ impl Default for PipelineSettings {
 impl AddressList {
     /// A watch replaces a library's as a whole, and may be older than the field. It therefore inherits the list.
     pub(crate) fn from_watch((name, watch): (&String, &WatchedResource)) -> Option<Self> {
-        let libraries = BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("addressList:"));
+        let libraries = BUNDLED_LIBRARIES
+            .iter()
+            .filter(|library| library.text().contains("addressList:"));
         let mut bundled = libraries.flat_map(|library| library.spec().watched_resources.values());
         let group = |watch: &WatchedResource| Some(watch.versions().next()?.split_once('/')?.0.to_owned());
         let inherited =
             bundled.find(|resource| resource.resources == watch.resources && group(resource) == group(watch));
-        let list = watch.address_list.as_ref().or_else(|| inherited?.address_list.as_ref())?;
+        let list = watch
+            .address_list
+            .as_ref()
+            .or_else(|| inherited?.address_list.as_ref())?;
         let fields = list.split('.').map(str::to_owned).collect();
-        Some(Self { watch: name.clone(), resources: watch.resources.clone(), fields })
+        Some(Self {
+            watch: name.clone(),
+            resources: watch.resources.clone(),
+            fields,
+        })
     }
 }
 
@@ -87,6 +96,10 @@ impl AddressList {
 
 impl Default for Pacing {
     fn default() -> Self {
-        Self { reload_interval: Duration::from_secs(2), timeout: Duration::from_secs(90), max_parallel: 0 }
+        Self {
+            reload_interval: Duration::from_secs(2),
+            timeout: Duration::from_secs(90),
+            max_parallel: 0,
+        }
     }
 }

@@ -13,11 +13,16 @@ use crate::{copies::LoadedLibrary, own_templates::OwnTemplate};
 /// The library that adds the filter.
 const LIBRARY: &str = "route-access";
 /// The rules that need a filter, each with the start of its declaration.
-const FILTERED_RULES: [(&str, &str); 2] =
-    [("compression algo", "filter comp"), ("http-request cache-use", "filter cache")];
+const FILTERED_RULES: [(&str, &str); 2] = [
+    ("compression algo", "filter comp"),
+    ("http-request cache-use", "filter cache"),
+];
 
 pub(crate) fn check(libraries: &[LoadedLibrary], templates: &[OwnTemplate<'_>]) -> Vec<Finding> {
-    if !libraries.iter().any(|library| library.original.is_some_and(|original| original.name == LIBRARY)) {
+    if !libraries
+        .iter()
+        .any(|library| library.original.is_some_and(|original| original.name == LIBRARY))
+    {
         return Vec::new();
     }
 
@@ -25,7 +30,11 @@ pub(crate) fn check(libraries: &[LoadedLibrary], templates: &[OwnTemplate<'_>]) 
     for template in templates {
         let conflicts = [check_default_path(template), check_filters(template, templates)];
         for (message, hint) in conflicts.into_iter().flatten() {
-            let error = FieldError { path: template.path(), message, hint: Some(hint.to_owned()) };
+            let error = FieldError {
+                path: template.path(),
+                message,
+                hint: Some(hint.to_owned()),
+            };
             findings.push(config_error(template.raw, error));
         }
     }
@@ -43,7 +52,10 @@ fn check_default_path(template: &OwnTemplate<'_>) -> Option<(String, &'static st
     if starts_with(line, "default-path current") || Usage::scan(later_text).hooks.contains("global") {
         return None;
     }
-    let message = format!("`{}` breaks the relative paths that follow the SPOE filter of request checks", line.trim());
+    let message = format!(
+        "`{}` breaks the relative paths that follow the SPOE filter of request checks",
+        line.trim()
+    );
     Some((message, "use `default-path current`"))
 }
 
@@ -54,15 +66,23 @@ fn check_filters(template: &OwnTemplate<'_>, all: &[OwnTemplate<'_>]) -> Option<
     }
 
     let in_sections = syntax::lines_in_sections(template.text).filter(|(section, _)| *section != "backend");
-    let in_hooks =
-        all.iter().filter(|other| matches!(other.hook(), Some("defaults" | "frontend" | "routed" | "filters")));
-    let lines: Vec<_> =
-        in_sections.map(|(_, line)| line).chain(in_hooks.flat_map(|other| other.text.lines())).collect();
+    let in_hooks = all
+        .iter()
+        .filter(|other| matches!(other.hook(), Some("defaults" | "frontend" | "routed" | "filters")));
+    let lines: Vec<_> = in_sections
+        .map(|(_, line)| line)
+        .chain(in_hooks.flat_map(|other| other.text.lines()))
+        .collect();
     let has_line = |start| lines.iter().any(|line| starts_with(line, start));
 
-    let (rule, _) = FILTERED_RULES.into_iter().find(|(rule, filter)| has_line(rule) && !has_line(filter))?;
+    let (rule, _) = FILTERED_RULES
+        .into_iter()
+        .find(|(rule, filter)| has_line(rule) && !has_line(filter))?;
     let message = format!("a frontend with the hook `frontend` has `{rule}`, but no `filter` line for it");
-    Some((message, "add `filter compression` or `filter cache NAME`, or move the rule to a backend"))
+    Some((
+        message,
+        "add `filter compression` or `filter cache NAME`, or move the rule to a backend",
+    ))
 }
 
 fn starts_with(line: &str, words: &str) -> bool {

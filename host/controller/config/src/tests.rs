@@ -12,7 +12,11 @@ fn later_layers_override_earlier_ones() {
             "1",
             &json!({ "a": { "template": "base" }, "b": { "template": "base" }, "c": { "template": "base" } }),
         ),
-        library("ingress", "7", &json!({ "b": { "template": "ingress" }, "c": { "template": "ingress" } })),
+        library(
+            "ingress",
+            "7",
+            &json!({ "b": { "template": "ingress" }, "c": { "template": "ingress" } }),
+        ),
         config(
             &json!([{ "name": "base" }, { "name": "ingress", "revision": "7" }]),
             &json!({ "c": { "template": "config" } }),
@@ -20,10 +24,17 @@ fn later_layers_override_earlier_ones() {
     ])
     .candidate()
     .unwrap();
-    let sources: Vec<_> =
-        candidate.templates.snippets.iter().map(|(name, template)| (name.as_str(), &*template.source)).collect();
+    let sources: Vec<_> = candidate
+        .templates
+        .snippets
+        .iter()
+        .map(|(name, template)| (name.as_str(), &*template.source))
+        .collect();
     assert_eq!(sources, [("a", "base"), ("b", "ingress"), ("c", "config")]);
-    assert_eq!(&*candidate.templates.snippets["b"].name, "HAProxyTemplateLibrary default/ingress, snippet b");
+    assert_eq!(
+        &*candidate.templates.snippets["b"].name,
+        "HAProxyTemplateLibrary default/ingress, snippet b"
+    );
 }
 
 #[test]
@@ -43,7 +54,11 @@ fn missing_or_mismatched_library_is_reported_with_hint() {
 #[test]
 fn rejects_unusable_settings() {
     for (part, value, expected) in [
-        ("deployment", json!({ "deploymentTimeout": "0" }), "every deployment would time out"),
+        (
+            "deployment",
+            json!({ "deploymentTimeout": "0" }),
+            "every deployment would time out",
+        ),
         ("renderGate", json!({ "timeout": "0s" }), "every check would time out"),
         ("renderGate", json!({ "memory": "1Mi" }), "less than HAProxy needs"),
     ] {
@@ -63,14 +78,34 @@ fn reads_check_and_deployment_limits_from_spec() {
         }
         select(&[one]).candidate().unwrap().settings
     };
-    assert_eq!(settings(&[]), PipelineSettings::default(), "the CRD defaults match the default settings");
+    assert_eq!(
+        settings(&[]),
+        PipelineSettings::default(),
+        "the CRD defaults match the default settings"
+    );
     let changed = settings(&[
-        ("deployment", json!({ "maxParallel": 2, "deploymentTimeout": "5s", "minDeploymentInterval": "3s" })),
+        (
+            "deployment",
+            json!({ "maxParallel": 2, "deploymentTimeout": "5s", "minDeploymentInterval": "3s" }),
+        ),
         ("renderGate", json!({ "timeout": "4s", "memory": "512Mi" })),
     ]);
     let seconds = std::time::Duration::from_secs;
-    assert_eq!(changed.pacing, Pacing { reload_interval: seconds(3), timeout: seconds(5), max_parallel: 2 });
-    assert_eq!(changed.check_budget, ConfigCheckBudget { time: seconds(4), memory: 512 << 20 });
+    assert_eq!(
+        changed.pacing,
+        Pacing {
+            reload_interval: seconds(3),
+            timeout: seconds(5),
+            max_parallel: 2
+        }
+    );
+    assert_eq!(
+        changed.check_budget,
+        ConfigCheckBudget {
+            time: seconds(4),
+            memory: 512 << 20
+        }
+    );
 }
 
 #[test]

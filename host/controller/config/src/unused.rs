@@ -30,9 +30,17 @@ pub(crate) struct Uses<'a> {
 
 impl<'a> Uses<'a> {
     pub(crate) fn new(layers: &'a Layers, templates: &[&'a Template], sources: &'a TemplateSources) -> Self {
-        let mut uses = Self { layers, sources, bundled: Vec::new(), own: Vec::new(), own_texts: Vec::new() };
+        let mut uses = Self {
+            layers,
+            sources,
+            bundled: Vec::new(),
+            own: Vec::new(),
+            own_texts: Vec::new(),
+        };
         for template in templates {
-            let is_own = sources.origin(template).is_some_and(|(raw, _)| layers.own.contains(raw));
+            let is_own = sources
+                .origin(template)
+                .is_some_and(|(raw, _)| layers.own.contains(raw));
             if is_own {
                 uses.own.push(Usage::scan(&template.source));
                 uses.own_texts.push(&template.source);
@@ -57,7 +65,9 @@ impl<'a> Uses<'a> {
             }
 
             let path = setting_path(name);
-            let Some((raw, _)) = self.layers.own.last_with(&path) else { continue };
+            let Some((raw, _)) = self.layers.own.last_with(&path) else {
+                continue;
+            };
             let message = format!("spec.extraContext.{name} has the same name as a built-in function or variable");
             let hint = Some("rename the key, or move it below the key `own`".to_owned());
             findings.push(config_error(raw, FieldError { path, message, hint }));
@@ -70,7 +80,10 @@ impl<'a> Uses<'a> {
         let mut findings = Vec::new();
         for (name, file) in files {
             if self.replaces_retired(name)
-                && !self.own_texts.iter().any(|text| text.contains(&format!("general/{name}")))
+                && !self
+                    .own_texts
+                    .iter()
+                    .any(|text| text.contains(&format!("general/{name}")))
                 && let Some((raw, path)) = self.sources.origin(&file.template)
             {
                 findings.push(retired_template(raw, path, name));
@@ -86,11 +99,19 @@ impl<'a> Uses<'a> {
     /// Reports the keys of `extraContext` that no library declares and no template reads.
     pub(crate) fn unused_settings(&self, watched: &BTreeMap<String, WatchedResource>) -> Vec<Finding> {
         let Layers { bundled, own } = self.layers;
-        let declared = bundled.settings.keys().chain(bundled.schemas.keys()).chain(own.schemas.keys());
-        let entries =
-            watched.values().filter_map(|resource| resource.status.as_ref()).flat_map(|status| &status.own_entries);
-        let mut known: Vec<&str> =
-            declared.chain(entries.flat_map(|entry| &entry.setting)).map(String::as_str).collect();
+        let declared = bundled
+            .settings
+            .keys()
+            .chain(bundled.schemas.keys())
+            .chain(own.schemas.keys());
+        let entries = watched
+            .values()
+            .filter_map(|resource| resource.status.as_ref())
+            .flat_map(|status| &status.own_entries);
+        let mut known: Vec<&str> = declared
+            .chain(entries.flat_map(|entry| &entry.setting))
+            .map(String::as_str)
+            .collect();
         known.extend(self.own.iter().flat_map(|usage| &usage.settings));
         let is_used = |name: &str| {
             // A bundled template computes the name of a setting only if a library declares it.
@@ -108,29 +129,56 @@ impl<'a> Uses<'a> {
                 library.text().contains(&format!("\n    {name}:")) && value_at(library.object(), &path).is_some()
             });
             let (message, hint) = match (library, nearest(name, &known)) {
-                (Some(library), _) => (problem, format!("add the library `{}`, or remove the setting", library.name)),
+                (Some(library), _) => (
+                    problem,
+                    format!("add the library `{}`, or remove the setting", library.name),
+                ),
                 (None, _)
                     if let Some((outer, inner)) = name.split_once('.')
                         && known.contains(&outer) =>
                 {
                     (problem, format!("nest the keys, as in `{outer}: {{{inner}: …}}`"))
                 }
-                (None, Some(near)) => (format!("{problem}: did you mean `{near}`?"), "correct the name".to_owned()),
+                (None, Some(near)) => (
+                    format!("{problem}: did you mean `{near}`?"),
+                    "correct the name".to_owned(),
+                ),
                 (None, None) if is_library(raw) => continue,
                 (None, None) => (problem, "correct the name, or remove the setting".to_owned()),
             };
-            findings.push(config_warning(raw, FieldError { path, message, hint: Some(hint) }));
+            findings.push(config_warning(
+                raw,
+                FieldError {
+                    path,
+                    message,
+                    hint: Some(hint),
+                },
+            ));
         }
         findings
     }
 
     /// Reports the user's snippets that no hook renders and no template names.
     pub(crate) fn unused_snippets(&self, snippets: &BTreeMap<String, Template>) -> Vec<Finding> {
-        let possible = self.all().filter(|usage| usage.computes_hook).flat_map(|usage| &usage.strings);
-        let hooks: Vec<&str> = self.all().flat_map(|usage| &usage.hooks).chain(possible).copied().collect();
+        let possible = self
+            .all()
+            .filter(|usage| usage.computes_hook)
+            .flat_map(|usage| &usage.strings);
+        let hooks: Vec<&str> = self
+            .all()
+            .flat_map(|usage| &usage.hooks)
+            .chain(possible)
+            .copied()
+            .collect();
         // A name may be passed to a macro, or come from a setting.
         let mut strings: BTreeSet<&str> = self.all().flat_map(|usage| &usage.strings).copied().collect();
-        for value in self.layers.bundled.settings.values().chain(self.layers.own.settings.values()) {
+        for value in self
+            .layers
+            .bundled
+            .settings
+            .values()
+            .chain(self.layers.own.settings.values())
+        {
             add_strings(value, &mut strings);
         }
         let computed = || self.own.iter().flat_map(|usage| &usage.computed_names);
@@ -147,14 +195,23 @@ impl<'a> Uses<'a> {
         };
         let mut findings = Vec::new();
         for (name, template) in snippets {
-            let origin = self.sources.origin(template).filter(|(raw, _)| self.layers.own.contains(raw));
-            let Some((raw, path)) = origin.filter(|_| !is_used(name)) else { continue };
+            let origin = self
+                .sources
+                .origin(template)
+                .filter(|(raw, _)| self.layers.own.contains(raw));
+            let Some((raw, path)) = origin.filter(|_| !is_used(name)) else {
+                continue;
+            };
             if self.replaces_retired(name) {
                 findings.push(retired_template(raw, path, name));
                 continue;
             }
 
-            let used: Vec<&str> = snippets.keys().map(String::as_str).filter(|other| is_used(other)).collect();
+            let used: Vec<&str> = snippets
+                .keys()
+                .map(String::as_str)
+                .filter(|other| is_used(other))
+                .collect();
             let problem = format!("no hook or template renders the snippet `{name}`");
             let message = match intended_snippet(name, &hooks, &used) {
                 // A library may offer snippets that a configuration does not need.
@@ -165,7 +222,14 @@ impl<'a> Uses<'a> {
             };
             let hint = "name it HOOK/NAME after a hook of the loaded libraries, include it in a template, or remove it";
             let path = path[..path.len() - 1].to_vec();
-            findings.push(config_warning(raw, FieldError { path, message, hint: Some(hint.to_owned()) }));
+            findings.push(config_warning(
+                raw,
+                FieldError {
+                    path,
+                    message,
+                    hint: Some(hint.to_owned()),
+                },
+            ));
         }
         findings
     }
@@ -195,9 +259,12 @@ fn intended_snippet(name: &str, hooks: &[&str], snippets: &[&str]) -> Option<Str
     if let Some((hook, rest)) = name.split_once('/') {
         return nearest(hook, hooks).map(|hook| format!("{hook}/{rest}"));
     }
-    let with_slash =
-        hooks.iter().filter_map(|hook| Some((hook, name.strip_prefix(hook)?.strip_prefix(['-', '_', '.'])?)));
-    let with_slash = with_slash.max_by_key(|(hook, _)| hook.len()).map(|(hook, rest)| format!("{hook}/{rest}"));
+    let with_slash = hooks
+        .iter()
+        .filter_map(|hook| Some((hook, name.strip_prefix(hook)?.strip_prefix(['-', '_', '.'])?)));
+    let with_slash = with_slash
+        .max_by_key(|(hook, _)| hook.len())
+        .map(|(hook, rest)| format!("{hook}/{rest}"));
     nearest(name, snippets).map(str::to_owned).or(with_slash)
 }
 

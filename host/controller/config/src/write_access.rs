@@ -21,28 +21,53 @@ pub(crate) fn write_access(
         findings.push(finding.at(config.source.file.clone(), config.source.line, 0).hint(hint));
     };
     let ingress_status = serde_json::json!(ingress_status);
-    let installation =
-        Installation { namespace: config.namespace.clone(), standalone: true, upgraded: false, ingress_status };
-    let mut access = WriteAccess { installation, ..WriteAccess::default() };
+    let installation = Installation {
+        namespace: config.namespace.clone(),
+        standalone: true,
+        upgraded: false,
+        ingress_status,
+    };
+    let mut access = WriteAccess {
+        installation,
+        ..WriteAccess::default()
+    };
     for (name, spec) in watched {
         // The load gate reports the errors of a watched resource.
         let (Some(status), Ok(resource)) = (&spec.status, WatchedResource::new(name, spec, ignore_fields)) else {
             continue;
         };
-        if let Some(other) = access.statuses.iter().find(|other| is_same_kind(&other.resource, &resource)) {
-            let message = format!("watchedResources.{name} and {} both set `status` for one kind", other.resource.name);
+        if let Some(other) = access
+            .statuses
+            .iter()
+            .find(|other| is_same_kind(&other.resource, &resource))
+        {
+            let message = format!(
+                "watchedResources.{name} and {} both set `status` for one kind",
+                other.resource.name
+            );
             report(message, "set it on one of them; it applies to the objects of both");
         }
         let is_needed = |path: &String| matches!(path.as_str(), "metadata.uid" | "metadata.generation");
-        for path in resource.ignore_fields.iter().filter_map(haptic_store::JsonPath::dotted).filter(is_needed) {
+        for path in resource
+            .ignore_fields
+            .iter()
+            .filter_map(haptic_store::JsonPath::dotted)
+            .filter(is_needed)
+        {
             report(
                 format!("watchedResources.{name} ignores `{path}`, which `status` needs"),
                 "stop ignoring the field",
             );
         }
-        for entries in status.own_entries.iter().filter(|entries| entries.value.is_some() == entries.setting.is_some())
+        for entries in status
+            .own_entries
+            .iter()
+            .filter(|entries| entries.value.is_some() == entries.setting.is_some())
         {
-            let message = format!("watchedResources.{name}.status.ownEntries: `{}` needs one value", entries.list);
+            let message = format!(
+                "watchedResources.{name}.status.ownEntries: `{}` needs one value",
+                entries.list
+            );
             report(message, "set either `value` or `setting`");
         }
         access.statuses.push(status_kind(resource, status));
@@ -60,9 +85,16 @@ pub(crate) fn write_access(
             ..api::WatchedResource::default()
         };
         let resource = WatchedResource::new(name, &spec, &[])?;
-        if let Some(other) = access.owned.iter().find(|other| is_same_kind(&other.resource, &resource)) {
+        if let Some(other) = access
+            .owned
+            .iter()
+            .find(|other| is_same_kind(&other.resource, &resource))
+        {
             let message = format!("ownedResources.{name} and {} name the same kind", other.resource.name);
-            report(message, "use one name for both, so that the later entry replaces the earlier one");
+            report(
+                message,
+                "use one name for both, so that the later entry replaces the earlier one",
+            );
         }
         access.owned.push(OwnedKind { resource });
     }
@@ -76,9 +108,15 @@ fn status_kind(resource: WatchedResource, status: &StatusOwnership) -> StatusKin
         value: entries.value.clone().unwrap_or_default(),
         setting: entries.setting.clone(),
     });
-    StatusKind { resource, shared_lists: shared_lists.collect(), own_conditions: status.own_conditions.clone() }
+    StatusKind {
+        resource,
+        shared_lists: shared_lists.collect(),
+        own_conditions: status.own_conditions.clone(),
+    }
 }
 
 fn is_same_kind(a: &WatchedResource, b: &WatchedResource) -> bool {
-    a.versions.iter().any(|version| b.matches_resource(api_group(version), &a.resources))
+    a.versions
+        .iter()
+        .any(|version| b.matches_resource(api_group(version), &a.resources))
 }

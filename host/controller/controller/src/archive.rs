@@ -55,7 +55,9 @@ impl Encoder {
         }
         let identity = framer.finish();
         self.certificates.take_if(|(known, _)| *known != identity);
-        let (_, cached) = self.certificates.get_or_insert_with(|| (identity, parts(&certificates)));
+        let (_, cached) = self
+            .certificates
+            .get_or_insert_with(|| (identity, parts(&certificates)));
         cached.iter().cloned().chain(parts(&others)).collect()
     }
 
@@ -80,13 +82,23 @@ pub(crate) fn decode(archive: &[u8]) -> io::Result<FileSet> {
     let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 {
         // The parser's message is dropped, because it may quote a private key.
-        let Header { path, kind, size, sensitive } =
-            serde_json::from_slice(&line).map_err(|_| io::ErrorKind::InvalidData)?;
+        let Header {
+            path,
+            kind,
+            size,
+            sensitive,
+        } = serde_json::from_slice(&line).map_err(|_| io::ErrorKind::InvalidData)?;
         let mut content = Vec::new();
         if reader.by_ref().take(size).read_to_end(&mut content)? as u64 != size {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        files.insert(path.clone(), File { sensitive, ..File::new(path, kind, content) });
+        files.insert(
+            path.clone(),
+            File {
+                sensitive,
+                ..File::new(path, kind, content)
+            },
+        );
         line.clear();
     }
     Ok(files)
@@ -105,13 +117,20 @@ pub(crate) fn split(archive: Vec<u8>) -> Vec<Part> {
     let frame = Bytes::from(archive);
     frame
         .chunks(PART_BYTES)
-        .map(|chunk| Part { digest: Digest::compute(chunk), content: frame.slice_ref(chunk) })
+        .map(|chunk| Part {
+            digest: Digest::compute(chunk),
+            content: frame.slice_ref(chunk),
+        })
         .collect()
 }
 
 /// Returns the files as one frame. Concatenated frames are an archive too.
 pub(crate) fn compress(files: &[&File]) -> Vec<u8> {
-    if files.is_empty() { Vec::new() } else { write_frame(files).expect("writing to memory does not fail") }
+    if files.is_empty() {
+        Vec::new()
+    } else {
+        write_frame(files).expect("writing to memory does not fail")
+    }
 }
 
 fn write_frame(files: &[&File]) -> io::Result<Vec<u8>> {

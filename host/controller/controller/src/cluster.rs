@@ -137,7 +137,10 @@ pub enum ClusterError {
 pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> Result<(), ClusterError> {
     let config_state: Arc<watch::Sender<Arc<ConfigState>>> = Arc::default();
     let issuer = certificate_issuer(&options, registry, &config_state)?;
-    let issued_secret = options.certificates.as_ref().map(|settings| settings.names.controller_secret.clone());
+    let issued_secret = options
+        .certificates
+        .as_ref()
+        .map(|settings| settings.names.controller_secret.clone());
     let (metrics, cluster_metrics, discovery_metrics) = {
         let mut registry = registry.write();
         registry.register_collector(Box::new(options.plugin_host.metrics()));
@@ -197,8 +200,12 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         config_state: Some(config_state.subscribe()),
         tracer: RouteTracer::new(&gate.loader),
     });
-    let observers =
-        Observers { clock: options.clock.clone(), history: options.history, metrics, traces: options.traces };
+    let observers = Observers {
+        clock: options.clock.clone(),
+        history: options.history,
+        metrics,
+        traces: options.traces,
+    };
     let shared = Arc::new(ProcessContext {
         api: options.api,
         config: options.config,
@@ -284,7 +291,9 @@ fn certificate_issuer(
     registry: &SharedRegistry,
     config_state: &Arc<watch::Sender<Arc<ConfigState>>>,
 ) -> Result<Option<CertificateIssuer>, ClusterError> {
-    let Some(settings) = options.certificates.clone() else { return Ok(None) };
+    let Some(settings) = options.certificates.clone() else {
+        return Ok(None);
+    };
     let issuer = CertificateIssuer::start(
         options.api.clone(),
         settings,

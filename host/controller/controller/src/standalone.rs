@@ -179,13 +179,29 @@ pub async fn run_standalone(
     let directory = RetainedDirectory::open(&options.state_dir, gate.loader.modules().clone()).await;
     // A single run must report on the manifests as they are.
     let retained = (options.run == RunMode::Serve).then_some(&directory);
-    let loading = FirstLoader { bus: &bus, gate: &gate, findings: &findings, retained }.wait(source, rejected);
+    let loading = FirstLoader {
+        bus: &bus,
+        gate: &gate,
+        findings: &findings,
+        retained,
+    }
+    .wait(source, rejected);
     let first = first_load(Box::pin(loading), &gate, &status_directory, &mut supervisor, &stop).await?;
-    let Some(FirstLoad { start, compiled, quarantine, warnings, rejection }) = first else {
+    let Some(FirstLoad {
+        start,
+        compiled,
+        quarantine,
+        warnings,
+        rejection,
+    }) = first
+    else {
         return stopped_early(options.run);
     };
     tracing::info!(target: "haptic::config", "{} passed the load gate", compiled.name);
-    supervisor.spawn("RetainedConfig", Writer::new(&bus, directory, start.active.subscribe()).run());
+    supervisor.spawn(
+        "RetainedConfig",
+        Writer::new(&bus, directory, start.active.subscribe()).run(),
+    );
 
     // There is no leader election or discovery here, so the epoch and the pod are fixed.
     let connect = client::connect(None);
@@ -202,12 +218,24 @@ pub async fn run_standalone(
     let observer = overview.observe(&bus, options.clock.clone());
     supervisor.spawn("Overview", observer.run());
     overview.set_connect(connect.clone());
-    overview.set_active(IterationInfo { number: ITERATION, compiled: compiled.clone(), cluster: None });
+    overview.set_active(IterationInfo {
+        number: ITERATION,
+        compiled: compiled.clone(),
+        cluster: None,
+    });
 
     let manifests = findings.subscribe();
     let plugins = gate.plugins.subscribe();
     let clock = options.clock;
-    let feed = Feed::new(&bus, start, compiled.clone(), quarantine.clone(), gate.clone(), findings, stop.clone());
+    let feed = Feed::new(
+        &bus,
+        start,
+        compiled.clone(),
+        quarantine.clone(),
+        gate.clone(),
+        findings,
+        stop.clone(),
+    );
     supervisor.spawn_fallible("ResourceWatcher", feed.run());
     supervisor.spawn("Reconciler", Reconciler::new(&bus).run());
     let haproxy = gate.haproxy;
@@ -230,9 +258,21 @@ pub async fn run_standalone(
         stop: stop.clone(),
     };
     spawn_leader_stages(&bus, &mut supervisor, stages);
-    let status = StatusApplier::new(&bus, compiled.clone(), manifests, plugins, clock.clone(), status_directory);
+    let status = StatusApplier::new(
+        &bus,
+        compiled.clone(),
+        manifests,
+        plugins,
+        clock.clone(),
+        status_directory,
+    );
     supervisor.spawn("StatusApplier", status.run());
-    let observers = Observers { clock, history: options.history, metrics, traces: options.traces };
+    let observers = Observers {
+        clock,
+        history: options.history,
+        metrics,
+        traces: options.traces,
+    };
     spawn_observers(&bus, &mut supervisor, &observers, ITERATION);
 
     let once = (options.run == RunMode::Once).then(|| OncePass::observe(&bus));
@@ -268,7 +308,11 @@ async fn first_load(
     supervisor: &mut Supervisor,
     stop: &CancellationToken,
 ) -> Result<Option<FirstLoad>, StandaloneError> {
-    let plugins = write_plugin_status(gate.plugins.subscribe(), gate.clock.clone(), status_directory.to_owned());
+    let plugins = write_plugin_status(
+        gate.plugins.subscribe(),
+        gate.clock.clone(),
+        status_directory.to_owned(),
+    );
     tokio::select! {
         // Check `stop` first, because it also makes the fetcher exit.
         biased;
@@ -291,7 +335,10 @@ async fn fetch_until(stop: CancellationToken, modules: Arc<Modules>) {
 fn publish_startup_events(bus: &EventBus, pod: Pod, epoch: u64) {
     let correlation: Correlation = bus.correlate();
     bus.publish(Event::BecameLeader { correlation, epoch });
-    bus.publish(Event::HAProxyPodsDiscovered { correlation, pods: [pod].into() });
+    bus.publish(Event::HAProxyPodsDiscovered {
+        correlation,
+        pods: [pod].into(),
+    });
     bus.publish(Event::IndexSynchronized { correlation });
 }
 

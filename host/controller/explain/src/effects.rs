@@ -41,7 +41,10 @@ impl Explainer<'_> {
         cache: &mut EffectCache,
     ) -> Result<Vec<Value>, BuiltinError> {
         let lookups = Lookups::new(plugin, self.rendered).with_settings(self.renderer);
-        let mut lookups = CachedLookups { lookups, results: HashMap::new() };
+        let mut lookups = CachedLookups {
+            lookups,
+            results: HashMap::new(),
+        };
         let mut effects = Vec::new();
         for batch in batches {
             let earlier = cache.0.entry(digest(&batch)).or_default();
@@ -76,10 +79,20 @@ impl RecordedBatch {
         let mut effects = Vec::new();
         for probe in batch {
             let look_up = |query: &Value| lookups.look_up(query);
-            effects.push(call_with_lookups(&mut session, "haptic_explain_effects", probe, &mut found, look_up)?);
+            effects.push(call_with_lookups(
+                &mut session,
+                "haptic_explain_effects",
+                probe,
+                &mut found,
+                look_up,
+            )?);
         }
         let queries: Vec<_> = found.iter().map(|pair| pair[0].clone()).collect();
-        Ok(Self { queries: encode(&queries), found: digest(&found), effects: encode(&effects) })
+        Ok(Self {
+            queries: encode(&queries),
+            found: digest(&found),
+            effects: encode(&effects),
+        })
     }
 
     fn is_current(&self, lookups: &mut CachedLookups<'_>) -> bool {
@@ -102,7 +115,12 @@ impl CachedLookups<'_> {
 
 /// Sets the line of each map entry to 0. Only a trace shows it, and any other host's routes can change it.
 fn without_lines(mut result: Value) -> Value {
-    for line in result.as_array_mut().into_iter().flatten().filter_map(|entry| entry.get_mut("line")) {
+    for line in result
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.get_mut("line"))
+    {
         *line = 0.into();
     }
     result

@@ -75,13 +75,20 @@ impl Explainer<'_> {
     /// Finds the origin of `text`, which is line `line` of `file`, under the header `section`.
     fn author(&self, file: &File, line: u32, text: &str, section: Option<&str>) -> LineOrigin {
         let Some(origin) = self.rendered.sources.origin(file.path.as_str(), line) else {
-            return LineOrigin { templates: self.search_all_templates(text), ..LineOrigin::default() };
+            return LineOrigin {
+                templates: self.search_all_templates(text),
+                ..LineOrigin::default()
+            };
         };
         let template = self.renderer.display(&origin.template);
         let search = |candidates: &[Arc<str>], find_lines: &dyn Fn(&str) -> Vec<u32>| -> Vec<TemplateLine> {
-            let lines = candidates.iter().flat_map(|name| find_lines(name).into_iter().map(move |line| (name, line)));
+            let lines = candidates
+                .iter()
+                .flat_map(|name| find_lines(name).into_iter().map(move |line| (name, line)));
             let lines = lines.take(MAX_TEMPLATE_LINES);
-            lines.map(|(name, line)| self.template_line(&self.renderer.display(name), line)).collect()
+            lines
+                .map(|(name, line)| self.template_line(&self.renderer.display(name), line))
+                .collect()
         };
         let calls =
             |name: &str| generating_call(file, text).map_or(Vec::new(), |call| self.renderer.lines_with(name, call));
@@ -90,13 +97,19 @@ impl Explainer<'_> {
         let calls = |name: &str| {
             let named = self.renderer.lines_with(name, "map_entry(\"");
             let own = self.renderer.lines_with(name, &own);
-            calls(name).into_iter().filter(|line| own.contains(line) || !named.contains(line)).collect()
+            calls(name)
+                .into_iter()
+                .filter(|line| own.contains(line) || !named.contains(line))
+                .collect()
         };
         let writers = self.writers(origin, declared_part(file, text, section));
         let included = self.renderer.with_includes(&origin.template);
         let mut templates = search(&writers, &calls);
         if templates.is_empty() {
-            templates = writers.iter().map(|name| self.template_line(&self.renderer.display(name), 0)).collect();
+            templates = writers
+                .iter()
+                .map(|name| self.template_line(&self.renderer.display(name), 0))
+                .collect();
         }
         if templates.is_empty() {
             templates = search(&included, &|name| self.renderer.lines_like(name, text));
@@ -128,16 +141,25 @@ impl Explainer<'_> {
     /// Searches all templates, because text outside of units can come from any snippet.
     fn search_all_templates(&self, text: &str) -> Vec<TemplateLine> {
         let found = self.renderer.locate(text);
-        found.map(|(template, line)| self.template_line(&template, line)).into_iter().collect()
+        found
+            .map(|(template, line)| self.template_line(&template, line))
+            .into_iter()
+            .collect()
     }
 
     fn template_line(&self, template: &str, line: u32) -> TemplateLine {
         let at = self.sources.place(template, line.max(1)).map(file_and_line);
-        TemplateLine { template: template.to_owned(), line, at }
+        TemplateLine {
+            template: template.to_owned(),
+            line,
+            at,
+        }
     }
 
     fn manifest_location(&self, object: &ObjectRef) -> Option<String> {
-        let location = find(self.snapshot, object)?.source().filter(|location| !location.file.is_empty())?;
+        let location = find(self.snapshot, object)?
+            .source()
+            .filter(|location| !location.file.is_empty())?;
         Some(file_and_line(location))
     }
 }

@@ -45,8 +45,12 @@ impl Explainer<'_> {
     /// substring to search for in the configuration, maps and crt-lists.
     pub fn lines(&self, query: &str) -> LineResult {
         let query = query.trim();
-        let mut result =
-            LineResult { query: query.to_owned(), plan: self.rendered.plan.id, matches: Vec::new(), total: 0 };
+        let mut result = LineResult {
+            query: query.to_owned(),
+            plan: self.rendered.plan.id,
+            matches: Vec::new(),
+            total: 0,
+        };
         if query.is_empty() {
             return result;
         }
@@ -58,7 +62,11 @@ impl Explainer<'_> {
             return result;
         }
         let needle = query.to_ascii_lowercase();
-        let others = self.rendered.files.values().filter(|file| file.path.as_str() != CONFIG_PATH);
+        let others = self
+            .rendered
+            .files
+            .values()
+            .filter(|file| file.path.as_str() != CONFIG_PATH);
         let files = self.rendered.files.get(CONFIG_PATH).into_iter().chain(others);
         for file in files.filter(|file| is_displayable(file)) {
             self.search(file, &needle, &mut result);
@@ -68,7 +76,11 @@ impl Explainer<'_> {
 
     /// Returns haproxy.cfg without its secrets, or `None` if it contains a private key.
     pub fn config(&self) -> Option<String> {
-        let file = self.rendered.files.get(CONFIG_PATH).filter(|file| is_displayable(file))?;
+        let file = self
+            .rendered
+            .files
+            .get(CONFIG_PATH)
+            .filter(|file| is_displayable(file))?;
         Some(redacted(&String::from_utf8_lossy(&file.content)).into_owned())
     }
 
@@ -78,7 +90,10 @@ impl Explainer<'_> {
         }
         let (file, line) = query.rsplit_once(':')?;
         // `ADDRESS:PORT` has the same shape, so the file must exist.
-        self.rendered.files.get(file).and_then(|_| Some((file, line.parse().ok()?)))
+        self.rendered
+            .files
+            .get(file)
+            .and_then(|_| Some((file, line.parse().ok()?)))
     }
 
     fn line(&self, file: &str, line: u32) -> Option<LineMatch> {
@@ -149,8 +164,14 @@ pub(crate) fn generating_call(file: &File, text: &str) -> Option<&'static str> {
 pub(crate) fn declared_part<'a>(file: &'a File, text: &'a str, section: Option<&'a str>) -> Option<DeclaredPart<'a>> {
     let backend = |header: &'a str| header.strip_prefix("backend ")?.split_whitespace().next();
     match (file.kind, text.split_whitespace().next()?) {
-        (FileKind::Map, key) => Some(DeclaredPart::MapEntry { map: file.path.as_str(), key }),
-        (FileKind::CrtList, _) => Some(DeclaredPart::CrtListEntry { list: file.path.as_str(), line: text }),
+        (FileKind::Map, key) => Some(DeclaredPart::MapEntry {
+            map: file.path.as_str(),
+            key,
+        }),
+        (FileKind::CrtList, _) => Some(DeclaredPart::CrtListEntry {
+            list: file.path.as_str(),
+            line: text,
+        }),
         (FileKind::Config, "server") => backend(section?).map(DeclaredPart::Servers),
         (FileKind::Config, "backend") => backend(text).map(DeclaredPart::Backend),
         _ => None,

@@ -90,7 +90,12 @@ pub struct ListedTarget {
 
 impl ListedTarget {
     pub fn from_backend(name: &str) -> Self {
-        Self { backend: Some(name.to_owned()), status: None, weight: None, copies: Vec::new() }
+        Self {
+            backend: Some(name.to_owned()),
+            status: None,
+            weight: None,
+            copies: Vec::new(),
+        }
     }
 }
 
@@ -100,9 +105,17 @@ impl RouteList {
     /// Lists the routes, and the hosts that objects with `findings` name without effect. This blocks.
     pub fn build(tracer: &RouteTracer, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
         let inputs = Inputs::new(rendered, snapshot, findings);
-        let mut list =
-            Self { inputs, routes: Vec::new(), findings: BTreeMap::new(), users: HashMap::new(), error: None };
-        for (object, finding) in findings.iter().filter_map(|finding| Some((finding.object.clone()?, finding))) {
+        let mut list = Self {
+            inputs,
+            routes: Vec::new(),
+            findings: BTreeMap::new(),
+            users: HashMap::new(),
+            error: None,
+        };
+        for (object, finding) in findings
+            .iter()
+            .filter_map(|finding| Some((finding.object.clone()?, finding)))
+        {
             list.findings.entry(object).or_default().push(finding.clone());
         }
         let mut routes;
@@ -133,18 +146,26 @@ impl RouteList {
     /// Returns the routes that have every word of the query. A host name also finds the wildcards that cover it.
     pub fn search(&self, query: &str) -> Vec<&ListedRoute> {
         let query = query.to_lowercase();
-        let words = query.split_whitespace().map(|word| word.split_once("://").map_or(word, |(_, rest)| rest));
+        let words = query
+            .split_whitespace()
+            .map(|word| word.split_once("://").map_or(word, |(_, rest)| rest));
         let words: BTreeSet<_> = words.collect();
         let matches = |(route, text): &&(ListedRoute, String)| {
             let domain = route.host.strip_prefix('*').filter(|domain| domain.starts_with('.'));
-            words.iter().all(|word| text.contains(word) || domain.is_some_and(|domain| word.ends_with(domain)))
+            words
+                .iter()
+                .all(|word| text.contains(word) || domain.is_some_and(|domain| word.ends_with(domain)))
         };
         self.routes.iter().filter(matches).map(|(route, _)| route).collect()
     }
 
     /// Returns the findings of the route's object.
     pub fn findings(&self, route: &ListedRoute) -> &[Finding] {
-        route.object.as_ref().and_then(|object| self.findings.get(object)).map_or(&[], Vec::as_slice)
+        route
+            .object
+            .as_ref()
+            .and_then(|object| self.findings.get(object))
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Returns the number of routes that use a backend.
@@ -161,7 +182,13 @@ impl ListedRoute {
     }
 
     fn order(&self) -> impl Ord + use<'_> {
-        (self.host.is_empty(), &self.host, self.path.is_empty(), &self.path, &self.listener)
+        (
+            self.host.is_empty(),
+            &self.host,
+            self.path.is_empty(),
+            &self.path,
+            &self.listener,
+        )
     }
 
     fn text(&self, findings: &[Finding]) -> String {
@@ -172,13 +199,30 @@ impl ListedRoute {
             RouteState::Skipped => "skipped",
             RouteState::Shadowed => "shadowed",
         };
-        let severity = |finding: &Finding| if finding.severity == Severity::Error { "error" } else { "warning" };
-        let codes: BTreeSet<_> =
-            findings.iter().flat_map(|finding| [severity(finding), finding.code.label()]).collect();
+        let severity = |finding: &Finding| {
+            if finding.severity == Severity::Error {
+                "error"
+            } else {
+                "warning"
+            }
+        };
+        let codes: BTreeSet<_> = findings
+            .iter()
+            .flat_map(|finding| [severity(finding), finding.code.label()])
+            .collect();
         let place = format!("{}{}", self.host, self.path);
         let object = self.object.as_ref().map(ToString::to_string);
-        let texts = [&place, &self.matching].into_iter().chain(&object).chain(&self.listener);
+        let texts = [&place, &self.matching]
+            .into_iter()
+            .chain(&object)
+            .chain(&self.listener);
         let texts = texts.chain(&self.conditions).chain(&self.policies).map(String::as_str);
-        texts.chain(self.backends()).chain([state]).chain(codes).collect::<Vec<_>>().join(" ").to_lowercase()
+        texts
+            .chain(self.backends())
+            .chain([state])
+            .chain(codes)
+            .collect::<Vec<_>>()
+            .join(" ")
+            .to_lowercase()
     }
 }

@@ -32,19 +32,37 @@ impl Explainer<'_> {
         matching: &BTreeSet<&ObjectRef>,
         names: &[String],
     ) -> Result<Vec<Note>, BuiltinError> {
-        let objects = self.snapshot.resources().flat_map(|resource| self.snapshot.objects_by_resource(resource));
-        let objects: Vec<_> = objects.filter(|object| mentions(&field(object, &["spec"]), names)).collect();
+        let objects = self
+            .snapshot
+            .resources()
+            .flat_map(|resource| self.snapshot.objects_by_resource(resource));
+        let objects: Vec<_> = objects
+            .filter(|object| mentions(&field(object, &["spec"]), names))
+            .collect();
         let naming: BTreeSet<_> = objects.iter().map(|object| object.reference()).collect();
-        let findings = self.rendered.findings.iter().filter_map(|finding| Some((finding.object.as_ref()?, finding)));
-        let mut findings: Vec<_> =
-            findings.filter(|(reference, _)| matching.contains(reference) || naming.contains(reference)).collect();
+        let findings = self
+            .rendered
+            .findings
+            .iter()
+            .filter_map(|finding| Some((finding.object.as_ref()?, finding)));
+        let mut findings: Vec<_> = findings
+            .filter(|(reference, _)| matching.contains(reference) || naming.contains(reference))
+            .collect();
         findings.sort_by_key(|(object, finding)| (!matching.contains(object), finding.severity != Severity::Error));
-        let mut explained =
-            self.rendered.owners.as_ref().map(|owners| owners.objects_with_output()).unwrap_or_default();
+        let mut explained = self
+            .rendered
+            .owners
+            .as_ref()
+            .map(|owners| owners.objects_with_output())
+            .unwrap_or_default();
         explained.extend(findings.iter().map(|(object, _)| *object));
 
         let notes = findings.into_iter().take(MAX_NOTES).map(|(object, finding)| Note {
-            kind: if finding.severity == Severity::Error { "error" } else { "warning" },
+            kind: if finding.severity == Severity::Error {
+                "error"
+            } else {
+                "warning"
+            },
             object: object.to_string(),
             message: finding.message.clone(),
             hint: finding.hint.clone(),
@@ -56,7 +74,12 @@ impl Explainer<'_> {
             let annotations = field(object, &["metadata", "annotations"]);
             let input = json!({ "kind": &*object.reference().kind, "spec": spec, "annotations": annotations });
             if let Some(message) = plugin.call("haptic_explain_ignored", &input)? {
-                notes.push(Note { kind: "ignored", object: object.reference().to_string(), message, hint: None });
+                notes.push(Note {
+                    kind: "ignored",
+                    object: object.reference().to_string(),
+                    message,
+                    hint: None,
+                });
             }
         }
         Ok(notes)

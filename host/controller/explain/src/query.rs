@@ -51,7 +51,12 @@ impl RouteQuery {
             is_https: scheme.eq_ignore_ascii_case("https"),
             authority: authority.replace(char::is_control, ""),
             // Normalize like the frontend: strip the port and any trailing dot, and convert to lower case.
-            host: authority.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase(),
+            host: authority
+                .split(':')
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches('.')
+                .to_ascii_lowercase(),
             path: format!("{slash}{path}"),
             query: query.to_owned(),
             headers: Vec::new(),
@@ -74,9 +79,15 @@ impl RouteQuery {
         if !client.trim().is_empty() {
             self.client = client.trim().parse().map_err(InvalidRequest::Client)?;
         }
-        for (line, number) in headers.into_iter().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty()) {
-            let field =
-                line.split_once(':').filter(|(name, value)| is_token(name) && !value.contains(['\r', '\n', '\0']));
+        for (line, number) in headers
+            .into_iter()
+            .map(str::trim)
+            .zip(1..)
+            .filter(|(line, _)| !line.is_empty())
+        {
+            let field = line
+                .split_once(':')
+                .filter(|(name, value)| is_token(name) && !value.contains(['\r', '\n', '\0']));
             let (name, value) = field.ok_or(InvalidRequest::Header(number))?;
             if name.eq_ignore_ascii_case("host") {
                 return Err(InvalidRequest::HostHeader);
@@ -88,5 +99,8 @@ impl RouteQuery {
 }
 
 fn is_token(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
 }

@@ -196,15 +196,30 @@ impl Explainer<'_> {
         });
         let (notes, trace) = traced.unwrap_or_else(|error| {
             let summary = format!("cannot be traced: {error}");
-            (Vec::new(), Trace { path: query.path.clone(), summary, ..Trace::default() })
+            (
+                Vec::new(),
+                Trace {
+                    path: query.path.clone(),
+                    summary,
+                    ..Trace::default()
+                },
+            )
         });
-        RouteResult { host: query.host.clone(), plan: self.rendered.plan.id, trace, notes }
+        RouteResult {
+            host: query.host.clone(),
+            plan: self.rendered.plan.id,
+            trace,
+            notes,
+        }
     }
 
     /// Sets the author of each entry and redacts its value. Returns their objects.
     fn add_authors(&self, trace: &mut Trace) -> BTreeSet<&ObjectRef> {
         let candidates = trace.listeners.iter_mut().flat_map(|listener| &mut listener.candidates);
-        let entries = trace.entry.iter_mut().chain(candidates.map(|candidate| &mut candidate.entry));
+        let entries = trace
+            .entry
+            .iter_mut()
+            .chain(candidates.map(|candidate| &mut candidate.entry));
         let add = |entry: &mut RouteEntry| {
             let text = format!("{} {}", entry.key, entry.value);
             entry.value = redacted_value(&entry.key, &entry.value);

@@ -74,8 +74,11 @@ fn ingress(name: &str, rules: &str) -> String {
 
 /// Builds an Ingress rule for `host`. Each path's backend is named after its port number.
 fn rule(host: &str, paths: &[(&str, &str, u16)]) -> String {
-    let mut text =
-        if host.is_empty() { "    - http:\n".to_owned() } else { format!("    - host: \"{host}\"\n      http:\n") };
+    let mut text = if host.is_empty() {
+        "    - http:\n".to_owned()
+    } else {
+        format!("    - host: \"{host}\"\n      http:\n")
+    };
     text.push_str("        paths:\n");
     for (path, kind, port) in paths {
         text.push_str(&format!(
@@ -87,7 +90,10 @@ fn rule(host: &str, paths: &[(&str, &str, u16)]) -> String {
 
 fn routes() -> String {
     let rules = [
-        rule("shop.example", &[("/", "Prefix", 80), ("/cart", "Prefix", 81), ("/cart/pay", "Exact", 82)]),
+        rule(
+            "shop.example",
+            &[("/", "Prefix", 80), ("/cart", "Prefix", 81), ("/cart/pay", "Exact", 82)],
+        ),
         rule("*.example", &[("/", "Prefix", 83)]),
         rule("", &[("/any", "Prefix", 84)]),
     ];
@@ -122,7 +128,13 @@ impl Fixture {
             haproxy: MinorVersion::new(3, 4),
         };
         let rendered = renderer.render(&inputs, &mut Memo::default()).unwrap();
-        Self { rendered, snapshot, renderer, sources: candidate.sources, tracer: RouteTracer::new(&LOADER) }
+        Self {
+            rendered,
+            snapshot,
+            renderer,
+            sources: candidate.sources,
+            tracer: RouteTracer::new(&LOADER),
+        }
     }
 
     fn shop() -> Self {
@@ -144,7 +156,11 @@ impl Fixture {
 
     /// Returns the number of the first line that contains `text`.
     fn find_line(&self, text: &str) -> usize {
-        self.config().lines().position(|line| line.contains(text)).expect("a line with the text") + 1
+        self.config()
+            .lines()
+            .position(|line| line.contains(text))
+            .expect("a line with the text")
+            + 1
     }
 
     fn route(&self, host: &str, path: &str) -> Trace {
@@ -161,19 +177,35 @@ fn assert_in_manifest(template: &TemplateLine, expected: &str) {
     let (file, line) = template.at.as_deref().unwrap().rsplit_once(':').unwrap();
     let text = std::fs::read_to_string(repository_path(file.replace("<bundled>", "charts/libraries"))).unwrap();
     let line = text.lines().nth(line.parse::<usize>().unwrap() - 1).unwrap();
-    assert!(line.contains(expected), "{} is `{line}`", template.at.as_deref().unwrap());
+    assert!(
+        line.contains(expected),
+        "{} is `{line}`",
+        template.at.as_deref().unwrap()
+    );
 }
 
 #[test]
 fn attributes_server_line_to_object_and_server_calls() {
     let fixture = Fixture::shop();
-    let result = fixture.explainer().lines(&fixture.find_line("server web-a").to_string());
-    let [found] = result.matches.as_slice() else { panic!("{result:?}") };
+    let result = fixture
+        .explainer()
+        .lines(&fixture.find_line("server web-a").to_string());
+    let [found] = result.matches.as_slice() else {
+        panic!("{result:?}")
+    };
     assert_eq!(found.text, "server web-a 192.0.2.1:8080 weight 100");
-    assert_eq!(found.section.as_deref().unwrap().split(' ').nth(1), Some("shop_web_web_80"));
+    assert_eq!(
+        found.section.as_deref().unwrap().split(' ').nth(1),
+        Some("shop_web_web_80")
+    );
     assert_eq!(found.author.object.as_deref(), Some("Ingress shop/web"));
-    assert!(found.author.object_at.as_deref().unwrap().contains("objects.yaml:"), "{found:?}");
-    let [template] = found.author.templates.as_slice() else { panic!("{found:?}") };
+    assert!(
+        found.author.object_at.as_deref().unwrap().contains("objects.yaml:"),
+        "{found:?}"
+    );
+    let [template] = found.author.templates.as_slice() else {
+        panic!("{found:?}")
+    };
     assert!(template.template.ends_with("snippet ingress"), "{template:?}");
     assert_in_manifest(template, "haptic:ingress");
 }
@@ -181,7 +213,9 @@ fn attributes_server_line_to_object_and_server_calls() {
 #[test]
 fn main_template_line_has_no_object() {
     let fixture = Fixture::shop();
-    let result = fixture.explainer().lines(&fixture.find_line("option redispatch").to_string());
+    let result = fixture
+        .explainer()
+        .lines(&fixture.find_line("option redispatch").to_string());
     let author = &result.matches[0].author;
     assert_eq!(author.object, None);
     assert_in_manifest(&author.templates[0], "option redispatch");
@@ -191,7 +225,11 @@ fn main_template_line_has_no_object() {
 fn searches_configuration_and_maps_case_insensitively() {
     let fixture = Fixture::shop();
     let result = fixture.explainer().lines("SHOP.example/cart");
-    let places: Vec<_> = result.matches.iter().map(|found| format!("{}: {}", found.file, found.text)).collect();
+    let places: Vec<_> = result
+        .matches
+        .iter()
+        .map(|found| format!("{}: {}", found.file, found.text))
+        .collect();
     assert_eq!(
         places,
         [
@@ -206,7 +244,11 @@ fn searches_configuration_and_maps_case_insensitively() {
     }
     let numbered = fixture.explainer().lines("maps/path-prefix.map:1");
     assert_eq!(numbered.total, 1);
-    assert_eq!(fixture.explainer().lines("192.0.2.1:8080").total, 1, "an address with a port is searched as text");
+    assert_eq!(
+        fixture.explainer().lines("192.0.2.1:8080").total,
+        1,
+        "an address with a port is searched as text"
+    );
     assert_eq!(fixture.explainer().lines("nothing has this").total, 0);
     assert_eq!(fixture.explainer().lines("  ").total, 0);
 }
@@ -224,7 +266,10 @@ fn limits_matches_but_counts_all() {
 #[test]
 fn secrets_are_neither_shown_nor_searchable() {
     let fixture = Fixture::shop();
-    assert!(fixture.config().contains("hunter2"), "the password is in the configuration");
+    assert!(
+        fixture.config().contains("hunter2"),
+        "the password is in the configuration"
+    );
     let bob = fixture.explainer().lines("user bob");
     assert_eq!(bob.matches[0].text, "user bob insecure-password ***");
     let by_number = fixture.explainer().lines(&fixture.find_line("hunter2").to_string());
@@ -233,11 +278,24 @@ fn secrets_are_neither_shown_nor_searchable() {
     for secret in ["hunter2", "hunter", "h", "password h", "MIG", "PRIVATE KEY", "MIIB"] {
         let result = fixture.explainer().lines(secret);
         let shown = serde_json::to_string(&result.matches).unwrap();
-        assert!(!shown.contains("hunter2") && !shown.contains("MIIB") && !shown.contains("MIG"), "{secret}: {shown}");
-        assert!(result.matches.iter().all(|found| !found.text.contains("***") || secret == "h"), "{secret}: {shown}");
+        assert!(
+            !shown.contains("hunter2") && !shown.contains("MIIB") && !shown.contains("MIG"),
+            "{secret}: {shown}"
+        );
+        assert!(
+            result
+                .matches
+                .iter()
+                .all(|found| !found.text.contains("***") || secret == "h"),
+            "{secret}: {shown}"
+        );
     }
-    let key =
-        fixture.rendered.files.keys().find(|path| path.as_str().ends_with("shop_tls.pem")).expect("a certificate");
+    let key = fixture
+        .rendered
+        .files
+        .keys()
+        .find(|path| path.as_str().ends_with("shop_tls.pem"))
+        .expect("a certificate");
     assert_eq!(fixture.explainer().lines(&format!("{key}:2")).total, 0);
 }
 
@@ -260,26 +318,44 @@ fn route_matches_frontend_lookup_order() {
     ];
     for (host, path, port, by) in cases {
         let result = fixture.route(host, path);
-        let entry = result.entry.as_ref().unwrap_or_else(|| panic!("{host}{path}: {result:?}"));
+        let entry = result
+            .entry
+            .as_ref()
+            .unwrap_or_else(|| panic!("{host}{path}: {result:?}"));
         assert_eq!(entry.value, format!("shop_web_web_{port}"), "{host}{path}");
         assert_eq!(result.tried.last().unwrap().by, by, "{host}{path}");
         assert_eq!(entry.author.object.as_deref(), Some("Ingress shop/web"), "{host}{path}");
         let file = &fixture.rendered.files[entry.map.as_str()];
         let text = String::from_utf8(file.content.to_vec()).unwrap();
         let line = text.lines().nth(entry.line as usize - 1).unwrap();
-        assert_eq!(line, format!("{} {}", entry.key, entry.value), "the reported line holds the entry");
+        assert_eq!(
+            line,
+            format!("{} {}", entry.key, entry.value),
+            "the reported line holds the entry"
+        );
     }
     let result = fixture.route("shop.example", "/");
     let backend = result.backend.unwrap();
-    assert_eq!((backend.servers[0].name.as_str(), backend.servers[0].address.as_str()), ("web-a", "192.0.2.1:8080"));
+    assert_eq!(
+        (backend.servers[0].name.as_str(), backend.servers[0].address.as_str()),
+        ("web-a", "192.0.2.1:8080")
+    );
     // The Service only has port 80.
-    assert!(fixture.route("shop.example", "/cart").summary.contains("has no servers, so clients get 503"));
+    assert!(
+        fixture
+            .route("shop.example", "/cart")
+            .summary
+            .contains("has no servers, so clients get 503")
+    );
 }
 
 #[test]
 fn unrouted_request_gets_default_backend() {
     let result = Fixture::shop().route("elsewhere", "/");
-    assert!(result.entry.is_none() && result.summary.contains("no route"), "{result:?}");
+    assert!(
+        result.entry.is_none() && result.summary.contains("no route"),
+        "{result:?}"
+    );
     assert_eq!(result.tried.len(), 12, "every map is tried for every host form");
     assert!(result.tried.iter().all(|lookup| !lookup.found));
 }
@@ -287,10 +363,16 @@ fn unrouted_request_gets_default_backend() {
 #[test]
 fn global_https_redirect_depends_on_the_scheme() {
     let settings = "  extraContext: {https_redirect: true, public_https_port: 8443}\n  templateSnippets:";
-    let fixture = Fixture::new(&CONFIG.replace("  templateSnippets:", settings), &format!("{OBJECTS}{}", routes()));
+    let fixture = Fixture::new(
+        &CONFIG.replace("  templateSnippets:", settings),
+        &format!("{OBJECTS}{}", routes()),
+    );
     let action = |url| fixture.route(url, "").decision.unwrap().action;
     let location = Some("https://shop.example:8443/a?b".to_owned());
-    assert_eq!(action("http://shop.example:8080/a?b#c"), Action::Reply { status: 308, location });
+    assert_eq!(
+        action("http://shop.example:8080/a?b#c"),
+        Action::Reply { status: 308, location }
+    );
     assert!(matches!(action("https://shop.example/a?b"), Action::Forward { .. }));
 }
 
@@ -303,7 +385,10 @@ fn invalid_parts_of_a_request_are_rejected() {
     assert!(matches!(with("", "192.0.2.0/24", ""), Err(InvalidRequest::Client(_))));
     assert!(matches!(with("", "", "Host: other"), Err(InvalidRequest::HostHeader)));
     for header in ["X-A", "X A: b", "X-A: b\nX-B: c"] {
-        assert!(matches!(with("", "", header), Err(InvalidRequest::Header(2))), "{header}");
+        assert!(
+            matches!(with("", "", header), Err(InvalidRequest::Header(2))),
+            "{header}"
+        );
     }
 }
 
@@ -312,7 +397,10 @@ fn reports_missing_route_maps() {
     let config = CONFIG.split("  libraryRefs").next().unwrap().to_owned()
         + "  haproxyConfig: {template: \"global\\n\"}\n  watchedResources: {services: {apiVersion: v1, resources: services}}\n";
     let result = Fixture::new(&config, OBJECTS).route("shop.example", "/");
-    assert!(result.summary.contains("none of the route maps") && result.tried.is_empty(), "{result:?}");
+    assert!(
+        result.summary.contains("none of the route maps") && result.tried.is_empty(),
+        "{result:?}"
+    );
 }
 
 #[test]
@@ -330,38 +418,76 @@ fn formats_results_for_terminal() {
     }
     let line = fixture.explainer().lines("server web-a").to_string();
     assert!(line.contains("  in        backend shop_web_web_80"), "{line}");
-    assert!(fixture.explainer().lines("none of it").to_string().starts_with("no line contains `none of it`"));
+    assert!(
+        fixture
+            .explainer()
+            .lines("none of it")
+            .to_string()
+            .starts_with("no line contains `none of it`")
+    );
 }
 
 #[test]
 fn route_shows_patterns_policies_and_why_an_object_has_no_effect() {
-    let libraries = ["routing", "route-policies", "route-access", "route-rules", "annotation-routes", "annotations"]
-        .map(|name| format!("    - {{name: {name}, revision: \"1\"}}\n"));
-    let config = CONFIG.replace("  templateSnippets:", &format!("{}  templateSnippets:", libraries.concat()));
+    let libraries = [
+        "routing",
+        "route-policies",
+        "route-access",
+        "route-rules",
+        "annotation-routes",
+        "annotations",
+    ]
+    .map(|name| format!("    - {{name: {name}, revision: \"1\"}}\n"));
+    let config = CONFIG.replace(
+        "  templateSnippets:",
+        &format!("{}  templateSnippets:", libraries.concat()),
+    );
     let annotated = |name: &str, annotation: &str, rule: String| {
-        ingress(name, &format!("  rules:\n{rule}"))
-            .replace("namespace: shop}", &format!("namespace: shop, annotations: {{{annotation}}}}}"))
+        ingress(name, &format!("  rules:\n{rule}")).replace(
+            "namespace: shop}",
+            &format!("namespace: shop, annotations: {{{annotation}}}}}"),
+        )
     };
-    let listed =
-        annotated("listed", "haptic.rs/allow-list: 192.0.2.0/24", rule("shop.example", &[("/", "Prefix", 80)]));
+    let listed = annotated(
+        "listed",
+        "haptic.rs/allow-list: 192.0.2.0/24",
+        rule("shop.example", &[("/", "Prefix", 80)]),
+    );
     let regex = rule("shop.example", &[("'/items/[0-9]+'", "ImplementationSpecific", 80)]);
     let regex = annotated("regex", "haptic.rs/use-regex: 'true'", regex);
-    let closed =
-        annotated("closed", "haptic.rs/basic-auth-secret: gone", rule("shop.example", &[("/admin", "Prefix", 80)]));
+    let closed = annotated(
+        "closed",
+        "haptic.rs/basic-auth-secret: gone",
+        rule("shop.example", &[("/admin", "Prefix", 80)]),
+    );
     let foreign = annotated("foreign", "", rule("shop.example", &[("/x", "Exact", 80)])).replace(": haptic", ": other");
     let fixture = Fixture::new(&config, &format!("{OBJECTS}{listed}{regex}{closed}{foreign}"));
 
     let plain = fixture.route("shop.example", "/cart");
-    assert_eq!((plain.backend.unwrap().total, plain.pattern), (1, None), "{}", plain.summary);
-    assert_eq!(plain.policies, ["allows clients in 192.0.2.0/24", "denies all other clients"]);
+    assert_eq!(
+        (plain.backend.unwrap().total, plain.pattern),
+        (1, None),
+        "{}",
+        plain.summary
+    );
+    assert_eq!(
+        plain.policies,
+        ["allows clients in 192.0.2.0/24", "denies all other clients"]
+    );
     let matched = fixture.route("shop.example", "/items/7");
-    assert_eq!(matched.entry.unwrap().author.object.as_deref(), Some("Ingress shop/regex"));
+    assert_eq!(
+        matched.entry.unwrap().author.object.as_deref(),
+        Some("Ingress shop/regex")
+    );
     assert!(matched.pattern.unwrap().contains("/items/[0-9]+"));
 
     let result = fixture.result("shop.example", "/admin/x");
     assert!(result.trace.summary.contains("closed"), "{result}");
     assert!(
-        result.notes.iter().any(|note| note.object == "Ingress shop/closed" && note.message.contains("shop/gone")),
+        result
+            .notes
+            .iter()
+            .any(|note| note.object == "Ingress shop/closed" && note.message.contains("shop/gone")),
         "{result}"
     );
     let ignored: Vec<_> = result.notes.iter().filter(|note| note.kind == "ignored").collect();
@@ -388,9 +514,15 @@ fn effects_are_reused_until_a_lookup_of_the_request_changes() {
         ("shop.example", "next_web_80", 2),
         ("z.test", "web_web_81", 2),
     ] {
-        let next = ingress("next", &format!("  rules:\n{}", rule(host, &[("/cart/new", "Prefix", 80)])));
+        let next = ingress(
+            "next",
+            &format!("  rules:\n{}", rule(host, &[("/cart/new", "Prefix", 80)])),
+        );
         let fixture = Fixture::new(CONFIG, &format!("{OBJECTS}{}{next}", routes()));
-        let effects = fixture.explainer().effects(&fixture.tracer, vec![vec![probe.clone()]], &mut cache).unwrap();
+        let effects = fixture
+            .explainer()
+            .effects(&fixture.tracer, vec![vec![probe.clone()]], &mut cache)
+            .unwrap();
         assert_eq!(effects[0]["backend"], format!("shop_{backend}"), "{host}");
         assert_eq!(cache.run_count(), runs, "{host}");
     }

@@ -10,7 +10,11 @@ use crate::{
 impl fmt::Display for LineResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.matches.is_empty() {
-            return writeln!(f, "no line contains `{}`; certificates and general files are not searched", self.query);
+            return writeln!(
+                f,
+                "no line contains `{}`; certificates and general files are not searched",
+                self.query
+            );
         }
         for (index, found) in self.matches.iter().enumerate() {
             if index > 0 {
@@ -74,7 +78,10 @@ impl fmt::Display for RouteResult {
         if let Some(entry) = &trace.entry {
             write!(f, "{entry}")?;
             let by = trace.tried.last().map_or("", |lookup| lookup.by.description());
-            let pattern = trace.pattern.as_ref().map_or(String::new(), |pattern| format!(" {pattern}"));
+            let pattern = trace
+                .pattern
+                .as_ref()
+                .map_or(String::new(), |pattern| format!(" {pattern}"));
             writeln!(f, "  by        {by}{pattern}")?;
         }
         write_list(f, "policies", &trace.policies)?;
@@ -82,7 +89,10 @@ impl fmt::Display for RouteResult {
             write!(f, "{backend}")?;
         }
         trace.decision.iter().try_for_each(|decision| write!(f, "{decision}"))?;
-        trace.listeners.iter().try_for_each(|listener| write!(f, "\n{listener}"))?;
+        trace
+            .listeners
+            .iter()
+            .try_for_each(|listener| write!(f, "\n{listener}"))?;
         for note in &self.notes {
             writeln!(f, "\n{}: {}: {}", note.kind, note.object, note.message)?;
             note.hint.iter().try_for_each(|hint| writeln!(f, "  hint: {hint}"))?;
@@ -93,7 +103,9 @@ impl fmt::Display for RouteResult {
 
 fn write_list(f: &mut fmt::Formatter<'_>, label: &str, items: &[String]) -> fmt::Result {
     let labels = [label].into_iter().chain(std::iter::repeat(""));
-    labels.zip(items).try_for_each(|(label, item)| writeln!(f, "  {label:<9} {item}"))
+    labels
+        .zip(items)
+        .try_for_each(|(label, item)| writeln!(f, "  {label:<9} {item}"))
 }
 
 impl fmt::Display for Decision {
@@ -133,10 +145,18 @@ impl fmt::Display for RouteBackend {
         for (index, server) in self.servers.iter().enumerate() {
             let state = if server.disabled { ", disabled" } else { "" };
             let label = if index == 0 { "servers" } else { "" };
-            writeln!(f, "  {label:<9} {} {} weight {}{state}", server.name, server.address, server.weight)?;
+            writeln!(
+                f,
+                "  {label:<9} {} {} weight {}{state}",
+                server.name, server.address, server.weight
+            )?;
         }
         let more = self.total - self.servers.len();
-        if more > 0 { writeln!(f, "            and {more} more") } else { Ok(()) }
+        if more > 0 {
+            writeln!(f, "            and {more} more")
+        } else {
+            Ok(())
+        }
     }
 }
 

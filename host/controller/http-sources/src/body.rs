@@ -43,10 +43,19 @@ pub(crate) async fn read(
     if response.content_length().is_some_and(|length| length > max_size) {
         return Err(too_large(max_size));
     }
-    let encoding = response.headers().get(header::CONTENT_ENCODING).map(|name| name.as_bytes().to_ascii_lowercase());
+    let encoding = response
+        .headers()
+        .get(header::CONTENT_ENCODING)
+        .map(|name| name.as_bytes().to_ascii_lowercase());
     let is_gzip = matches!(encoding.as_deref(), Some(b"gzip" | b"x-gzip"));
-    let buffer =
-        || Buffer { bytes: Vec::new(), max_size, reservation: Reservation { budget: budget.clone(), bytes: 0 } };
+    let buffer = || Buffer {
+        bytes: Vec::new(),
+        max_size,
+        reservation: Reservation {
+            budget: budget.clone(),
+            bytes: 0,
+        },
+    };
     let mut body = buffer();
     while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
         body.push(&chunk)?;
@@ -57,7 +66,9 @@ pub(crate) async fn read(
         let mut decoded = buffer();
         drop(body.reservation);
         let decode = move || decoded.push_gzip(&encoded).map(|()| decoded);
-        body = tokio::task::spawn_blocking(decode).await.map_err(|error| format!("decoding failed: {error}"))??;
+        body = tokio::task::spawn_blocking(decode)
+            .await
+            .map_err(|error| format!("decoding failed: {error}"))??;
     }
     let text = String::from_utf8(body.bytes).map_err(|_| match encoding {
         Some(_) if !is_gzip => "the response is not UTF-8 text, and its Content-Encoding is not gzip",
@@ -74,11 +85,17 @@ fn too_large(max_size: u64) -> String {
 
 impl Budget {
     pub(crate) fn new(limit: u64) -> Self {
-        Self { used: Arc::default(), limit }
+        Self {
+            used: Arc::default(),
+            limit,
+        }
     }
 
     pub(crate) fn exceeded(&self) -> String {
-        format!("the content of all URLs exceeds the limit of {} bytes; read fewer or smaller ones", self.limit)
+        format!(
+            "the content of all URLs exceeds the limit of {} bytes; read fewer or smaller ones",
+            self.limit
+        )
     }
 }
 

@@ -29,7 +29,12 @@ impl HttpSources {
         let result = match self.resolve(entry.request.url()) {
             Ok((url, source)) => timeout(source.timeout, self.follow_redirects(&entry, url, source))
                 .await
-                .unwrap_or_else(|_| Err(format!("the fetch took longer than the timeout of {:?}", source.timeout))),
+                .unwrap_or_else(|_| {
+                    Err(format!(
+                        "the fetch took longer than the timeout of {:?}",
+                        source.timeout
+                    ))
+                }),
             Err(reason) => Err(reason),
         };
         Response::new(entry, result)
@@ -82,7 +87,10 @@ impl HttpSources {
             // A date has a resolution of one second, so it is sent only without an entity tag.
             request = match known {
                 Some(HttpContent { etag: Some(etag), .. }) => request.header(header::IF_NONE_MATCH, etag),
-                Some(HttpContent { last_modified: Some(date), .. }) => request.header(header::IF_MODIFIED_SINCE, date),
+                Some(HttpContent {
+                    last_modified: Some(date),
+                    ..
+                }) => request.header(header::IF_MODIFIED_SINCE, date),
                 _ => request,
             };
             let response = request.send().await.map_err(transport_error)?;
@@ -92,19 +100,30 @@ impl HttpSources {
                         .map(|name| header_text(&response, &name).filter(|_| is_direct));
                     let (text, reservation) = body::read(response, first.max_size, &self.budget).await?;
                     return Ok(Fetched {
-                        content: HttpContent { text, etag, last_modified },
+                        content: HttpContent {
+                            text,
+                            etag,
+                            last_modified,
+                        },
                         reservation: Some(reservation),
                     });
                 }
                 (StatusCode::NOT_MODIFIED, Some(known)) => {
-                    return Ok(Fetched { content: known.clone(), reservation: None });
+                    return Ok(Fetched {
+                        content: known.clone(),
+                        reservation: None,
+                    });
                 }
                 (status, _) if matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308) => {
                     (url, source) = self.redirect_target(&url, &response)?;
                 }
                 (status, _) => {
                     let dropped = redirects > 0 && !entry.request.headers().is_empty();
-                    let note = if dropped { " after a redirect, which credentials do not follow" } else { "" };
+                    let note = if dropped {
+                        " after a redirect, which credentials do not follow"
+                    } else {
+                        ""
+                    };
                     let error = format!("the server returned HTTP {}{note}", status.as_u16());
                     if let Some(delay) = header_text(&response, &header::RETRY_AFTER) {
                         retry_after::record(&entry.request, &delay, &error);
@@ -140,7 +159,9 @@ impl Source {
             if self.url.scheme() == "http" || !self.ca_certificates.is_empty() {
                 builder = builder.tls_certs_only(self.ca_certificates.iter().cloned());
             }
-            builder.build().map_err(|error| format!("cannot create the HTTP client: {}", root_cause(&error)))
+            builder
+                .build()
+                .map_err(|error| format!("cannot create the HTTP client: {}", root_cause(&error)))
         });
         created.as_ref().map_err(Clone::clone)
     }

@@ -56,7 +56,8 @@ impl FirstFetches {
         }
         let is_pending = || {
             let snapshot = store.lock().snapshot();
-            keys.iter().any(|key| snapshot.http().get(key).is_some_and(HttpEntry::is_pending))
+            keys.iter()
+                .any(|key| snapshot.http().get(key).is_some_and(HttpEntry::is_pending))
         };
         while is_pending() {
             if self.updated.wait_until(&mut paused_until, deadline).timed_out() {

@@ -19,8 +19,15 @@ static WAITS: Mutex<BTreeMap<Arc<str>, (Instant, String)>> = Mutex::new(BTreeMap
 
 /// Records the value of a `Retry-After` header, which is a number of seconds or a date.
 pub(crate) fn record(request: &HttpRequest, header: &str, error: &str) {
-    let until_date = || httpdate::parse_http_date(header).ok()?.duration_since(SystemTime::now()).ok();
-    let Some(delay) = header.parse().ok().map(Duration::from_secs).or_else(until_date) else { return };
+    let until_date = || {
+        httpdate::parse_http_date(header)
+            .ok()?
+            .duration_since(SystemTime::now())
+            .ok()
+    };
+    let Some(delay) = header.parse().ok().map(Duration::from_secs).or_else(until_date) else {
+        return;
+    };
     let now = Instant::now();
     let mut waits = WAITS.lock();
     waits.retain(|_, (end, _)| now < *end);
@@ -29,5 +36,9 @@ pub(crate) fn record(request: &HttpRequest, header: &str, error: &str) {
 
 /// Returns the end of the request's current wait, and the error that began it.
 pub(crate) fn pending(request: &HttpRequest) -> Option<(Instant, String)> {
-    WAITS.lock().get(request.key()).filter(|(end, _)| Instant::now() < *end).cloned()
+    WAITS
+        .lock()
+        .get(request.key())
+        .filter(|(end, _)| Instant::now() < *end)
+        .cloned()
 }

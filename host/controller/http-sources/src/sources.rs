@@ -58,8 +58,14 @@ impl HttpSources {
             }
             sources.push(source);
         }
-        let limit = sources.iter().map(|source| source.max_size).fold(MAX_TOTAL_SIZE, u64::max);
-        Ok(Self { sources, budget: Budget::new(limit) })
+        let limit = sources
+            .iter()
+            .map(|source| source.max_size)
+            .fold(MAX_TOTAL_SIZE, u64::max);
+        Ok(Self {
+            sources,
+            budget: Budget::new(limit),
+        })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -69,10 +75,16 @@ impl HttpSources {
     /// Returns when the entry is fetched next: after its source's interval, or after a backoff of at most that long.
     /// A server's `Retry-After` can delay it further.
     pub fn next_attempt(&self, entry: &HttpEntry, now: Instant) -> Option<Instant> {
-        let Some(attempted) = entry.attempted else { return Some(now) };
+        let Some(attempted) = entry.attempted else {
+            return Some(now);
+        };
         let interval = self.resolve(entry.request.url()).ok()?.1.interval;
         let backoff = Backoff::new(MIN_INTERVAL, interval);
-        let due = attempted.checked_add(if entry.failures == 0 { interval } else { backoff.delay(entry.failures) })?;
+        let due = attempted.checked_add(if entry.failures == 0 {
+            interval
+        } else {
+            backoff.delay(entry.failures)
+        })?;
         Some(retry_after::pending(&entry.request).map_or(due, |(end, _)| end.max(due)))
     }
 
@@ -106,7 +118,10 @@ impl HttpSources {
 
 impl Default for HttpSources {
     fn default() -> Self {
-        Self { sources: Vec::new(), budget: Budget::new(MAX_TOTAL_SIZE) }
+        Self {
+            sources: Vec::new(),
+            budget: Budget::new(MAX_TOTAL_SIZE),
+        }
     }
 }
 
@@ -144,13 +159,24 @@ impl Source {
                 .ok_or("caBundle must contain PEM certificates")?,
         };
         let max_size = spec.max_size.map_or(DEFAULT_MAX_SIZE, Bytes::get);
-        Ok(Self { url, interval, timeout, max_size, ca_certificates, client: OnceLock::new() })
+        Ok(Self {
+            url,
+            interval,
+            timeout,
+            max_size,
+            ca_certificates,
+            client: OnceLock::new(),
+        })
     }
 
     fn allows(&self, url: &Url) -> bool {
         let path = self.url.path();
         url.origin() == self.url.origin()
-            && if path.ends_with('/') { url.path().starts_with(path) } else { url.path() == path }
+            && if path.ends_with('/') {
+                url.path().starts_with(path)
+            } else {
+                url.path() == path
+            }
     }
 }
 
@@ -175,7 +201,8 @@ fn may_leave_directory(path: &str) -> bool {
         }
     }
     let is_parent = |rest: &str| rest.is_empty() || rest.starts_with([';', '%']);
-    path.split(['/', '\\']).any(|segment| segment.strip_prefix("..").is_some_and(is_parent))
+    path.split(['/', '\\'])
+        .any(|segment| segment.strip_prefix("..").is_some_and(is_parent))
 }
 
 #[cfg(test)]
@@ -226,7 +253,10 @@ mod tests {
             "http://b.test:81/one/two",
             "http://b.test:81/one.old",
         ] {
-            assert!(sources.check(url).is_err_and(|reason| !reason.contains("secret")), "{url}");
+            assert!(
+                sources.check(url).is_err_and(|reason| !reason.contains("secret")),
+                "{url}"
+            );
         }
         assert!(HttpSources::default().check("https://a.test/").is_err());
     }
@@ -236,7 +266,10 @@ mod tests {
         let specs = json!([{ "url": "https://a.test/big/", "maxSize": "20Mi" }, { "url": "https://a.test" }]);
         let sources = sources(specs).unwrap();
         assert_eq!(sources.resolve("https://a.test/big/x").unwrap().1.max_size, 20 << 20);
-        assert_eq!(sources.resolve("https://a.test/x").unwrap().1.max_size, DEFAULT_MAX_SIZE);
+        assert_eq!(
+            sources.resolve("https://a.test/x").unwrap().1.max_size,
+            DEFAULT_MAX_SIZE
+        );
     }
 
     #[test]

@@ -55,9 +55,11 @@ impl Response {
             Ok(Fetched { content, .. }) if previous.text() == Some(&content.text) => {
                 Self::Settled(Update::succeeded(&previous, content, FetchOutcome::Unchanged))
             }
-            Ok(Fetched { content, reservation }) => {
-                Self::Changed(NewContent { previous, content, _reservation: reservation })
-            }
+            Ok(Fetched { content, reservation }) => Self::Changed(NewContent {
+                previous,
+                content,
+                _reservation: reservation,
+            }),
             Err(error) => Self::Settled(Update::failed(previous, &error, FetchOutcome::Failed)),
         }
     }
@@ -76,7 +78,10 @@ impl NewContent {
 
     /// Keeps the previous content and its entity tag, so that the next attempt downloads and validates again.
     pub fn rejected(&self, reason: &str) -> Update {
-        let error = format!("the fetched content was rejected: {}", redact(reason, &self.previous.request));
+        let error = format!(
+            "the fetched content was rejected: {}",
+            redact(reason, &self.previous.request)
+        );
         Update::failed(self.previous.clone(), &error, FetchOutcome::Rejected)
     }
 }
@@ -93,13 +98,28 @@ impl Update {
     fn succeeded(previous: &HttpEntry, content: HttpContent, outcome: FetchOutcome) -> Self {
         let content = Some(content);
         let attempted = Some(Instant::now());
-        Self { entry: HttpEntry { content, attempted, ..HttpEntry::pending(previous.request.clone()) }, outcome }
+        Self {
+            entry: HttpEntry {
+                content,
+                attempted,
+                ..HttpEntry::pending(previous.request.clone())
+            },
+            outcome,
+        }
     }
 
     fn failed(previous: HttpEntry, error: &str, outcome: FetchOutcome) -> Self {
         let error = Some(error.into());
         let failures = previous.failures.saturating_add(1);
-        Self { entry: HttpEntry { error, attempted: Some(Instant::now()), failures, ..previous }, outcome }
+        Self {
+            entry: HttpEntry {
+                error,
+                attempted: Some(Instant::now()),
+                failures,
+                ..previous
+            },
+            outcome,
+        }
     }
 }
 
@@ -122,14 +142,21 @@ impl FetchOutcome {
 /// Removes the request's credentials from a text that quotes its response, because a server may echo them.
 fn redact(text: &str, request: &HttpRequest) -> String {
     let query = request.url().split_once('?').map_or("", |(_, query)| query);
-    let mut secrets: Vec<String> =
-        query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value).to_owned()).collect();
+    let mut secrets: Vec<String> = query
+        .split('&')
+        .map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value).to_owned())
+        .collect();
     for value in request.headers().values() {
         let credential = value.rsplit(' ').next().unwrap_or_default();
         secrets.extend([value.clone(), credential.to_owned()]);
-        let pair = STANDARD.decode(credential).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let pair = STANDARD
+            .decode(credential)
+            .ok()
+            .and_then(|bytes| String::from_utf8(bytes).ok());
         secrets.extend(pair.and_then(|pair| Some(pair.split_once(':')?.1.to_owned())));
     }
     secrets.retain(|secret| secret.len() >= MIN_SECRET_BYTES);
-    secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "…"))
+    secrets
+        .iter()
+        .fold(text.to_owned(), |text, secret| text.replace(secret, "…"))
 }

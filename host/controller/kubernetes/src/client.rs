@@ -76,11 +76,19 @@ pub async fn connect(access: &ClusterAccess, connect_timeout: Duration) -> Resul
     let mut config = match access {
         ClusterAccess::InCluster(pod) => pod.config().await?,
         ClusterAccess::Kubeconfig { path, context } => {
-            let failed = |source| ConnectError::Kubeconfig { path: path.clone(), source };
+            let failed = |source| ConnectError::Kubeconfig {
+                path: path.clone(),
+                source,
+            };
             let kubeconfig = Kubeconfig::read_from(path).map_err(failed)?;
-            let options = KubeConfigOptions { context: context.clone(), ..KubeConfigOptions::default() };
+            let options = KubeConfigOptions {
+                context: context.clone(),
+                ..KubeConfigOptions::default()
+            };
             let proxy_url = proxy_url(&kubeconfig, context.as_deref());
-            let config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(failed)?;
+            let config = Config::from_custom_kubeconfig(kubeconfig, &options)
+                .await
+                .map_err(failed)?;
             // kube's own choice, `config.proxy_url`, does not compare `NO_PROXY` with the server.
             proxy = Proxy::select(&config.cluster_url, proxy_url, |name| std::env::var(name).ok())?;
             config
@@ -99,8 +107,20 @@ pub async fn connect(access: &ClusterAccess, connect_timeout: Duration) -> Resul
 /// Returns the `proxy-url` of the context's cluster.
 fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<String> {
     let name = context.or(kubeconfig.current_context.as_deref())?;
-    let context = kubeconfig.contexts.iter().find(|context| context.name == name)?.context.as_ref()?;
-    kubeconfig.clusters.iter().find(|cluster| cluster.name == context.cluster)?.cluster.as_ref()?.proxy_url.clone()
+    let context = kubeconfig
+        .contexts
+        .iter()
+        .find(|context| context.name == name)?
+        .context
+        .as_ref()?;
+    kubeconfig
+        .clusters
+        .iter()
+        .find(|cluster| cluster.name == context.cluster)?
+        .cluster
+        .as_ref()?
+        .proxy_url
+        .clone()
 }
 
 /// Builds the same client as kube does, but with TCP keepalive. Without it, a dead peer would look like an idle server.
@@ -145,16 +165,26 @@ impl InCluster {
     pub const DIRECTORY: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
     async fn config(&self) -> Result<Config, ConnectError> {
-        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        };
         let mut config = Config::new(uri(&format!("https://{host}:{}", self.port))?);
         // Read the files now only to report a missing one early.
         for name in ["token", "ca.crt"] {
             self.read(name).await?;
         }
-        self.read("namespace").await?.trim().clone_into(&mut config.default_namespace);
+        self.read("namespace")
+            .await?
+            .trim()
+            .clone_into(&mut config.default_namespace);
         config.root_cert_file = Some(self.directory.join("ca.crt"));
         let token_file = self.directory.join("token").to_string_lossy().into_owned();
-        config.auth_info = AuthInfo { token_file: Some(token_file), ..AuthInfo::default() };
+        config.auth_info = AuthInfo {
+            token_file: Some(token_file),
+            ..AuthInfo::default()
+        };
         Ok(config)
     }
 
@@ -168,7 +198,10 @@ impl InCluster {
 }
 
 fn uri(url: &str) -> Result<http::Uri, ConnectError> {
-    url.parse().map_err(|source| ConnectError::Url { url: url.to_owned(), source })
+    url.parse().map_err(|source| ConnectError::Url {
+        url: url.to_owned(),
+        source,
+    })
 }
 
 /// The idle time before the first keepalive probe.

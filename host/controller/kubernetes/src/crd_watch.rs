@@ -54,13 +54,19 @@ async fn watch(api: &Api, scope: &WatchScope, backoff: &mut BackoffState, revisi
     let limits = api.limits();
     let unknown = crate::ResourceVersion::unknown();
     // Only the resource version is needed. Discovery determines what is served.
-    let page = api.get(&scope.page(&unknown, Some(1), None), scope.accept_page()).await?;
+    let page = api
+        .get(&scope.page(&unknown, Some(1), None), scope.accept_page())
+        .await?;
     let version = read_page(&page, &scope.served)?.version;
-    let mut lines = api.lines(&scope.watch(&version, limits.watch), scope.accept_watch()).await?;
+    let mut lines = api
+        .lines(&scope.watch(&version, limits.watch), scope.accept_watch())
+        .await?;
     // Something may have changed since the last watch.
     revision.send_modify(|revision| *revision += 1);
     loop {
-        let line = timeout(limits.idle, lines.next()).await.map_err(|_| ApiError::TimedOut(limits.idle))??;
+        let line = timeout(limits.idle, lines.next())
+            .await
+            .map_err(|_| ApiError::TimedOut(limits.idle))??;
         let Some(line) = line else { return Ok(()) };
         backoff.reset();
         match read_event(&line, &scope.served)? {
@@ -85,13 +91,19 @@ fn scope() -> WatchScope {
         kind: "CustomResourceDefinition".into(),
         namespaced: false,
     });
-    let request = WatchRequest { spec, content: Content::Metadata };
+    let request = WatchRequest {
+        spec,
+        content: Content::Metadata,
+    };
     request.scopes(&served).remove(0)
 }
 
 /// The backoff after RBAC has denied the watch.
-const FORBIDDEN_BACKOFF: Backoff =
-    Backoff { initial: Duration::from_secs(2), max: Duration::from_mins(5), max_unreachable: Duration::from_secs(4) };
+const FORBIDDEN_BACKOFF: Backoff = Backoff {
+    initial: Duration::from_secs(2),
+    max: Duration::from_mins(5),
+    max_unreachable: Duration::from_secs(4),
+};
 
 #[cfg(test)]
 mod tests {
@@ -100,11 +112,16 @@ mod tests {
 
     #[test]
     fn forbidden_watch_backs_off_from_seconds_to_minutes() {
-        let error = ApiError::Rejected(ErrorResponse { code: 403, ..ErrorResponse::default() });
+        let error = ApiError::Rejected(ErrorResponse {
+            code: 403,
+            ..ErrorResponse::default()
+        });
         assert!(error.is_forbidden());
         for (random, first, last) in [(1.0, 2, 300), (0.0, 1, 150)] {
             let mut forbidden_backoff = BackoffState::new(FORBIDDEN_BACKOFF, Jitter::new(move || random));
-            let delays: Vec<_> = (0..12).map(|_| forbidden_backoff.next_delay(Some(&error)).as_secs()).collect();
+            let delays: Vec<_> = (0..12)
+                .map(|_| forbidden_backoff.next_delay(Some(&error)).as_secs())
+                .collect();
             assert_eq!((delays[0], delays[11]), (first, last), "{delays:?}");
             assert!(delays.windows(2).all(|pair| pair[1] >= pair[0]), "{delays:?}");
         }

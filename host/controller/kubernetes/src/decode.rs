@@ -50,7 +50,13 @@ pub(crate) struct Decoder {
 impl Decoder {
     pub(crate) fn new(served: Arc<ServedResource>, extent: Extent) -> Self {
         let group = served.group().into();
-        Self { served, group, extent, body_limit: None, namespace: "".into() }
+        Self {
+            served,
+            group,
+            extent,
+            body_limit: None,
+            namespace: "".into(),
+        }
     }
 
     pub(crate) fn with_body_limit(self, body_limit: Option<u64>) -> Self {
@@ -63,7 +69,10 @@ impl Decoder {
 
     pub(crate) fn object(&mut self, transcribed: Transcribed) -> Result<RawObject, MalformedResponse> {
         let namespace = self.namespace(&transcribed);
-        let name = transcribed.name.filter(|name| !name.is_empty()).ok_or(MalformedResponse::MissingName)?;
+        let name = transcribed
+            .name
+            .filter(|name| !name.is_empty())
+            .ok_or(MalformedResponse::MissingName)?;
         let object = RawObject::transcribed(Transcript {
             api_version: Arc::clone(&self.served.api_version),
             kind: Arc::clone(&self.served.kind),
@@ -77,9 +86,18 @@ impl Decoder {
     }
 
     pub(crate) fn key(&mut self, transcribed: &Transcribed) -> Result<RawKey, MalformedResponse> {
-        let name = transcribed.name.as_deref().filter(|name| !name.is_empty()).ok_or(MalformedResponse::MissingName)?;
+        let name = transcribed
+            .name
+            .as_deref()
+            .filter(|name| !name.is_empty())
+            .ok_or(MalformedResponse::MissingName)?;
         let namespace = self.namespace(transcribed);
-        Ok(RawKey { group: Arc::clone(&self.group), kind: Arc::clone(&self.served.kind), namespace, name: name.into() })
+        Ok(RawKey {
+            group: Arc::clone(&self.group),
+            kind: Arc::clone(&self.served.kind),
+            namespace,
+            name: name.into(),
+        })
     }
 
     fn namespace(&mut self, transcribed: &Transcribed) -> Arc<str> {

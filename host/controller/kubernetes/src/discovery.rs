@@ -83,7 +83,10 @@ impl Discovery {
 
 impl WatchRequest {
     pub(crate) fn missing(&self) -> ApiError {
-        ApiError::Missing { resources: self.spec.resources.clone(), versions: self.spec.versions.join(", ") }
+        ApiError::Missing {
+            resources: self.spec.resources.clone(),
+            versions: self.spec.versions.join(", "),
+        }
     }
 
     fn check(&self, api_version: &str, resource: APIResource) -> Result<ServedResource, ApiError> {
@@ -93,12 +96,25 @@ impl WatchRequest {
         let supports =
             |verb: &str| resource.verbs.is_empty() || resource.verbs.iter().any(|supported| supported == verb);
         if let Some(verb) = ["list", "watch"].into_iter().find(|verb| !supports(verb)) {
-            return Err(ApiError::Unwatchable { resources, api_version, verb });
+            return Err(ApiError::Unwatchable {
+                resources,
+                api_version,
+                verb,
+            });
         }
         // The store matches objects to resources by their kind.
         if !self.spec.serves(&api_version, &resource.kind) {
-            let request = self.spec.kind.clone().unwrap_or_else(|| "a kind that matches the plural name".to_owned());
-            return Err(ApiError::KindMismatch { resources, api_version, served: resource.kind, expected: request });
+            let request = self
+                .spec
+                .kind
+                .clone()
+                .unwrap_or_else(|| "a kind that matches the plural name".to_owned());
+            return Err(ApiError::KindMismatch {
+                resources,
+                api_version,
+                served: resource.kind,
+                expected: request,
+            });
         }
         Ok(ServedResource {
             api_version: api_version.into(),

@@ -204,7 +204,17 @@ impl Election {
         };
         let settings = settings.clamped();
         (
-            Self { api, settings, clock, jitter, leadership, lease_error, agent_epoch, highest_epoch: 0, stop_mode },
+            Self {
+                api,
+                settings,
+                clock,
+                jitter,
+                leadership,
+                lease_error,
+                agent_epoch,
+                highest_epoch: 0,
+                stop_mode,
+            },
             candidate,
         )
     }
@@ -251,7 +261,9 @@ impl Election {
         // The last observed Lease, and when it was last seen to change.
         let mut last: Option<(Option<Lease>, Instant)> = None;
         loop {
-            let expiry = last.as_ref().and_then(|(lease, since)| Some(*since + lease.as_ref()?.duration()?));
+            let expiry = last
+                .as_ref()
+                .and_then(|(lease, since)| Some(*since + lease.as_ref()?.duration()?));
             let lease = tokio::select! {
                 observed = observer.next() => match observed {
                     Ok(lease) => lease,
@@ -293,7 +305,9 @@ impl Election {
                 last = None;
                 continue;
             }
-            let renewed = last.as_ref().is_none_or(|(before, _)| !same_claim(before.as_ref(), lease.as_ref()));
+            let renewed = last
+                .as_ref()
+                .is_none_or(|(before, _)| !same_claim(before.as_ref(), lease.as_ref()));
             let since = last.filter(|_| !renewed).map_or_else(Instant::now, |(_, since)| since);
             last = Some((lease, since));
         }
@@ -310,7 +324,11 @@ impl Election {
                 self.set_lease_error(None);
                 self.highest_epoch = claim.epoch;
                 tracing::info!(identity = %self.settings.identity, epoch = claim.epoch, "leading");
-                Ok(Term { lease, epoch: claim.epoch, renewed: sent })
+                Ok(Term {
+                    lease,
+                    epoch: claim.epoch,
+                    renewed: sent,
+                })
             }
             Err(error) => {
                 observer.reset();
@@ -412,7 +430,9 @@ pub async fn is_held_by_another(
     let lease = observe::read(api, settings).await?;
     Ok(lease.is_some_and(|lease| {
         let renewed = lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
-        let end = renewed.zip(lease.duration()).and_then(|(renewed, duration)| renewed.0.checked_add(duration).ok());
+        let end = renewed
+            .zip(lease.duration())
+            .and_then(|(renewed, duration)| renewed.0.checked_add(duration).ok());
         let holder = lease.holder();
         holder.is_some_and(|holder| *holder != *settings.identity) && end.is_some_and(|end| end > clock.now().0)
     }))

@@ -33,15 +33,27 @@ pub enum ApiError {
         "discarding list with resource version {listed}, which is older than the last seen {last_seen}; restart haptic \
          if the cluster was restored from a backup"
     )]
-    StaleList { listed: ResourceVersion, last_seen: ResourceVersion },
+    StaleList {
+        listed: ResourceVersion,
+        last_seen: ResourceVersion,
+    },
     #[error(
         "no version of `{resources}` is served ({versions}); check the spelling, install its CRD, or set `optional: true`"
     )]
     Missing { resources: String, versions: String },
     #[error("`{resources}` of {api_version} has the kind {served}, but {expected} is expected; set `kind: {served}`")]
-    KindMismatch { resources: String, api_version: String, served: String, expected: String },
+    KindMismatch {
+        resources: String,
+        api_version: String,
+        served: String,
+        expected: String,
+    },
     #[error("`{resources}` of {api_version} cannot be {verb}ed; watch another resource")]
-    Unwatchable { resources: String, api_version: String, verb: &'static str },
+    Unwatchable {
+        resources: String,
+        api_version: String,
+        verb: &'static str,
+    },
 }
 
 /// An error status from the API server.
@@ -133,7 +145,13 @@ impl ApiError {
 
     /// Returns true if the server does not support this form of the request.
     pub(crate) fn is_unsupported(&self) -> bool {
-        matches!(self, Self::Rejected(ErrorResponse { code: 400 | 405 | 406 | 422, .. }))
+        matches!(
+            self,
+            Self::Rejected(ErrorResponse {
+                code: 400 | 405 | 406 | 422,
+                ..
+            })
+        )
     }
 
     /// Returns true if the server did not respond at all.
@@ -168,7 +186,10 @@ impl ErrorResponse {
             // The body is not a Status, so it probably comes from a proxy. Its first line is enough.
             let text = String::from_utf8_lossy(body);
             let line = text.lines().next().unwrap_or_default().chars().take(200).collect();
-            Status { message: Some(line), ..Status::default() }
+            Status {
+                message: Some(line),
+                ..Status::default()
+            }
         });
         let mut response = Self::from(status);
         response.code = code;
@@ -183,9 +204,16 @@ impl ErrorResponse {
 
 impl From<Status> for ErrorResponse {
     fn from(status: Status) -> Self {
-        let seconds = status.details.and_then(|details| details.retry_after_seconds).filter(|seconds| *seconds > 0);
+        let seconds = status
+            .details
+            .and_then(|details| details.retry_after_seconds)
+            .filter(|seconds| *seconds > 0);
         let reason = status.reason.unwrap_or_default();
-        let code = status.code.unwrap_or(if matches!(&*reason, "Expired" | "Gone") { 410 } else { 500 });
+        let code = status.code.unwrap_or(if matches!(&*reason, "Expired" | "Gone") {
+            410
+        } else {
+            500
+        });
         Self {
             code,
             reason,
@@ -222,8 +250,14 @@ mod tests {
         let response = ErrorResponse::from_http(429, None, body);
         assert_eq!(response.to_string(), "429 TooManyRequests: slow down");
         assert_eq!(response.retry_after, Some(Duration::from_secs(3)));
-        assert_eq!(ErrorResponse::from_http(429, Some("7"), body).retry_after, Some(Duration::from_secs(7)));
-        assert_eq!(ErrorResponse::from_http(429, Some("99999999"), body).retry_after, Some(MAX_RETRY_AFTER));
+        assert_eq!(
+            ErrorResponse::from_http(429, Some("7"), body).retry_after,
+            Some(Duration::from_secs(7))
+        );
+        assert_eq!(
+            ErrorResponse::from_http(429, Some("99999999"), body).retry_after,
+            Some(MAX_RETRY_AFTER)
+        );
         let date = ErrorResponse::from_http(503, Some("Wed, 21 Oct 2026 07:28:00 GMT"), b"<html>\nno upstream");
         assert_eq!((date.to_string().as_str(), date.retry_after), ("503: <html>", None));
     }

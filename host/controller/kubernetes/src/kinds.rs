@@ -43,18 +43,46 @@ pub const CFG: Kind = own("HAProxyCfg", "haproxycfgs");
 pub const MAP_FILE: Kind = own("HAProxyMapFile", "haproxymapfiles");
 pub const GENERAL_FILE: Kind = own("HAProxyGeneralFile", "haproxygeneralfiles");
 pub const CRT_LIST_FILE: Kind = own("HAProxyCRTListFile", "haproxycrtlistfiles");
-pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service", resources: "services" };
-pub const SECRET: Kind = Kind { api_version: "v1", name: "Secret", resources: "secrets" };
-pub const POD: Kind = Kind { api_version: "v1", name: "Pod", resources: "pods" };
-pub const NODE: Kind = Kind { api_version: "v1", name: "Node", resources: "nodes" };
-pub const LEASE: Kind = Kind { api_version: "coordination.k8s.io/v1", name: "Lease", resources: "leases" };
-pub const EVENT: Kind = Kind { api_version: "events.k8s.io/v1", name: "Event", resources: "events" };
+pub const SERVICE: Kind = Kind {
+    api_version: "v1",
+    name: "Service",
+    resources: "services",
+};
+pub const SECRET: Kind = Kind {
+    api_version: "v1",
+    name: "Secret",
+    resources: "secrets",
+};
+pub const POD: Kind = Kind {
+    api_version: "v1",
+    name: "Pod",
+    resources: "pods",
+};
+pub const NODE: Kind = Kind {
+    api_version: "v1",
+    name: "Node",
+    resources: "nodes",
+};
+pub const LEASE: Kind = Kind {
+    api_version: "coordination.k8s.io/v1",
+    name: "Lease",
+    resources: "leases",
+};
+pub const EVENT: Kind = Kind {
+    api_version: "events.k8s.io/v1",
+    name: "Event",
+    resources: "events",
+};
 
 /// The namespace for Events about cluster-scoped objects.
 pub const CLUSTER_EVENT_NAMESPACE: &str = "default";
 
 const fn own(name: &'static str, resources: &'static str) -> Kind {
-    Kind { api_version: "haptic.rs/v1alpha1", name, resources }
+    Kind {
+        api_version: "haptic.rs/v1alpha1",
+        name,
+        resources,
+    }
 }
 
 // === impl Kind ===

@@ -189,7 +189,11 @@ impl ListWatch {
                     Ok((complete, lines)) => return Ok((complete, Some(lines))),
                     Err(error) => error,
                 };
-                self.streaming = if error.is_unsupported() { Streaming::No } else { Streaming::Failed };
+                self.streaming = if error.is_unsupported() {
+                    Streaming::No
+                } else {
+                    Streaming::Failed
+                };
                 if !error.is_rejected_without_delay() {
                     // The paginated list follows after the backoff.
                     return Err(error);
@@ -228,7 +232,10 @@ impl ListWatch {
             match read_event(&line, self.decoder.served())? {
                 Event::Upsert(object) => listing.add(self.decoder.object(object)?, &self.cache),
                 Event::Delete(object) => listing.remove(&self.decoder.key(&object)?),
-                Event::Bookmark { version, ends_initial_events: true } => {
+                Event::Bookmark {
+                    version,
+                    ends_initial_events: true,
+                } => {
                     return Ok((CompleteList { listing, version }, lines));
                 }
                 Event::Bookmark { .. } => {}
@@ -276,7 +283,10 @@ impl ListWatch {
             }
             next = page.next;
             if next.is_none() {
-                return Ok(CompleteList { listing, version: page.version });
+                return Ok(CompleteList {
+                    listing,
+                    version: page.version,
+                });
             }
         }
     }
@@ -307,7 +317,9 @@ impl ListWatch {
             }
         };
         loop {
-            let next = timeout(limits.idle, lines.next()).await.map_err(|_| ApiError::TimedOut(limits.idle))??;
+            let next = timeout(limits.idle, lines.next())
+                .await
+                .map_err(|_| ApiError::TimedOut(limits.idle))??;
             let Some(line) = next else { return Ok(()) };
             let mut events = Vec::new();
             let mut read = self.read(&line, &mut events);
@@ -336,7 +348,11 @@ impl ListWatch {
     /// Returns the minimum resource version for a list. A version cached from another API version is not used, so the
     /// server returns its latest state.
     fn min_version(&self) -> ResourceVersion {
-        if self.ever_listed { self.cache.version().clone() } else { ResourceVersion::unknown() }
+        if self.ever_listed {
+            self.cache.version().clone()
+        } else {
+            ResourceVersion::unknown()
+        }
     }
 
     /// Returns a jittered watch timeout, so that watches opened together do not close together.
@@ -349,7 +365,10 @@ impl ListWatch {
 fn needs_list(error: &ApiError) -> bool {
     error.is_gone()
         || error.is_unsupported()
-        || matches!(error, ApiError::MalformedResponse(_) | ApiError::TooLarge { .. } | ApiError::ObjectTooLarge { .. })
+        || matches!(
+            error,
+            ApiError::MalformedResponse(_) | ApiError::TooLarge { .. } | ApiError::ObjectTooLarge { .. }
+        )
 }
 
 /// Returns true if a restored server could cause this error, by waiting for the cached version or by listing an older

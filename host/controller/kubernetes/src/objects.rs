@@ -58,14 +58,27 @@ impl Objects {
     /// Creates a client for one namespace. `api_version` is the group and version, such as `networking.k8s.io/v1`, and
     /// `resources` is the plural name.
     pub fn in_namespace(api: &Api, api_version: &str, resources: &str, namespace: &str) -> Self {
-        let path = format!("{}/namespaces/{}/{}", group_path(api_version), escaped(namespace), escaped(resources));
-        Self { api: api.clone(), path, manager: FIELD_MANAGER.into() }
+        let path = format!(
+            "{}/namespaces/{}/{}",
+            group_path(api_version),
+            escaped(namespace),
+            escaped(resources)
+        );
+        Self {
+            api: api.clone(),
+            path,
+            manager: FIELD_MANAGER.into(),
+        }
     }
 
     /// Creates a client for a cluster-scoped resource, or for listing across all namespaces.
     pub fn in_cluster(api: &Api, api_version: &str, resources: &str) -> Self {
         let path = format!("{}/{}", group_path(api_version), escaped(resources));
-        Self { api: api.clone(), path, manager: FIELD_MANAGER.into() }
+        Self {
+            api: api.clone(),
+            path,
+            manager: FIELD_MANAGER.into(),
+        }
     }
 
     /// Creates a client for one namespace, or like [`Self::in_cluster`] if `namespace` is empty.
@@ -80,7 +93,10 @@ impl Objects {
     /// Sets the field manager, which must be at most 128 bytes long.
     #[must_use]
     pub fn managed_by(self, manager: String) -> Self {
-        Self { manager: manager.into(), ..self }
+        Self {
+            manager: manager.into(),
+            ..self
+        }
     }
 
     /// Returns the object, or `None` if it does not exist.
@@ -99,7 +115,8 @@ impl Objects {
             ListContent::Metadata => "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
         };
         let mut objects = Vec::new();
-        self.visit_pages(labels, "", accept, |object| objects.push(object)).await?;
+        self.visit_pages(labels, "", accept, |object| objects.push(object))
+            .await?;
         Ok(objects)
     }
 
@@ -132,7 +149,10 @@ impl Objects {
                 query.as_str().to_owned()
             };
             let mut page = parsed(&pager.get(uri, accept).await?)?;
-            next = page.pointer("/metadata/continue").and_then(Value::as_str).map(str::to_owned);
+            next = page
+                .pointer("/metadata/continue")
+                .and_then(Value::as_str)
+                .map(str::to_owned);
             if let Some(Value::Array(items)) = page.get_mut("items").map(Value::take) {
                 items.into_iter().for_each(&mut visit);
             }
@@ -163,7 +183,8 @@ impl Objects {
         query.add("fieldManager", &self.manager);
         query.add("force", "true");
         // JSON is valid YAML.
-        self.send(Method::PATCH, query.as_str(), "application/apply-patch+yaml", object).await
+        self.send(Method::PATCH, query.as_str(), "application/apply-patch+yaml", object)
+            .await
     }
 
     /// Replaces the whole object. Fails with a conflict if `metadata.resourceVersion` is set and does not match.
@@ -178,7 +199,13 @@ impl Objects {
     pub async fn strategic_merge(&self, name: &str, patch: &Value) -> Result<Value, ApiError> {
         let mut query = Query::new(self.object(name));
         query.add("fieldManager", &self.manager);
-        self.send(Method::PATCH, query.as_str(), "application/strategic-merge-patch+json", patch).await
+        self.send(
+            Method::PATCH,
+            query.as_str(),
+            "application/strategic-merge-patch+json",
+            patch,
+        )
+        .await
     }
 
     /// Sends a JSON merge patch, in which `null` removes a field and lists are replaced. Fails with a conflict if the
@@ -212,13 +239,17 @@ impl Objects {
     async fn merge_into(&self, path: String, patch: &Value) -> Result<Value, ApiError> {
         let mut query = Query::new(path);
         query.add("fieldManager", &self.manager);
-        self.send(Method::PATCH, query.as_str(), "application/merge-patch+json", patch).await
+        self.send(Method::PATCH, query.as_str(), "application/merge-patch+json", patch)
+            .await
     }
 
     async fn send(&self, method: Method, uri: &str, content_type: &str, body: &Value) -> Result<Value, ApiError> {
         let body = body.to_string().into_bytes();
         if body.len() > MAX_REQUEST_BYTES {
-            return Err(ApiError::TooLargeToSend { bytes: body.len(), limit: MAX_REQUEST_BYTES });
+            return Err(ApiError::TooLargeToSend {
+                bytes: body.len(),
+                limit: MAX_REQUEST_BYTES,
+            });
         }
         parsed(&self.api.send(method, uri, content_type, body).await?)
     }

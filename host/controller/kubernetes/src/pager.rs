@@ -18,7 +18,10 @@ pub(crate) struct Pager<'a> {
 
 impl<'a> Pager<'a> {
     pub(crate) fn new(api: &'a Api) -> Self {
-        Self { api, objects: api.limits().page }
+        Self {
+            api,
+            objects: api.limits().page,
+        }
     }
 
     /// Fetches one page from the URI that `uri` returns for a page size. A continue token is valid for any page size.
@@ -31,7 +34,11 @@ impl<'a> Pager<'a> {
                 }
                 Err(ApiError::TooLarge { limit }) => {
                     self.objects = self.objects.div_ceil(SHRINK_FACTOR);
-                    tracing::debug!(limit, objects = self.objects, "list page is too large; requesting fewer objects");
+                    tracing::debug!(
+                        limit,
+                        objects = self.objects,
+                        "list page is too large; requesting fewer objects"
+                    );
                 }
                 Ok(page) => {
                     // A few large objects must not slow down the rest of the list.

@@ -46,7 +46,10 @@ pub(crate) struct WatchScope {
 impl WatchRequest {
     /// Requests whole objects.
     pub fn whole(spec: WatchedResource) -> Self {
-        Self { spec, content: Content::Whole }
+        Self {
+            spec,
+            content: Content::Whole,
+        }
     }
 
     /// Requests what the store keeps: metadata for on-demand resources, and whole objects otherwise.
@@ -79,7 +82,10 @@ impl WatchRequest {
         let mut namespaces = self.spec.namespaces.clone();
         namespaces.sort();
         namespaces.dedup();
-        namespaces.iter().map(|namespace| scope(Some(namespace.as_str().into()))).collect()
+        namespaces
+            .iter()
+            .map(|namespace| scope(Some(namespace.as_str().into())))
+            .collect()
     }
 }
 
@@ -147,7 +153,8 @@ impl WatchScope {
     /// dropped.
     pub(crate) fn drop_custom_field_selectors(&mut self) -> bool {
         let before = self.fields.len();
-        self.fields.retain(|(path, _)| matches!(path.as_str(), "metadata.name" | "metadata.namespace"));
+        self.fields
+            .retain(|(path, _)| matches!(path.as_str(), "metadata.name" | "metadata.namespace"));
         self.fields.len() < before
     }
 
@@ -165,7 +172,11 @@ impl WatchScope {
             query.add("labelSelector", &self.labels);
         }
         if !self.fields.is_empty() {
-            let fields: Vec<&str> = self.fields.iter().map(|(_, requirement)| requirement.as_str()).collect();
+            let fields: Vec<&str> = self
+                .fields
+                .iter()
+                .map(|(_, requirement)| requirement.as_str())
+                .collect();
             query.add("fieldSelector", &fields.join(","));
         }
         query

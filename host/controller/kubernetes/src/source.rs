@@ -126,8 +126,11 @@ impl Source {
             sender,
             updates,
         };
-        let definitions =
-            watch_definitions(source.api.clone(), source.settings.new_backoff(), Arc::clone(&source.revision));
+        let definitions = watch_definitions(
+            source.api.clone(),
+            source.settings.new_backoff(),
+            Arc::clone(&source.revision),
+        );
         let task = source.tasks.spawn(definitions);
         source.names.insert(task.id(), "customresourcedefinitions".into());
         for request in request {
@@ -141,13 +144,24 @@ impl Source {
         let name = Arc::clone(&request.spec.name);
         self.unwatch(&name);
         self.next_task += 1;
-        let sink = UpdateSink::new(self.next_task, Arc::clone(&name), self.sender.clone(), Arc::clone(&self.state));
+        let sink = UpdateSink::new(
+            self.next_task,
+            Arc::clone(&name),
+            self.sender.clone(),
+            Arc::clone(&self.state),
+        );
         let changed = self.revision.subscribe();
         let resource = Resource::new(self.api.clone(), request, self.settings.clone(), sink, changed);
         self.state.add(&name, self.next_task);
         let handle = self.tasks.spawn(resource.run());
         self.names.insert(handle.id(), Arc::clone(&name));
-        self.watched.insert(name, WatchTask { task: self.next_task, handle });
+        self.watched.insert(
+            name,
+            WatchTask {
+                task: self.next_task,
+                handle,
+            },
+        );
     }
 
     /// Stops watching a resource and discards its queued updates.

@@ -44,12 +44,17 @@ struct WriteRejection {
 impl FakeApi {
     pub async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let access = ClusterAccess::Plain { url: format!("http://{}", listener.local_addr().unwrap()) };
+        let access = ClusterAccess::Plain {
+            url: format!("http://{}", listener.local_addr().unwrap()),
+        };
         let storage = Arc::new(Mutex::new(Storage::default()));
         let router = Router::new().fallback(handle).with_state(storage.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         let client = connect(&access, Duration::from_secs(10)).await.unwrap();
-        Self { api: Api::new(client, Limits::default()), storage }
+        Self {
+            api: Api::new(client, Limits::default()),
+            storage,
+        }
     }
 
     /// Creates or patches an object, as another client would.
@@ -68,12 +73,21 @@ impl FakeApi {
 
     /// Rejects subsequent writes to paths that end with `suffix`. Replaces any earlier rule.
     pub fn reject_writes(&self, suffix: &str, status: StatusCode, message: &'static str) {
-        self.storage.lock().rejection = Some(WriteRejection { suffix: suffix.to_owned(), status, message });
+        self.storage.lock().rejection = Some(WriteRejection {
+            suffix: suffix.to_owned(),
+            status,
+            message,
+        });
     }
 
     /// Counts the attempted writes to paths that end with `suffix`.
     pub fn writes(&self, suffix: &str) -> usize {
-        self.storage.lock().writes.iter().filter(|path| path.ends_with(suffix)).count()
+        self.storage
+            .lock()
+            .writes
+            .iter()
+            .filter(|path| path.ends_with(suffix))
+            .count()
     }
 }
 
@@ -82,7 +96,11 @@ impl FakeApi {
 impl Storage {
     fn list(&self, path: &str) -> Vec<Value> {
         let under = format!("{path}/");
-        self.objects.iter().filter(|(path, _)| path.starts_with(&under)).map(|(_, object)| object.clone()).collect()
+        self.objects
+            .iter()
+            .filter(|(path, _)| path.starts_with(&under))
+            .map(|(_, object)| object.clone())
+            .collect()
     }
 
     fn merge(&mut self, path: &str, patch: &Value) -> Value {
@@ -108,7 +126,11 @@ async fn handle(State(storage): State<Arc<Mutex<Storage>>>, method: Method, uri:
         };
     }
     storage.writes.push(path.to_owned());
-    if let Some(rejection) = storage.rejection.as_ref().filter(|rejection| path.ends_with(&rejection.suffix)) {
+    if let Some(rejection) = storage
+        .rejection
+        .as_ref()
+        .filter(|rejection| path.ends_with(&rejection.suffix))
+    {
         return error_response(rejection.status, rejection.message);
     }
     if method == Method::DELETE {

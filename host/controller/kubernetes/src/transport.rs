@@ -71,7 +71,11 @@ impl Default for Limits {
 
 impl Api {
     pub fn new(client: Client, limits: Limits) -> Self {
-        Self { client, limits, lists: Arc::new(Semaphore::new(limits.lists.max(1))) }
+        Self {
+            client,
+            limits,
+            lists: Arc::new(Semaphore::new(limits.lists.max(1))),
+        }
     }
 
     pub fn limits(&self) -> &Limits {
@@ -112,7 +116,12 @@ impl Api {
         let request = request.expect("paths and queries are escaped");
         let response = self.with_timeout(async { self.send_checked(request).await }).await?;
         let limit = self.limits.bytes;
-        Ok(Lines { body: response.into_body(), buffer: BytesMut::new(), searched: 0, limit })
+        Ok(Lines {
+            body: response.into_body(),
+            buffer: BytesMut::new(),
+            searched: 0,
+            limit,
+        })
     }
 
     /// Waits for a permit to list.
@@ -139,11 +148,20 @@ impl Api {
         if status.is_success() {
             return Ok(response);
         }
-        let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let retry_after = response
+            .headers()
+            .get(header::RETRY_AFTER)
+            .and_then(|value| value.to_str().ok());
         let retry_after = retry_after.map(str::to_owned);
         // An unreadable error body is treated as empty.
-        let body = collect(response.into_body(), MAX_ERROR_BODY_BYTES).await.unwrap_or_default();
-        Err(ApiError::Rejected(ErrorResponse::from_http(code(status), retry_after.as_deref(), &body)))
+        let body = collect(response.into_body(), MAX_ERROR_BODY_BYTES)
+            .await
+            .unwrap_or_default();
+        Err(ApiError::Rejected(ErrorResponse::from_http(
+            code(status),
+            retry_after.as_deref(),
+            &body,
+        )))
     }
 }
 

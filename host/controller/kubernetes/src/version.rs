@@ -75,7 +75,10 @@ mod tests {
     #[test]
     fn orders_only_numeric_versions() {
         assert_eq!(compare("9", "10"), Some(Ordering::Less));
-        assert_eq!(compare("100000000000000000000000001", "99999999999999999999999999"), Some(Ordering::Greater));
+        assert_eq!(
+            compare("100000000000000000000000001", "99999999999999999999999999"),
+            Some(Ordering::Greater)
+        );
         assert_eq!(compare("abc", "abc"), Some(Ordering::Equal));
         assert_eq!(compare("abc", "10"), None);
         assert_eq!(compare("007", "8"), None);
@@ -85,7 +88,14 @@ mod tests {
     #[test]
     fn advances_to_newer_or_unordered_versions_only() {
         let mut version = ResourceVersion::unknown();
-        for (next, expected) in [("5", "5"), ("", "5"), ("4", "5"), ("12", "12"), ("opaque", "opaque"), ("3", "3")] {
+        for (next, expected) in [
+            ("5", "5"),
+            ("", "5"),
+            ("4", "5"),
+            ("12", "12"),
+            ("opaque", "opaque"),
+            ("3", "3"),
+        ] {
             version.advance(&next.into());
             assert_eq!(version.as_str(), expected);
         }

@@ -81,7 +81,10 @@ impl WatchCache {
     /// Rejects a list that is older than the cache.
     pub(crate) fn check_list_version(&self, listed: &ResourceVersion) -> Result<(), ApiError> {
         if listed.is_older_than(&self.version) {
-            return Err(ApiError::StaleList { listed: listed.clone(), last_seen: self.version.clone() });
+            return Err(ApiError::StaleList {
+                listed: listed.clone(),
+                last_seen: self.version.clone(),
+            });
         }
         Ok(())
     }
@@ -112,7 +115,10 @@ impl WatchCache {
 
     /// Removes all objects, because the resource is no longer served.
     pub(crate) fn clear(&mut self) -> Changes {
-        self.objects.drain().map(|(identity, object)| delete(object.key(&identity))).collect()
+        self.objects
+            .drain()
+            .map(|(identity, object)| delete(object.key(&identity)))
+            .collect()
     }
 
     fn upsert(&mut self, object: Arc<RawObject>) -> Option<(RawChange, Effect)> {
@@ -140,7 +146,10 @@ impl PendingList {
     pub(crate) fn add(&mut self, object: RawObject, cache: &WatchCache) {
         let identity = identity(&object);
         let delivered = Delivered::new(&object);
-        let is_cached = cache.objects.get(&identity).is_some_and(|old| old.content == delivered.content);
+        let is_cached = cache
+            .objects
+            .get(&identity)
+            .is_some_and(|old| old.content == delivered.content);
         let new = (!is_cached).then(|| Arc::new(object));
         self.0.insert(identity, ListedObject { delivered, new });
     }
@@ -161,7 +170,11 @@ impl Delivered {
     fn new(object: &RawObject) -> Self {
         let api_version = Arc::clone(&object.api_version);
         let kind = Arc::clone(&object.kind);
-        Self { api_version, kind, content: object.content() }
+        Self {
+            api_version,
+            kind,
+            content: object.content(),
+        }
     }
 
     fn group(&self) -> &str {
@@ -194,7 +207,11 @@ impl WatchEvent {
 
     pub(crate) fn read(event: Event, decoder: &mut Decoder) -> Result<Self, ApiError> {
         let require_version = |version: ResourceVersion| {
-            if version.is_unknown() { Err(MalformedResponse::MissingVersion) } else { Ok(version) }
+            if version.is_unknown() {
+                Err(MalformedResponse::MissingVersion)
+            } else {
+                Ok(version)
+            }
         };
         Ok(match event {
             Event::Upsert(object) => {

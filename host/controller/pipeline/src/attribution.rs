@@ -45,12 +45,22 @@ pub fn rejection(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer:
         };
         rejection.findings.push(finding);
         let Some(rejected) = rejected else { continue };
-        if rejection.units.iter().all(|known| (&known.unit, &known.file) != (&rejected.unit, &rejected.file)) {
+        if rejection
+            .units
+            .iter()
+            .all(|known| (&known.unit, &known.file) != (&rejected.unit, &rejected.file))
+        {
             rejection.units.push(rejected);
         }
     }
-    if rejection.units.is_empty() && messages.iter().any(|message| sandbox::hint(message, rendered).is_some()) {
-        rejection.findings.extend(sandbox::unread_lines(messages, rendered, renderer));
+    if rejection.units.is_empty()
+        && messages
+            .iter()
+            .any(|message| sandbox::hint(message, rendered).is_some())
+    {
+        rejection
+            .findings
+            .extend(sandbox::unread_lines(messages, rendered, renderer));
     }
     causes::remove_repeats(&mut rejection.findings);
     rejection
@@ -64,7 +74,9 @@ fn rejected_line(
     let (mut finding, _) = message_finding(message, Severity::Error, rendered, renderer);
     if let Some(cause) = causes::rule_in_defaults(message, rendered).filter(|_| finding.object.is_none()) {
         let hint = "move the rule into a frontend or backend, such as the hook `frontend`";
-        finding = message_finding(&cause, Severity::Error, rendered, renderer).0.hint(hint);
+        finding = message_finding(&cause, Severity::Error, rendered, renderer)
+            .0
+            .hint(hint);
     }
     if finding.object.is_none() {
         finding.hint = sandbox::hint(message, rendered).or(finding.hint);
@@ -72,7 +84,12 @@ fn rejected_line(
     // The rejection discards the render's warnings, although one about the same template line is the likely cause.
     let is_about_line =
         |other: &&Finding| other.object.is_none() && other.location.is_some() && other.location == finding.location;
-    if let Some(Finding { message, hint: Some(hint), .. }) = rendered.findings.iter().find(is_about_line) {
+    if let Some(Finding {
+        message,
+        hint: Some(hint),
+        ..
+    }) = rendered.findings.iter().find(is_about_line)
+    {
         finding.hint = Some(format!("{hint} ({message})"));
     }
     let rejected = crate::attribution::units::attribute(rendered, &message.file, message.line, &finding);
@@ -84,7 +101,9 @@ fn rejected_line(
 pub fn relevant_messages(messages: &[ConfigCheckMessage], rendered: &Rendered) -> Vec<ConfigCheckMessage> {
     let named = messages.iter().any(|message| !message.file.is_empty());
     let relevant_messages = messages.iter().filter(|message| !message.file.is_empty() || !named);
-    relevant_messages.flat_map(|message| crate::attribution::files::implicated(message, rendered)).collect()
+    relevant_messages
+        .flat_map(|message| crate::attribution::files::implicated(message, rendered))
+        .collect()
 }
 
 /// Masks the line numbers in a message, because they shift when earlier lines are added or removed.
@@ -119,7 +138,10 @@ fn message_finding<'a>(
         Severity::Warning => FindingCode::TemplateWarning,
     };
     let text = without_keyword_list(&message.text);
-    let finding = Finding { severity, ..Finding::error(code, format!("HAProxy: {}", redacted(&text))) };
+    let finding = Finding {
+        severity,
+        ..Finding::error(code, format!("HAProxy: {}", redacted(&text)))
+    };
     let origin = source.origin;
     (source.annotate(finding, 0), origin)
 }
@@ -127,7 +149,9 @@ fn message_finding<'a>(
 /// Omits the list of all valid keywords from a message in which HAProxy suggests one of them.
 fn without_keyword_list(text: &str) -> String {
     let shortened = text.split_once(" expects '").and_then(|(subject, rest)| {
-        let (_, typo) = rest.split_once("', but got ").filter(|(_, typo)| typo.contains("Did you mean"))?;
+        let (_, typo) = rest
+            .split_once("', but got ")
+            .filter(|(_, typo)| typo.contains("Did you mean"))?;
         Some(format!("{subject} has no keyword {typo}"))
     });
     shortened.unwrap_or_else(|| text.to_owned())
@@ -156,15 +180,25 @@ impl<'a> LineSource<'a> {
         // A template function generated the whole line, so only the unit's snippet is known.
         let unit = origin.filter(|origin| origin.unit.is_some());
         let template = template.or_else(|| unit.map(|origin| (renderer.display(&origin.template), 0)));
-        Self { file, line, text, origin, template }
+        Self {
+            file,
+            line,
+            text,
+            origin,
+            template,
+        }
     }
 
     /// Returns whether the line is known to come from a template outside the bundled libraries.
     fn is_users(&self) -> bool {
         self.template.as_ref().is_some_and(|(name, _)| {
             // A template's name reads `HAProxyTemplateLibrary NAMESPACE/NAME, PART`.
-            let object = name.strip_prefix("HAProxyTemplateLibrary ").and_then(|rest| rest.split(',').next());
-            object.and_then(|object| BundledLibrary::find(object.rsplit('/').next()?)).is_none()
+            let object = name
+                .strip_prefix("HAProxyTemplateLibrary ")
+                .and_then(|rest| rest.split(',').next());
+            object
+                .and_then(|object| BundledLibrary::find(object.rsplit('/').next()?))
+                .is_none()
         })
     }
 
@@ -198,7 +232,10 @@ impl<'a> LineSource<'a> {
 /// Returns the unredacted line, for matching only. Never display it.
 pub fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     use haptic_model::FileKind::{Ca, Cert, Crl};
-    let file = rendered.files.get(file).filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
+    let file = rendered
+        .files
+        .get(file)
+        .filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
     Some(text_at(file, line)?.chars().take(MAX_MATCHED_CHARS).collect())
 }
 
@@ -210,7 +247,10 @@ fn redacted_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
 
 fn text_at(file: &File, line: u32) -> Option<Cow<'_, str>> {
     let index = usize::try_from(line).ok()?.checked_sub(1)?;
-    file.content.split(|byte| *byte == b'\n').nth(index).map(String::from_utf8_lossy)
+    file.content
+        .split(|byte| *byte == b'\n')
+        .nth(index)
+        .map(String::from_utf8_lossy)
 }
 
 #[cfg(test)]

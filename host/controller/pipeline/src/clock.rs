@@ -70,7 +70,9 @@ impl fmt::Debug for WallClock {
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = i64::try_from(self.0).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+        let time = i64::try_from(self.0)
+            .ok()
+            .and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
         write!(f, "{:.0}", time.unwrap_or(jiff::Timestamp::MAX))
     }
 }
@@ -119,8 +121,13 @@ mod tests {
 
     #[test]
     fn rejects_invalid_dates_and_other_formats() {
-        for text in ["", "2026-02-30T00:00:00Z", "2026-12-31T23:59:59+00:00", "2026-13-01T00:00:00Z", "2026-1-1T0:0:0Z"]
-        {
+        for text in [
+            "",
+            "2026-02-30T00:00:00Z",
+            "2026-12-31T23:59:59+00:00",
+            "2026-13-01T00:00:00Z",
+            "2026-1-1T0:0:0Z",
+        ] {
             assert!(text.parse::<Timestamp>().is_err(), "{text}");
         }
     }

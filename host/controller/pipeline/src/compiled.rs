@@ -39,7 +39,10 @@ pub fn fingerprint(snapshot: &Snapshot, object: &ObjectRef) -> Option<Fingerprin
 
 /// Looks up an object in a snapshot.
 pub fn find(snapshot: &Snapshot, object: &ObjectRef) -> Option<Arc<Object>> {
-    snapshot.objects_by_kind(&object.kind).find(|candidate| candidate.reference() == object).cloned()
+    snapshot
+        .objects_by_kind(&object.kind)
+        .find(|candidate| candidate.reference() == object)
+        .cloned()
 }
 
 // === impl ActiveConfig ===

@@ -47,13 +47,9 @@ pub enum ConfigCheckResult {
         messages: Vec<ConfigCheckMessage>,
     },
     /// No HAProxy binary is available for this version.
-    Unavailable {
-        reason: Reason,
-    },
+    Unavailable { reason: Reason },
     /// HAProxy produced no verdict: it timed out, was killed, or failed to start.
-    Unfinished {
-        reason: Reason,
-    },
+    Unfinished { reason: Reason },
 }
 
 /// One line of HAProxy's output.
@@ -81,7 +77,10 @@ impl ConfigCheckers {
     pub fn new(checkers: impl IntoIterator<Item = ConfigChecker>) -> Self {
         let by_version: BTreeMap<_, _> = checkers.into_iter().map(|checker| (checker.minor(), checker)).collect();
         let engine_failures = by_version.keys().map(|version| (*version, OnceLock::new())).collect();
-        Self { by_version, engine_failures }
+        Self {
+            by_version,
+            engine_failures,
+        }
     }
 }
 
@@ -91,14 +90,22 @@ impl ConfigCheck for ConfigCheckers {
             let version = request.haproxy;
             let message =
                 format!("NoCheckerForVersion: no HAProxy {version} binary is available to check the configuration");
-            return ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, message) };
+            return ConfigCheckResult::Unavailable {
+                reason: Reason::new(ReasonCode::Note, message),
+            };
         };
-        match checker.clone().with_limits(request.budget.limits()).check(files, cancelled) {
+        match checker
+            .clone()
+            .with_limits(request.budget.limits())
+            .check(files, cancelled)
+        {
             Ok(verdict) => verdict.into(),
-            Err(error @ ConfigCheckError::Script(_)) => {
-                ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) }
-            }
-            Err(error) => ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
+            Err(error @ ConfigCheckError::Script(_)) => ConfigCheckResult::Unavailable {
+                reason: Reason::new(ReasonCode::Note, error.to_string()),
+            },
+            Err(error) => ConfigCheckResult::Unfinished {
+                reason: Reason::new(ReasonCode::Note, error.to_string()),
+            },
         }
     }
 
@@ -120,23 +127,38 @@ impl ConfigCheckResult {
     /// verdict on the files, rather than on the pod's ports, resolver or memory.
     pub fn from_failed_load(build: &str, output: &str, files: &FileSet) -> Option<Self> {
         let messages = load_messages(output, files);
-        let errors = messages.iter().filter(|message| message.severity == ConfigCheckSeverity::Error);
+        let errors = messages
+            .iter()
+            .filter(|message| message.severity == ConfigCheckSeverity::Error);
         let messages: Vec<_> = errors.map(ConfigCheckMessage::from).collect();
-        (is_rejection(output) && !messages.is_empty()).then(|| Self::Rejected { build: build.to_owned(), messages })
+        (is_rejection(output) && !messages.is_empty()).then(|| Self::Rejected {
+            build: build.to_owned(),
+            messages,
+        })
     }
 }
 
 impl From<&haptic_haproxy::config_check::ConfigCheckMessage> for ConfigCheckMessage {
     fn from(message: &haptic_haproxy::config_check::ConfigCheckMessage) -> Self {
         let file = message.file.clone().unwrap_or_default();
-        Self { file, line: message.line, text: message.text.clone(), named: message.named.clone() }
+        Self {
+            file,
+            line: message.line,
+            text: message.text.clone(),
+            named: message.named.clone(),
+        }
     }
 }
 
 impl From<ConfigCheckVerdict> for ConfigCheckResult {
     fn from(verdict: ConfigCheckVerdict) -> Self {
         let build = verdict.haproxy_version;
-        let with_severity = |severity| verdict.messages.iter().filter(move |message| message.severity == severity);
+        let with_severity = |severity| {
+            verdict
+                .messages
+                .iter()
+                .filter(move |message| message.severity == severity)
+        };
         let convert = ConfigCheckMessage::from;
         if verdict.passed {
             return Self::Passed {
@@ -145,19 +167,27 @@ impl From<ConfigCheckVerdict> for ConfigCheckResult {
             };
         }
         let mut messages: Vec<_> = with_severity(ConfigCheckSeverity::Error).map(convert).collect();
-        if messages.iter().any(|message| message.text.contains("'zero-warning' is set")) {
+        if messages
+            .iter()
+            .any(|message| message.text.contains("'zero-warning' is set"))
+        {
             let warnings = with_severity(ConfigCheckSeverity::Warning).map(convert);
-            messages.extend(
-                warnings
-                    .map(|warning| ConfigCheckMessage { text: format!("zero-warning: {}", warning.text), ..warning }),
-            );
+            messages.extend(warnings.map(|warning| ConfigCheckMessage {
+                text: format!("zero-warning: {}", warning.text),
+                ..warning
+            }));
         }
         if messages.is_empty() {
             messages = verdict.messages.iter().map(convert).collect();
         }
         if messages.is_empty() {
             let text = "HAProxy rejected the configuration without printing a reason".to_owned();
-            messages.push(ConfigCheckMessage { file: String::new(), line: 0, text, named: Vec::new() });
+            messages.push(ConfigCheckMessage {
+                file: String::new(),
+                line: 0,
+                text,
+                named: Vec::new(),
+            });
         }
         Self::Rejected { build, messages }
     }

@@ -64,7 +64,10 @@ impl ContentReview<'_> {
         for entry in inherited.into_iter().flat_map(HttpContents::entries) {
             if entry.content.is_some() && self.sources.check(entry.request.url()).is_ok() {
                 // The source's settings may have changed, so a refresh is due.
-                contents.insert(HttpEntry { attempted: None, ..entry.clone() });
+                contents.insert(HttpEntry {
+                    attempted: None,
+                    ..entry.clone()
+                });
             }
         }
         store.set_http(contents.clone());
@@ -90,8 +93,18 @@ impl ContentReview<'_> {
 
     /// Accepts or rejects each of `changed`. The updates also cover URLs that templates read only with accepted content.
     pub fn review(&self, snapshot: Arc<Snapshot>, mut memo: Memo, changed: &[NewContent]) -> Vec<Update> {
-        let unrelated = self.missing(&snapshot, &mut memo).iter().map(|request| request.key().clone()).collect();
-        let mut progress = Progress { snapshot, baseline: None, memo, unrelated, updates: BTreeMap::new() };
+        let unrelated = self
+            .missing(&snapshot, &mut memo)
+            .iter()
+            .map(|request| request.key().clone())
+            .collect();
+        let mut progress = Progress {
+            snapshot,
+            baseline: None,
+            memo,
+            unrelated,
+            updates: BTreeMap::new(),
+        };
         self.review_batch(&mut progress, changed);
         progress.updates.into_values().collect()
     }
@@ -115,7 +128,9 @@ impl ContentReview<'_> {
     fn try_batch(&self, progress: &mut Progress, batch: &[NewContent]) -> Result<(), String> {
         let mut updates: Vec<Update> = batch.iter().map(NewContent::accepted).collect();
         let dependent = self.fetch_dependent(progress, &mut updates);
-        let Err(reason) = self.try_updates(progress, &updates) else { return Ok(()) };
+        let Err(reason) = self.try_updates(progress, &updates) else {
+            return Ok(());
+        };
         if batch.len() > 1 || dependent.is_empty() {
             return Err(reason);
         }
@@ -160,7 +175,12 @@ impl ContentReview<'_> {
         let errors = self.errors(&snapshot, &mut progress.memo);
         let errors = errors.map_err(|error| error.findings.first().map_or_else(|| error.to_string(), describe))?;
         if !errors.is_empty() {
-            let Progress { baseline, snapshot, memo, .. } = progress;
+            let Progress {
+                baseline,
+                snapshot,
+                memo,
+                ..
+            } = progress;
             // Any output is better than a pipeline that fails without the new content.
             if let Ok(known) = baseline.get_or_insert_with(|| self.errors(snapshot, memo))
                 && let Some(error) = first_new_error(known, &errors)
@@ -178,7 +198,11 @@ impl ContentReview<'_> {
 
     /// Renders, and returns the requests that have no entry.
     fn missing(&self, snapshot: &Arc<Snapshot>, memo: &mut Memo) -> Vec<Arc<HttpRequest>> {
-        let inputs = Inputs { snapshot: snapshot.clone(), quarantined: Quarantined::default(), haproxy: self.haproxy };
+        let inputs = Inputs {
+            snapshot: snapshot.clone(),
+            quarantined: Quarantined::default(),
+            haproxy: self.haproxy,
+        };
         // A missing request may fail the render. Other errors are reported by the run that follows.
         let _ = self.pipeline.renderer.render(&inputs, memo);
         let mut missing = memo.take_missing_http();
@@ -191,12 +215,22 @@ impl ContentReview<'_> {
         let mut entries: Vec<_> = requests.into_iter().map(HttpEntry::pending).collect();
         let excess = entries.split_off(room.min(entries.len()));
         let mut responses = self.sources.fetch_all(entries, self.cancelled);
-        responses.extend(excess.into_iter().map(|entry| Response::Settled(Update::over_limit(entry))));
+        responses.extend(
+            excess
+                .into_iter()
+                .map(|entry| Response::Settled(Update::over_limit(entry))),
+        );
         responses
     }
 
     fn errors(&self, snapshot: &Arc<Snapshot>, memo: &mut Memo) -> Errors {
-        let Self { pipeline, haproxy, now, cancelled, .. } = *self;
+        let Self {
+            pipeline,
+            haproxy,
+            now,
+            cancelled,
+            ..
+        } = *self;
         let output = match self.checker {
             Some(checker) => pipeline.execute_strict(snapshot, haproxy, checker, now, memo, cancelled),
             None => pipeline.execute(snapshot, haproxy, Exclusions::default(), memo, now),
@@ -243,9 +277,17 @@ fn first_new_error<'a>(known: &[Finding], errors: &'a [Finding]) -> Option<&'a F
 }
 
 fn total_size(contents: &HttpContents) -> u64 {
-    contents.entries().filter_map(HttpEntry::text).map(|text| text.len() as u64).sum()
+    contents
+        .entries()
+        .filter_map(HttpEntry::text)
+        .map(|text| text.len() as u64)
+        .sum()
 }
 
 fn describe(error: &Finding) -> String {
-    Finding { hint: None, ..error.clone() }.to_string()
+    Finding {
+        hint: None,
+        ..error.clone()
+    }
+    .to_string()
 }

@@ -74,20 +74,34 @@ pub fn deployed_statuses(declarations: &Declarations) -> BTreeMap<String, Value>
         fields.retain(|_, value| !value.is_null());
         sorted(Value::Object(fields))
     };
-    declarations.statuses.iter().map(|(key, declared)| (key.to_string(), status(declared))).collect()
+    declarations
+        .statuses
+        .iter()
+        .map(|(key, declared)| (key.to_string(), status(declared)))
+        .collect()
 }
 
 /// Returns every owned object by `RESOURCE/NAMESPACE/NAME`, with sorted fields and without the values of Secrets.
 pub fn printable_objects(declarations: &Declarations) -> BTreeMap<String, Value> {
     let printable = |declared: &DeclaredObject| {
         let mut manifest = (*declared.manifest).clone();
-        for field in ["data", "stringData"].into_iter().filter(|_| &*declared.object.kind == "Secret") {
+        for field in ["data", "stringData"]
+            .into_iter()
+            .filter(|_| &*declared.object.kind == "Secret")
+        {
             let values = manifest.get_mut(field).and_then(Value::as_object_mut);
-            values.into_iter().flat_map(Map::values_mut).for_each(|value| *value = "<redacted>".into());
+            values
+                .into_iter()
+                .flat_map(Map::values_mut)
+                .for_each(|value| *value = "<redacted>".into());
         }
         sorted(manifest)
     };
-    declarations.objects.iter().map(|(key, declared)| (key.to_string(), printable(declared))).collect()
+    declarations
+        .objects
+        .iter()
+        .map(|(key, declared)| (key.to_string(), printable(declared)))
+        .collect()
 }
 
 /// Returns the manifest with the annotation that protects it from pruning while its unit is skipped.

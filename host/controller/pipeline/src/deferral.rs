@@ -126,7 +126,10 @@ impl Deferrals {
         mut render: impl FnMut(&Arc<Snapshot>, &mut Memo) -> T,
     ) -> (Arc<Snapshot>, T) {
         if !std::ptr::eq(self.compiled.as_ptr(), Arc::as_ptr(compiled)) {
-            *self = Self { compiled: Arc::downgrade(compiled), ..Self::new(self.budget) };
+            *self = Self {
+                compiled: Arc::downgrade(compiled),
+                ..Self::new(self.budget)
+            };
         }
         self.adopt_prepared(memo);
         let Some(base) = self.base.clone() else {
@@ -183,7 +186,13 @@ impl Deferrals {
         };
         let snapshot = Arc::new(base.with_namespaces_from(&changes, |other| *other == *namespace));
         self.work_since_preparation = Duration::ZERO;
-        Some(Preparation { namespace, compiled, snapshot, memo, completed_runs })
+        Some(Preparation {
+            namespace,
+            compiled,
+            snapshot,
+            memo,
+            completed_runs,
+        })
     }
 
     /// Makes the next render include the changes that a background render has prepared, unless it would have to repeat
@@ -200,7 +209,9 @@ impl Deferrals {
     }
 
     fn adopt_prepared(&mut self, memo: &mut Memo) {
-        let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else { return };
+        let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else {
+            return;
+        };
         // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
         let base = base.with_namespaces_from(&prepared.snapshot, |other| *other == *prepared.namespace);
         self.base = Some(Arc::new(base));
@@ -226,7 +237,11 @@ impl Preparation {
         }
         self.memo.set_meter(Some(Arc::new(CancellableMeter(is_cancelled))));
         let quarantined = quarantine.still_quarantined(&self.snapshot);
-        let inputs = Inputs { snapshot: Arc::clone(&self.snapshot), quarantined, haproxy };
+        let inputs = Inputs {
+            snapshot: Arc::clone(&self.snapshot),
+            quarantined,
+            haproxy,
+        };
         // The render that adopts the memo has the same error, and reports it.
         if let Err(error) = self.compiled.pipeline.renderer.render(&inputs, &mut self.memo) {
             tracing::debug!(namespace = %self.namespace, %error, "the background render failed");
@@ -248,23 +263,35 @@ impl<F: Fn() -> bool + Send + Sync> UnitMeter for CancellableMeter<F> {
 impl Budgets {
     /// Returns whether this render has changes of the namespace, and another namespace has changes too.
     fn delays_others(&self, usage: &mut Usage, namespace: &Arc<str>) -> bool {
-        let changed = usage.changed.get_or_insert_with(|| self.snapshot.changed_namespaces(&self.base));
+        let changed = usage
+            .changed
+            .get_or_insert_with(|| self.snapshot.changed_namespaces(&self.base));
         if !changed.contains(namespace) {
             return false;
         }
         let latest = self.compiled.store.lock().snapshot();
-        usage.waiting.extend(latest.changed_namespaces(usage.seen.as_ref().unwrap_or(&self.snapshot)));
+        usage
+            .waiting
+            .extend(latest.changed_namespaces(usage.seen.as_ref().unwrap_or(&self.snapshot)));
         usage.seen = Some(latest);
-        changed.iter().chain(&usage.waiting).any(|other| other != namespace && !self.deferred.contains(other))
+        changed
+            .iter()
+            .chain(&usage.waiting)
+            .any(|other| other != namespace && !self.deferred.contains(other))
     }
 }
 
 impl UnitMeter for Budgets {
     fn start(&self, object: Option<&ObjectRef>) -> bool {
         let usage = &mut *self.usage.lock();
-        if let Some(namespace) = object.map(|object| &object.namespace).filter(|namespace| !namespace.is_empty())
+        if let Some(namespace) = object
+            .map(|object| &object.namespace)
+            .filter(|namespace| !namespace.is_empty())
             && usage.exceeded.is_none()
-            && usage.by_namespace.get(namespace).is_some_and(|used| *used >= self.budget)
+            && usage
+                .by_namespace
+                .get(namespace)
+                .is_some_and(|used| *used >= self.budget)
             && self.delays_others(usage, namespace)
         {
             usage.exceeded = Some(Arc::clone(namespace));

@@ -115,7 +115,12 @@ impl Pipeline {
         check_budget: ConfigCheckBudget,
     ) -> Self {
         let routes = RouteLister::for_validators(&*validators).map(Arc::new);
-        Self { renderer, validators, check_budget, routes }
+        Self {
+            renderer,
+            validators,
+            check_budget,
+            routes,
+        }
     }
 
     pub fn execute(
@@ -139,7 +144,10 @@ impl Pipeline {
         memo: &mut Memo,
         cancelled: &Cancellation,
     ) -> Result<Output, PipelineError> {
-        let request = ConfigCheckRequest { haproxy, budget: self.check_budget };
+        let request = ConfigCheckRequest {
+            haproxy,
+            budget: self.check_budget,
+        };
         let mut semantic = Duration::ZERO;
         let mut output = self.run(snapshot, haproxy, Exclusions::default(), memo, now, |rendered| {
             let started = Instant::now();
@@ -151,7 +159,10 @@ impl Pipeline {
         let mut warnings = lint(&output.rendered, &self.renderer);
         // Newer versions of HAProxy report some of these lines themselves.
         warnings.retain(|warning| {
-            output.findings.iter().all(|other| other.location != warning.location || !other.message.contains("NOOP"))
+            output
+                .findings
+                .iter()
+                .all(|other| other.location != warning.location || !other.message.contains("NOOP"))
         });
         for findings in [&mut output.rendered.findings, &mut output.findings] {
             findings.extend_from_slice(&warnings);
@@ -174,7 +185,11 @@ impl Pipeline {
         let mut timing = PipelineTiming::default();
         let mut rejected = Vec::new();
         let mut suspects = Suspects::new(memo.suspects.clone());
-        let mut excluded_routes = self.routes.as_ref().map(|lister| lister.excluded.lock().clone()).unwrap_or_default();
+        let mut excluded_routes = self
+            .routes
+            .as_ref()
+            .map(|lister| lister.excluded.lock().clone())
+            .unwrap_or_default();
         let mut needs_review = !excluded_routes.is_empty();
         loop {
             let quarantined = excluded_routes.added_to(exclusions.quarantined.clone());
@@ -198,12 +213,20 @@ impl Pipeline {
             }
             let mut validate = || -> Result<_, Rejection> {
                 let mut run_validators = |phase, routes: Option<&RouteFile>, elapsed: &mut Duration| {
-                    let output = ValidatedOutput { rendered: &rendered, renderer: &self.renderer, routes };
+                    let output = ValidatedOutput {
+                        rendered: &rendered,
+                        renderer: &self.renderer,
+                        routes,
+                    };
                     self.validate(phase, output, now, &mut suspects, elapsed)
                 };
                 let mut warnings = run_validators(Phase::Auxiliary, None, &mut timing.auxiliary)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(run_validators(Phase::External, routes.as_deref(), &mut timing.external)?);
+                warnings.extend(run_validators(
+                    Phase::External,
+                    routes.as_deref(),
+                    &mut timing.external,
+                )?);
                 Ok(warnings)
             };
             match validate() {
@@ -213,9 +236,10 @@ impl Pipeline {
                     findings.extend(exclusions.findings);
                     rejected.extend(excluded_routes.rejections().cloned());
                     if let Some((lister, list)) = self.routes.as_ref().zip(routes) {
-                        findings.extend(
-                            list.oversized_findings().map(|error| Finding { severity: Severity::Warning, ..error }),
-                        );
+                        findings.extend(list.oversized_findings().map(|error| Finding {
+                            severity: Severity::Warning,
+                            ..error
+                        }));
                         findings.extend((!list.has_maps).then(routes::uncovered_configuration));
                         excluded_routes.set_basis(&list, snapshot);
                         *lister.excluded.lock() = excluded_routes;
@@ -228,7 +252,11 @@ impl Pipeline {
                         timing,
                     });
                 }
-                Err(Rejection { error, mut units, routes }) => {
+                Err(Rejection {
+                    error,
+                    mut units,
+                    routes,
+                }) => {
                     let has_new_routes = excluded_routes.extend(routes);
                     units.retain(|unit| !excluded_routes.contains(unit) && exclusions.add(unit));
                     if units.is_empty() && !has_new_routes {
@@ -251,7 +279,11 @@ impl Pipeline {
         now: Now,
     ) -> ExcludedRoutes {
         let (complete_list, mut confirmed) = excluded.prepare_review(list, rendered, snapshot);
-        let output = ValidatedOutput { rendered, renderer: &self.renderer, routes: Some(&complete_list) };
+        let output = ValidatedOutput {
+            rendered,
+            renderer: &self.renderer,
+            routes: Some(&complete_list),
+        };
         let reports = self.validate_output(&*self.validators, output, &output.files(), now);
         confirmed.extend(output.rejected_routes(&reports));
         confirmed
@@ -274,7 +306,9 @@ impl Pipeline {
 
     /// Returns the strongest mode among the validators that read the route list.
     pub fn route_enforcement(&self) -> Enforcement {
-        self.routes.as_ref().map_or(Enforcement::Audit, |lister| lister.options.enforcement)
+        self.routes
+            .as_ref()
+            .map_or(Enforcement::Audit, |lister| lister.options.enforcement)
     }
 
     /// Returns the route list of a render, if a validator reads it.
@@ -283,7 +317,10 @@ impl Pipeline {
         rendered: &Rendered,
         snapshot: &Arc<Snapshot>,
     ) -> Result<Option<Arc<RouteFile>>, PipelineError> {
-        let list = self.routes.as_ref().map(|lister| lister.list(rendered, snapshot, &self.renderer));
+        let list = self
+            .routes
+            .as_ref()
+            .map(|lister| lister.list(rendered, snapshot, &self.renderer));
         list.transpose().map_err(|error| {
             let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
             PipelineError {
@@ -311,11 +348,19 @@ impl Pipeline {
                 reason.message,
                 "check that renderGate.timeout and renderGate.memory are high enough for this configuration",
             ),
-            ConfigCheckResult::Unavailable { reason } => {
-                no_verdict(reason.message, "install that version of HAProxy, or specify its path with --haproxy")
-            }
+            ConfigCheckResult::Unavailable { reason } => no_verdict(
+                reason.message,
+                "install that version of HAProxy, or specify its path with --haproxy",
+            ),
         };
-        Err(Rejection { error: PipelineError { phase: Phase::Semantic, findings }, units, routes: Vec::new() })
+        Err(Rejection {
+            error: PipelineError {
+                phase: Phase::Semantic,
+                findings,
+            },
+            units,
+            routes: Vec::new(),
+        })
     }
 
     fn render(
@@ -327,11 +372,18 @@ impl Pipeline {
         timing: &mut PipelineTiming,
     ) -> Result<Rendered, PipelineError> {
         let started = Instant::now();
-        let inputs = Inputs { snapshot: snapshot.clone(), quarantined, haproxy };
+        let inputs = Inputs {
+            snapshot: snapshot.clone(),
+            quarantined,
+            haproxy,
+        };
         let rendered = self.renderer.render(&inputs, memo);
         timing.render += started.elapsed();
         (timing.units_kept, timing.units_rendered) = memo.hits_and_misses();
-        let rendered = rendered.map_err(|error| PipelineError { phase: Phase::Render, findings: error.findings });
+        let rendered = rendered.map_err(|error| PipelineError {
+            phase: Phase::Render,
+            findings: error.findings,
+        });
         rendered.and_then(|rendered| check_limits(rendered, memo))
     }
 
@@ -359,7 +411,11 @@ impl Pipeline {
             if units.is_empty() {
                 units = causes_of_failure(&reports, &files, output, suspects, &call);
             }
-            Rejection { error: PipelineError { phase, findings }, units, routes: output.rejected_routes(&reports) }
+            Rejection {
+                error: PipelineError { phase, findings },
+                units,
+                routes: output.rejected_routes(&reports),
+            }
         });
         *elapsed += started.elapsed();
         verdict
@@ -376,7 +432,11 @@ impl Output {
             rejected.finding.code == FindingCode::RefusedByValidator
                 && routes::is_skipped(&rejected.finding, &self.findings)
         };
-        let reasons = self.rejected.iter().filter(|rejected| !is_reported(rejected)).map(|rejected| &rejected.finding);
+        let reasons = self
+            .rejected
+            .iter()
+            .filter(|rejected| !is_reported(rejected))
+            .map(|rejected| &rejected.finding);
         self.findings.iter().chain(reasons).cloned().collect()
     }
 }
@@ -386,7 +446,9 @@ impl Output {
 impl PipelineError {
     /// Returns whether the failure is transient. Neither objects nor templates caused it, so a retry may succeed.
     pub fn is_transient(&self) -> bool {
-        self.findings.iter().any(|finding| finding.code == FindingCode::ReadFailed)
+        self.findings
+            .iter()
+            .any(|finding| finding.code == FindingCode::ReadFailed)
     }
 }
 
@@ -457,7 +519,10 @@ fn sorted(mut findings: Vec<Finding>) -> Vec<Finding> {
 
 /// Fails a render that no agent would accept.
 fn check_limits(rendered: Rendered, memo: &Memo) -> Result<Rendered, PipelineError> {
-    if memo.file_summary(&rendered.plan).is_some_and(haptic_agent_api::limits::are_met) {
+    if memo
+        .file_summary(&rendered.plan)
+        .is_some_and(haptic_agent_api::limits::are_met)
+    {
         return Ok(rendered);
     }
     match haptic_agent_api::limits::check(&rendered.files) {
@@ -465,7 +530,10 @@ fn check_limits(rendered: Rendered, memo: &Memo) -> Result<Rendered, PipelineErr
         Err(error) => {
             let message = format!("the output cannot be deployed: {error}");
             let finding = Finding::error(FindingCode::ConfigInvalid, message).hint(error.hint());
-            Err(PipelineError { phase: Phase::Render, findings: vec![finding] })
+            Err(PipelineError {
+                phase: Phase::Render,
+                findings: vec![finding],
+            })
         }
     }
 }

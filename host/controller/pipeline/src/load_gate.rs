@@ -101,7 +101,9 @@ impl AcceptedConfig {
     pub fn fill_quarantine(&mut self, quarantine: &Quarantine) {
         let snapshot = self.compiled.store.lock().snapshot();
         quarantine.clear();
-        quarantine.add(std::mem::take(&mut self.rejected), |object| fingerprint(&snapshot, object));
+        quarantine.add(std::mem::take(&mut self.rejected), |object| {
+            fingerprint(&snapshot, object)
+        });
     }
 }
 
@@ -123,7 +125,11 @@ impl ValidatedConfig {
         let check_budget = candidate.settings.check_budget;
         let pipeline = Pipeline::new(self.renderer, self.plugins.clone(), check_budget);
         // Keep the memo of this render, so that the first render after activation is warm.
-        let Inheritance { last_good, was_active, losses } = self.inheritance;
+        let Inheritance {
+            last_good,
+            was_active,
+            losses,
+        } = self.inheritance;
         let (fetched, mut memo) = match active {
             Some(ActiveState { compiled, .. }) => {
                 let fetched = compiled.store.lock().snapshot().http().clone();
@@ -142,10 +148,21 @@ impl ValidatedConfig {
         review.load(&mut store, Some(&fetched), &mut memo);
         let snapshot = store.snapshot();
         let strict_output = pipeline
-            .execute_strict(&snapshot, request.haproxy, &*request.checker, request.now, &mut memo, &request.cancelled)
+            .execute_strict(
+                &snapshot,
+                request.haproxy,
+                &*request.checker,
+                request.now,
+                &mut memo,
+                &request.cancelled,
+            )
             .map_err(|error| located(error.findings))?;
         let lost_objects = served::check(
-            RenderView { output: &strict_output, snapshot: &snapshot, renderer: &pipeline.renderer },
+            RenderView {
+                output: &strict_output,
+                snapshot: &snapshot,
+                renderer: &pipeline.renderer,
+            },
             active,
             request,
         );
@@ -168,7 +185,11 @@ impl ValidatedConfig {
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),
         };
-        let general = strict_output.rendered.findings.iter().filter(|finding| finding.object.is_none());
+        let general = strict_output
+            .rendered
+            .findings
+            .iter()
+            .filter(|finding| finding.object.is_none());
         let template_warnings = located(general.cloned().collect());
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
         warnings.splice(0..0, losses);
@@ -184,7 +205,13 @@ impl ValidatedConfig {
         );
         let mut backends = strict_output.rendered.plan.backends.values();
         let has_servers = backends.any(|backend| backend.servers.iter().any(|server| !server.disabled));
-        Ok(AcceptedConfig { compiled, warnings, template_warnings, rejected: strict_output.rejected, has_servers })
+        Ok(AcceptedConfig {
+            compiled,
+            warnings,
+            template_warnings,
+            rejected: strict_output.rejected,
+            has_servers,
+        })
     }
 }
 
@@ -203,7 +230,10 @@ pub fn check_haproxy(
     if candidate.templates.files.contains_key(script)
         && let Some(reason) = checker.engine_failure(haproxy)
     {
-        let message = format!("{}: its libraries need the request engine, but {reason}", candidate.name);
+        let message = format!(
+            "{}: its libraries need the request engine, but {reason}",
+            candidate.name
+        );
         let hint = "use an HAProxy with Lua 5.4, or only the libraries base, ssl, ingress, tcp and metrics";
         return Err(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]);
     }
@@ -218,9 +248,16 @@ fn broken_handlers(
     active: Option<&ActiveState>,
 ) -> Vec<Finding> {
     let has_handlers = |active: &&ActiveState| {
-        active.compiled.plugins.request_checks().is_some_and(|checks| !checks.modules().is_empty())
+        active
+            .compiled
+            .plugins
+            .request_checks()
+            .is_some_and(|checks| !checks.modules().is_empty())
     };
-    match (plugins.request_checks(), active.filter(has_handlers).and_then(ActiveState::render)) {
+    match (
+        plugins.request_checks(),
+        active.filter(has_handlers).and_then(ActiveState::render),
+    ) {
         (Some(checks), Some(active)) => {
             handlers::broken_handlers(candidate, &*checks, &strict_output.rendered.files, &active.files)
         }
@@ -234,8 +271,16 @@ impl ActiveState {
     /// Renders the active configuration with the current objects. Its memo makes this cheap.
     fn render(&self) -> Option<Rendered> {
         let snapshot = self.compiled.store.lock().snapshot();
-        let inputs = Inputs { snapshot, quarantined: self.quarantined.clone(), haproxy: self.haproxy };
-        self.compiled.pipeline.renderer.render(&inputs, &mut self.compiled.memo.lock()).ok()
+        let inputs = Inputs {
+            snapshot,
+            quarantined: self.quarantined.clone(),
+            haproxy: self.haproxy,
+        };
+        self.compiled
+            .pipeline
+            .renderer
+            .render(&inputs, &mut self.compiled.memo.lock())
+            .ok()
     }
 }
 
@@ -297,6 +342,8 @@ impl ConfigValidationRequest {
 
 impl fmt::Debug for ConfigValidationRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConfigValidationRequest").field("candidate", &self.candidate.name).finish_non_exhaustive()
+        f.debug_struct("ConfigValidationRequest")
+            .field("candidate", &self.candidate.name)
+            .finish_non_exhaustive()
     }
 }

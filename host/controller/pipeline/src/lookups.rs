@@ -70,28 +70,44 @@ pub fn call_with_lookups<T: DeserializeOwned>(
         }
         arguments[1] = found.clone().into();
     }
-    Err(session.plugin.error(&format!("it has no result after {MAX_CALLS} calls")))
+    Err(session
+        .plugin
+        .error(&format!("it has no result after {MAX_CALLS} calls")))
 }
 
 // === impl Lookups ===
 
 impl<'a> Lookups<'a> {
     pub fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
-        Self { plugin, rendered, renderer: None, snapshot: None, by_value: HashMap::new() }
+        Self {
+            plugin,
+            rendered,
+            renderer: None,
+            snapshot: None,
+            by_value: HashMap::new(),
+        }
     }
 
     #[must_use]
     pub fn with_settings(self, renderer: &'a Renderer) -> Self {
-        Self { renderer: Some(renderer), ..self }
+        Self {
+            renderer: Some(renderer),
+            ..self
+        }
     }
 
     pub(crate) fn with_objects(self, snapshot: &'a Snapshot) -> Self {
-        Self { snapshot: Some(snapshot), ..self }
+        Self {
+            snapshot: Some(snapshot),
+            ..self
+        }
     }
 
     /// Calls a filter until it has the results of all its lookups.
     pub fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
-        call_with_lookups(&mut self.plugin.session()?, filter, input, &mut Vec::new(), |query| self.look_up(query))
+        call_with_lookups(&mut self.plugin.session()?, filter, input, &mut Vec::new(), |query| {
+            self.look_up(query)
+        })
     }
 
     pub fn look_up(&mut self, query: &Value) -> Result<Value, BuiltinError> {
@@ -110,12 +126,17 @@ impl<'a> Lookups<'a> {
             "has-entries" => map.is_some_and(|map| !map.entries.is_empty()).into(),
             "config-contains" => {
                 let config = self.rendered.files.get(CONFIG_PATH);
-                config.is_some_and(|file| String::from_utf8_lossy(&file.content).contains(name)).into()
+                config
+                    .is_some_and(|file| String::from_utf8_lossy(&file.content).contains(name))
+                    .into()
             }
             "field-of-all" => self.snapshot.map(|snapshot| field_of_all(snapshot, name, key)).into(),
             "backend" => plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
             "binds" => {
-                let binds = plan.binds.iter().filter(|bind| bind.frontend.starts_with(name.as_str()));
+                let binds = plan
+                    .binds
+                    .iter()
+                    .filter(|bind| bind.frontend.starts_with(name.as_str()));
                 let mut ports: Vec<_> = binds.map(|bind| json!([&*bind.frontend, bind.port])).collect();
                 ports.dedup();
                 ports.into()
@@ -154,13 +175,21 @@ impl<'a> Map<'a> {
     /// Returns `None` if the map does not exist or is sensitive.
     pub fn find(rendered: &'a Rendered, path: &str) -> Option<Self> {
         match &rendered.plan.files.get(path).filter(|file| !file.sensitive)?.entries {
-            Entries::Map { entries, ordered } => Some(Self { entries, is_sorted: !ordered }),
+            Entries::Map { entries, ordered } => Some(Self {
+                entries,
+                is_sorted: !ordered,
+            }),
             _ => None,
         }
     }
 
     fn scan(self, matches: impl Fn(&str) -> bool) -> Vec<usize> {
-        self.entries.iter().enumerate().filter(|(_, entry)| matches(&entry.key)).map(|(index, _)| index).collect()
+        self.entries
+            .iter()
+            .enumerate()
+            .filter(|(_, entry)| matches(&entry.key))
+            .map(|(index, _)| index)
+            .collect()
     }
 
     /// Like [`Self::scan`], for keys that a sorted map has in one run from `first`.
@@ -168,9 +197,12 @@ impl<'a> Map<'a> {
         if !self.is_sorted {
             return self.scan(matches);
         }
-        let (Ok(start) | Err(start)) =
-            self.entries.binary_search_by(|entry| (*entry.key).cmp(first).then(std::cmp::Ordering::Greater));
-        (start..self.entries.len()).take_while(|index| matches(&self.entries[*index].key)).collect()
+        let (Ok(start) | Err(start)) = self
+            .entries
+            .binary_search_by(|entry| (*entry.key).cmp(first).then(std::cmp::Ordering::Greater));
+        (start..self.entries.len())
+            .take_while(|index| matches(&self.entries[*index].key))
+            .collect()
     }
 
     fn by_value(self) -> HashMap<&'a str, Vec<usize>> {
@@ -183,7 +215,9 @@ impl<'a> Map<'a> {
 }
 
 pub fn field(object: &Arc<Object>, path: &[&str]) -> Value {
-    let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
+    let value = path
+        .iter()
+        .try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
     serde_json::to_value(value).unwrap_or_default()
 }
 
@@ -192,7 +226,11 @@ fn field_of_all(snapshot: &Snapshot, kind: &str, path: &[String]) -> Vec<Value> 
     let path: Vec<_> = path.iter().map(String::as_str).collect();
     let entry = |object: &Arc<Object>| {
         let haptic_model::ObjectRef { namespace, name, .. } = object.reference();
-        let name = if namespace.is_empty() { name.to_string() } else { format!("{namespace}/{name}") };
+        let name = if namespace.is_empty() {
+            name.to_string()
+        } else {
+            format!("{namespace}/{name}")
+        };
         Some(json!([name, field(object, &path).as_str()?]))
     };
     snapshot.objects_by_kind(kind).filter_map(entry).collect()
@@ -200,11 +238,18 @@ fn field_of_all(snapshot: &Snapshot, kind: &str, path: &[String]) -> Vec<Value> 
 
 /// Returns the ranges of a match and of its groups, null, `invalid` or `limit`. Each character of `subject` is one byte.
 fn find_groups(pattern: &str, subject: &str) -> Value {
-    let Ok(regex) = RegexBuilder::new().jit_if_available(true).build(pattern) else { return "invalid".into() };
-    let subject: Vec<_> = subject.chars().filter_map(|character| u8::try_from(character).ok()).collect();
+    let Ok(regex) = RegexBuilder::new().jit_if_available(true).build(pattern) else {
+        return "invalid".into();
+    };
+    let subject: Vec<_> = subject
+        .chars()
+        .filter_map(|character| u8::try_from(character).ok())
+        .collect();
     let mut groups = regex.capture_locations();
     match regex.captures_read(&mut groups, &subject) {
-        Ok(Some(_)) => (0..groups.len()).map(|index| json!(groups.get(index).map(|(start, end)| start..end))).collect(),
+        Ok(Some(_)) => (0..groups.len())
+            .map(|index| json!(groups.get(index).map(|(start, end)| start..end)))
+            .collect(),
         Ok(None) => Value::Null,
         Err(_) => "limit".into(),
     }

@@ -80,7 +80,14 @@ impl Quarantine {
         let mut entries = self.entries.lock();
         let mut new = 0;
         let by_plugin = |code| matches!(code, FindingCode::RefusedByValidator | FindingCode::PluginFailed);
-        for RejectedUnit { unit, object, finding, file, output } in rejected {
+        for RejectedUnit {
+            unit,
+            object,
+            finding,
+            file,
+            output,
+        } in rejected
+        {
             if by_plugin(finding.code) {
                 continue;
             }
@@ -88,7 +95,12 @@ impl Quarantine {
                 Some(file) => entries.add_file(file, finding),
                 None => {
                     let fingerprint = object.as_ref().and_then(&fingerprint);
-                    let empty = QuarantineEntry { object, fingerprint, finding: None, outputs: BTreeMap::new() };
+                    let empty = QuarantineEntry {
+                        object,
+                        fingerprint,
+                        finding: None,
+                        outputs: BTreeMap::new(),
+                    };
                     let entry = entries.units.entry(unit).or_insert(empty);
                     entry.fingerprint = fingerprint;
                     entry.add(output, finding)
@@ -108,7 +120,9 @@ impl Quarantine {
     pub fn release_changed(&self, snapshot: &Snapshot) {
         let mut entries = self.entries.lock();
         let fingerprints = entries.fingerprints(snapshot);
-        entries.units.retain(|_, entry| entry.is_current(|object| fingerprints.get(object).copied()));
+        entries
+            .units
+            .retain(|_, entry| entry.is_current(|object| fingerprints.get(object).copied()));
     }
 
     /// Like [`Self::exclusions`], but releases nothing, and scans each kind in `snapshot` at most once.
@@ -118,7 +132,10 @@ impl Quarantine {
         let is_current = |entry: &QuarantineEntry| entry.is_current(|object| fingerprints.get(object).copied());
         let current = entries.units.values().filter(|entry| is_current(entry));
         let findings = current.filter_map(|entry| entry.finding.clone()).collect();
-        Exclusions { quarantined: entries.quarantined(is_current), findings }
+        Exclusions {
+            quarantined: entries.quarantined(is_current),
+            findings,
+        }
     }
 
     /// Returns the content that would stay quarantined, without releasing anything.
@@ -178,7 +195,10 @@ impl Entries {
     }
 
     fn quarantined(&self, is_current: impl Fn(&QuarantineEntry) -> bool) -> Quarantined {
-        let mut quarantined = Quarantined { files: Arc::clone(&self.files), ..Quarantined::default() };
+        let mut quarantined = Quarantined {
+            files: Arc::clone(&self.files),
+            ..Quarantined::default()
+        };
         for (unit, entry) in self.units.iter().filter(|(_, entry)| is_current(entry)) {
             if entry.finding.is_some() {
                 quarantined.units.insert(unit.clone());
@@ -196,7 +216,9 @@ impl Entries {
 impl QuarantineEntry {
     /// Returns whether the rejection is new.
     fn add(&mut self, output: Option<Digest>, finding: Finding) -> bool {
-        let Some(output) = output else { return self.finding.replace(finding).is_none() };
+        let Some(output) = output else {
+            return self.finding.replace(finding).is_none();
+        };
         if self.outputs.len() == MAX_OUTPUTS && !self.outputs.contains_key(&output) {
             self.outputs.clear();
         }
@@ -219,10 +241,15 @@ impl RejectedUnit {
     pub fn add_to(&self, quarantined: &mut Quarantined) -> bool {
         let finding = self.finding.clone();
         match (&self.file, self.output) {
-            (Some(file), _) => Arc::make_mut(&mut quarantined.files).insert(file.clone(), finding).is_none(),
-            (None, Some(output)) => {
-                quarantined.outputs.entry(self.unit.clone()).or_default().insert(output, finding).is_none()
-            }
+            (Some(file), _) => Arc::make_mut(&mut quarantined.files)
+                .insert(file.clone(), finding)
+                .is_none(),
+            (None, Some(output)) => quarantined
+                .outputs
+                .entry(self.unit.clone())
+                .or_default()
+                .insert(output, finding)
+                .is_none(),
             (None, None) => quarantined.units.insert(self.unit.clone()),
         }
     }

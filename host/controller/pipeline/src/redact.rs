@@ -45,7 +45,11 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
 pub fn redacted_value(key: &str, value: &str) -> String {
     let entry = format!("{key} {value}");
     let shown = redacted(&entry);
-    shown.strip_prefix(key).and_then(|rest| rest.strip_prefix(' ')).unwrap_or(MASK).to_owned()
+    shown
+        .strip_prefix(key)
+        .and_then(|rest| rest.strip_prefix(' '))
+        .unwrap_or(MASK)
+        .to_owned()
 }
 
 /// Redacts every string in a JSON value. An object with `key` and `value` is a map entry.

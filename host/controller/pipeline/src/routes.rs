@@ -62,7 +62,10 @@ impl RouteLister {
     /// Returns a lister if one of the validators reads the list.
     pub(crate) fn for_validators(validators: &dyn OutputValidators) -> Option<Self> {
         let filters = validators.route_filters()?;
-        Some(Self::with_plugin(BuiltinPlugin::lazy(ROUTES_PLUGIN, || Ok(filters)), validators.route_options()))
+        Some(Self::with_plugin(
+            BuiltinPlugin::lazy(ROUTES_PLUGIN, || Ok(filters)),
+            validators.route_options(),
+        ))
     }
 
     /// Lists the routes of a render of `snapshot`. This blocks.
@@ -72,12 +75,18 @@ impl RouteLister {
         snapshot: &Arc<Snapshot>,
         renderer: &Renderer,
     ) -> Result<Arc<RouteFile>, BuiltinError> {
-        let mut lookups = Lookups::new(&self.plugin, rendered).with_settings(renderer).with_objects(snapshot);
+        let mut lookups = Lookups::new(&self.plugin, rendered)
+            .with_settings(renderer)
+            .with_objects(snapshot);
         let sources: Sources = lookups.call("haptic_explain_list_sources", Value::Null)?;
-        if let Some(map) = sources.maps.iter().find(|map| rendered.files.get(*map).is_some_and(|file| file.sensitive)) {
-            return Err(self
-                .plugin
-                .error(&format!("it cannot list the routes in {map}, because that map is sensitive")));
+        if let Some(map) = sources
+            .maps
+            .iter()
+            .find(|map| rendered.files.get(*map).is_some_and(|file| file.sensitive))
+        {
+            return Err(self.plugin.error(&format!(
+                "it cannot list the routes in {map}, because that map is sensitive"
+            )));
         }
         let mut guard = self.previous.lock();
         let previous = guard.take().filter(|previous| previous.sources == sources);

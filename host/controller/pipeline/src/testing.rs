@@ -34,11 +34,20 @@ use crate::{
 /// A loader with the built-in plugins and the translator.
 pub static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
     let plugins = modules::builtin_plugins();
-    let modules = plugins.iter().map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
-    let images = plugins.iter().map(|plugin| EmbeddedModule { module: plugin.module, image: plugin.image });
+    let modules = plugins
+        .iter()
+        .map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
+    let images = plugins.iter().map(|plugin| EmbeddedModule {
+        module: plugin.module,
+        image: plugin.image,
+    });
     let host = PluginHost::new(None).unwrap().with_embedded(images.collect());
-    PluginLoader::new(Arc::new(host), modules.collect(), passing_gate().loader.modules().clone())
-        .with_translator(Arc::new(haptic_translator::BundledTranslator))
+    PluginLoader::new(
+        Arc::new(host),
+        modules.collect(),
+        passing_gate().loader.modules().clone(),
+    )
+    .with_translator(Arc::new(haptic_translator::BundledTranslator))
 });
 
 /// Compiles a configuration that has the main template `text`, watches Services and has no plugins.
@@ -89,18 +98,33 @@ impl ScriptedChecker {
 impl ConfigCheck for ScriptedChecker {
     fn check(&self, _: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> ConfigCheckResult {
         let mut results = self.0.lock();
-        if results.len() > 1 { results.pop_front().unwrap() } else { results[0].clone() }
+        if results.len() > 1 {
+            results.pop_front().unwrap()
+        } else {
+            results[0].clone()
+        }
     }
 }
 
 pub fn passed() -> ConfigCheckResult {
-    ConfigCheckResult::Passed { build: "3.2.26".to_owned(), warnings: Vec::new() }
+    ConfigCheckResult::Passed {
+        build: "3.2.26".to_owned(),
+        warnings: Vec::new(),
+    }
 }
 
 pub fn rejected_at(line: u32) -> ConfigCheckResult {
     let text = "unknown keyword `bogus`".to_owned();
-    let message = ConfigCheckMessage { file: CONFIG_PATH.to_owned(), line, text, named: Vec::new() };
-    ConfigCheckResult::Rejected { build: "3.2.26".to_owned(), messages: vec![message] }
+    let message = ConfigCheckMessage {
+        file: CONFIG_PATH.to_owned(),
+        line,
+        text,
+        named: Vec::new(),
+    };
+    ConfigCheckResult::Rejected {
+        build: "3.2.26".to_owned(),
+        messages: vec![message],
+    }
 }
 
 /// Returns a render whose only file is a configuration with this text. Equal texts give equal plans.
@@ -115,10 +139,13 @@ pub fn rendered(text: &str) -> Rendered {
         sensitive: false,
         entries: haptic_model::Entries::Opaque,
     };
-    let sections =
-        [SectionRecord { kind: SectionKind::Core, name: "global".into(), text: Digest::compute(text.as_bytes()) }]
-            .into_iter()
-            .collect();
+    let sections = [SectionRecord {
+        kind: SectionKind::Core,
+        name: "global".into(),
+        text: Digest::compute(text.as_bytes()),
+    }]
+    .into_iter()
+    .collect();
     let records = imbl::OrdMap::unit(path.clone(), Arc::new(record));
     let plan = Plan {
         schema_version: PLAN_SCHEMA_VERSION,

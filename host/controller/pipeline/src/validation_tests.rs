@@ -121,7 +121,13 @@ impl TestRun<'_> {
         // The same templates have already compiled, and the installation cannot change that.
         let renderer = Renderer::compile(candidate.templates.clone(), self.plugins.clone());
         let renderer = renderer.map_or_else(|_| self.renderer.clone(), Arc::new);
-        TestRun { candidate: &candidate, renderer, plugins: self.plugins.clone(), ..*self }.run_selected(selection)
+        TestRun {
+            candidate: &candidate,
+            renderer,
+            plugins: self.plugins.clone(),
+            ..*self
+        }
+        .run_selected(selection)
     }
 
     fn run_selected(&self, selection: &TestSelection) -> TestResults {
@@ -182,7 +188,10 @@ impl TestRun<'_> {
         let assertions: Vec<_> = test.assertions.iter().enumerate().map(evaluate).collect();
         let render_error = subject.render_error();
         // A test that targets `rendering_error` expects the render to fail, and passes if all its assertions do.
-        let expected = test.assertions.iter().any(|assertion| assertion.target.as_deref() == Some("rendering_error"));
+        let expected = test
+            .assertions
+            .iter()
+            .any(|assertion| assertion.target.as_deref() == Some("rendering_error"));
         let failed_render = render_error.is_some() && !expected;
         TestResult {
             test_name: name.to_owned(),
@@ -210,7 +219,9 @@ impl TestSelection {
     /// Returns a failure for each selected name that matches no test, so that a mistyped `--test` does not pass.
     fn unknown(&self, tests: &BTreeMap<String, ValidationTest>) -> Vec<TestResult> {
         let Self::Named(names) = self else { return Vec::new() };
-        let unknown = names.iter().filter(|name| !tests.contains_key(*name) || *name == GLOBAL_TEST);
+        let unknown = names
+            .iter()
+            .filter(|name| !tests.contains_key(*name) || *name == GLOBAL_TEST);
         unknown
             .map(|name| TestResult {
                 test_name: name.clone(),
@@ -248,7 +259,9 @@ impl AssertionResult {
 impl TestResult {
     /// Returns the reason for each assertion that did not run.
     pub fn skip_reasons(&self) -> impl Iterator<Item = &str> {
-        self.assertions.iter().filter_map(|assertion| assertion.skipped.as_deref())
+        self.assertions
+            .iter()
+            .filter_map(|assertion| assertion.skipped.as_deref())
     }
 }
 
@@ -267,7 +280,10 @@ impl TestResults {
             // HAProxy rejects a template's line whichever test renders it, so the line is what the reader needs first.
             let message = match cause.strip_prefix("semantic: ") {
                 Some(rejection) => {
-                    format!("{rejection}; the validation test `{}` failed for that reason", test.test_name)
+                    format!(
+                        "{rejection}; the validation test `{}` failed for that reason",
+                        test.test_name
+                    )
                 }
                 None => format!("the validation test `{}` failed: {cause}", test.test_name),
             };

@@ -30,11 +30,21 @@ impl ValidatorInput {
         }
         match output.part_at(path, diagnostic) {
             Some((_, part)) => part.origin.object.clone(),
-            None => self.rendered.sources.origin(path, line).filter(|_| line > 0)?.object.clone(),
+            None => self
+                .rendered
+                .sources
+                .origin(path, line)
+                .filter(|_| line > 0)?
+                .object
+                .clone(),
         }
     }
 
     fn output(&self) -> ValidatedOutput<'_> {
-        ValidatedOutput { rendered: &self.rendered, renderer: &self.renderer, routes: self.routes.as_deref() }
+        ValidatedOutput {
+            rendered: &self.rendered,
+            renderer: &self.renderer,
+            routes: self.routes.as_deref(),
+        }
     }
 }

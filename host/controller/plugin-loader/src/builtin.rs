@@ -27,9 +27,14 @@ impl PluginLoader {
         match self.load_filters(ROUTES_PLUGIN) {
             Ok(filters) => Ok(set.with_route_filters(filters)),
             Err(message) => {
-                let error = BuiltinError { plugin: ROUTES_PLUGIN, message };
+                let error = BuiltinError {
+                    plugin: ROUTES_PLUGIN,
+                    message,
+                };
                 let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
-                Err(vec![finding.hint("check the controller's log, or remove `routes` from `validators`")])
+                Err(vec![finding.hint(
+                    "check the controller's log, or remove `routes` from `validators`",
+                )])
             }
         }
     }
@@ -38,7 +43,12 @@ impl PluginLoader {
     pub fn load_filters(&self, name: &str) -> LoadResult {
         let (state, module) = self.load_one(&builtin_plugin(name, None), &[], false);
         state.progress.map_err(|error| error.message)?;
-        let uses = module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() });
-        Ok(Arc::new(PluginSet::new(uses.into_iter().collect()).map_err(|error| error.to_string())?))
+        let uses = module.map(|module| PluginUse {
+            plugin: module.plugin,
+            validators: Vec::new(),
+        });
+        Ok(Arc::new(
+            PluginSet::new(uses.into_iter().collect()).map_err(|error| error.to_string())?,
+        ))
     }
 }

@@ -30,7 +30,10 @@ pub struct BuiltinError {
 
 impl BuiltinPlugin {
     pub fn lazy(name: &'static str, load: impl FnOnce() -> LoadResult + Send + 'static) -> Self {
-        Self { name, filters: LazyLock::new(Box::new(load)) }
+        Self {
+            name,
+            filters: LazyLock::new(Box::new(load)),
+        }
     }
 
     /// Calls a filter. This blocks.
@@ -40,17 +43,28 @@ impl BuiltinPlugin {
 
     pub fn session(&self) -> Result<BuiltinSession<'_>, BuiltinError> {
         let filters = self.filters.as_ref().map_err(|message| self.error(message))?;
-        Ok(BuiltinSession { plugin: self, filters: filters.session() })
+        Ok(BuiltinSession {
+            plugin: self,
+            filters: filters.session(),
+        })
     }
 
     pub fn error(&self, message: &impl ToString) -> BuiltinError {
-        BuiltinError { plugin: self.name, message: message.to_string() }
+        BuiltinError {
+            plugin: self.name,
+            message: message.to_string(),
+        }
     }
 }
 
 impl BuiltinSession<'_> {
     pub fn call<T: DeserializeOwned>(&mut self, filter: &str, value: &Value) -> Result<T, BuiltinError> {
-        let call = FilterCall { filter, value: &value.to_string(), positional: &[], named: &[] };
+        let call = FilterCall {
+            filter,
+            value: &value.to_string(),
+            positional: &[],
+            named: &[],
+        };
         let result = self.filters.call(call).map_err(|error| self.plugin.error(&error))?;
         serde_json::from_str(&result).map_err(|error| self.plugin.error(&error))
     }

@@ -45,11 +45,17 @@ pub(crate) fn load(
     attached: &[Arc<RawObject>],
     check: impl Fn(&DataFiles) -> Result<(), PluginError>,
 ) -> (Result<DataFiles, PluginError>, Vec<DataState>) {
-    let mut choices: Vec<_> = files(named).map(|file| Choice::open(modules, named, file, attached)).collect();
-    let newest: Result<DataFiles, PluginError> =
-        choices.iter_mut().map(|choice| Ok((choice.file.name.clone(), choice.newest_available(modules)?))).collect();
+    let mut choices: Vec<_> = files(named)
+        .map(|file| Choice::open(modules, named, file, attached))
+        .collect();
+    let newest: Result<DataFiles, PluginError> = choices
+        .iter_mut()
+        .map(|choice| Ok((choice.file.name.clone(), choice.newest_available(modules)?)))
+        .collect();
     let chosen = newest.map(|newest| {
-        let Some(usable) = usable(modules, &mut choices, newest.clone(), &check) else { return newest };
+        let Some(usable) = usable(modules, &mut choices, newest.clone(), &check) else {
+            return newest;
+        };
         for choice in &choices {
             choice.store(modules);
         }
@@ -78,7 +84,11 @@ fn usable(
     }
     // Start from the last good versions and add each new one, so that a bad file does not hold back the others.
     for choice in choices.iter().filter(|choice| choice.newest.is_some()) {
-        chosen.extend(choice.last_good(modules).map(|version| (choice.file.name.clone(), version)));
+        chosen.extend(
+            choice
+                .last_good(modules)
+                .map(|version| (choice.file.name.clone(), version)),
+        );
     }
     check(&chosen).ok()?;
     for choice in choices {
@@ -94,9 +104,19 @@ fn usable(
 }
 
 fn unpacked(file: &PluginDataFile, digest: Digest, content: Bytes) -> Result<DataFile, PluginError> {
-    let Some(format) = file.unpack else { return Ok(DataFile { digest, content }) };
-    let content = unpack(&content, format, file.entry.as_deref().unwrap_or(&file.name), MAX_DATA_BYTES)?;
-    Ok(DataFile { digest: Digest::compute(&content), content })
+    let Some(format) = file.unpack else {
+        return Ok(DataFile { digest, content });
+    };
+    let content = unpack(
+        &content,
+        format,
+        file.entry.as_deref().unwrap_or(&file.name),
+        MAX_DATA_BYTES,
+    )?;
+    Ok(DataFile {
+        digest: Digest::compute(&content),
+        content,
+    })
 }
 
 // === impl DataState ===
@@ -104,8 +124,12 @@ fn unpacked(file: &PluginDataFile, digest: Digest, content: Bytes) -> Result<Dat
 impl DataState {
     /// Records the result of the latest fetch. Returns whether a version has arrived that no load has seen.
     pub(crate) fn refresh(&mut self, modules: &Modules) -> bool {
-        let Some(request) = self.request.as_ref().filter(|_| self.may_change()) else { return false };
-        let has_arrived = modules.available(request).is_some_and(|digest| Some(digest) != self.seen);
+        let Some(request) = self.request.as_ref().filter(|_| self.may_change()) else {
+            return false;
+        };
+        let has_arrived = modules
+            .available(request)
+            .is_some_and(|digest| Some(digest) != self.seen);
         self.outage = match modules.state(request) {
             ModuleState::Failed(error) => Some(self.locate(error.into())),
             ModuleState::Pending | ModuleState::Ready => None,
@@ -114,7 +138,9 @@ impl DataState {
     }
 
     pub(crate) fn may_change(&self) -> bool {
-        self.request.as_ref().is_some_and(|request| request.pin.is_none() || request.pin != self.seen)
+        self.request
+            .as_ref()
+            .is_some_and(|request| request.pin.is_none() || request.pin != self.seen)
     }
 
     /// Returns why the version in use may not be that of the source.
@@ -128,7 +154,10 @@ impl DataState {
     }
 
     fn locate(&self, error: PluginError) -> PluginError {
-        PluginError { message: format!("the data file `{}`: {}", self.name, error.message), ..error }
+        PluginError {
+            message: format!("the data file `{}`: {}", self.name, error.message),
+            ..error
+        }
     }
 }
 
@@ -136,7 +165,13 @@ impl DataState {
 
 impl<'a> Choice<'a> {
     fn open(modules: &Modules, named: &NamedPlugin, file: &'a PluginDataFile, attached: &[Arc<RawObject>]) -> Self {
-        let mut state = DataState { name: file.name.clone(), request: None, seen: None, rejection: None, outage: None };
+        let mut state = DataState {
+            name: file.name.clone(),
+            request: None,
+            seen: None,
+            rejection: None,
+            outage: None,
+        };
         let content = Module::from_data_file(named, file, attached).map(|source| match source {
             Module::Local(content) => Some(content),
             Module::Remote(request) => modules.open(state.request.insert(request)),
@@ -151,7 +186,12 @@ impl<'a> Choice<'a> {
             None
         });
         state.refresh(modules);
-        Self { file, slot: slot(named, file), state, newest }
+        Self {
+            file,
+            slot: slot(named, file),
+            state,
+            newest,
+        }
     }
 
     /// Returns the version of the source, or the last good one if that is unavailable or cannot be unpacked.
@@ -165,7 +205,9 @@ impl<'a> Choice<'a> {
             (None, Some(request)) => state.locate(PluginError::fetching(request)),
             (None, None) => unreachable!("a file that is not fetched has a version or a rejection"),
         };
-        let Some(version) = self.last_good(modules) else { return Err(error) };
+        let Some(version) = self.last_good(modules) else {
+            return Err(error);
+        };
         self.state.seen = self.state.seen.or(Some(version.digest));
         // The outage of a refreshed file can end without another load, so only the condition reports it.
         if self.file.refresh.is_none() {
@@ -180,7 +222,9 @@ impl<'a> Choice<'a> {
     }
 
     fn store(&self, modules: &Modules) {
-        let (Some(cache), Some(newest)) = (modules.cache(), &self.newest) else { return };
+        let (Some(cache), Some(newest)) = (modules.cache(), &self.newest) else {
+            return;
+        };
         match cache.set_last_good(&self.slot, newest.digest, &newest.content) {
             Ok(Some(previous)) if self.file.refresh.is_some() => cache.discard(previous),
             Ok(_) => {}

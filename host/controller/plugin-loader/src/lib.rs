@@ -82,20 +82,32 @@ pub enum FetcherSetupError {
 pub fn create_fetcher(state_dir: &Path) -> Result<Arc<Modules>, FetcherSetupError> {
     let cache = Cache::open(&state_dir.join("module-cache"))?;
     let transport = Transport::new(haptic_plugin_fetch::Limits::default())?;
-    Ok(Modules::new(Fetcher::new(transport, Some(cache)), FetchBackoff::default()))
+    Ok(Modules::new(
+        Fetcher::new(transport, Some(cache)),
+        FetchBackoff::default(),
+    ))
 }
 
 // === impl PluginLoader ===
 
 impl PluginLoader {
     pub fn new(host: Arc<PluginHost>, builtin: BTreeMap<String, Bytes>, modules: Arc<Modules>) -> Self {
-        Self { host, builtin: Arc::new(builtin), modules, trials: Arc::default(), translator: None }
+        Self {
+            host,
+            builtin: Arc::new(builtin),
+            modules,
+            trials: Arc::default(),
+            translator: None,
+        }
     }
 
     /// Registers the native translator, which every configuration's templates can then call.
     #[must_use]
     pub fn with_translator(self, translator: Arc<dyn Translator>) -> Self {
-        Self { translator: Some(translator), ..self }
+        Self {
+            translator: Some(translator),
+            ..self
+        }
     }
 
     pub fn modules(&self) -> &Arc<Modules> {
@@ -109,7 +121,9 @@ impl PluginLoader {
         let mut awaited = Vec::new();
         for named in &candidate.plugins {
             let is_stored = |file: &api::PluginDataFile| {
-                self.modules.cache().is_some_and(|cache| cache.has_last_good(&data::slot(named, file)))
+                self.modules
+                    .cache()
+                    .is_some_and(|cache| cache.has_last_good(&data::slot(named, file)))
             };
             let can_start = data::files(named).filter(|file| file.refresh.is_some()).all(is_stored);
             let requests = module_requests(named, &candidate.attached).into_iter();
@@ -125,7 +139,11 @@ impl PluginLoader {
 
     /// Loads the candidate's plugins from the modules that are available now.
     pub fn load(&self, candidate: &Candidate) -> LoadedPlugins {
-        let mut result = LoadedPlugins { set: Err(Vec::new()), warnings: Vec::new(), states: Vec::new() };
+        let mut result = LoadedPlugins {
+            set: Err(Vec::new()),
+            warnings: Vec::new(),
+            states: Vec::new(),
+        };
         let mut uses = Vec::new();
         let mut errors = Vec::new();
         let mut checks = CheckCatalog::default();
@@ -142,10 +160,16 @@ impl PluginLoader {
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {
                     let requests = module_requests(named, &candidate.attached);
-                    let faults = requests.iter().filter_map(|request| self.modules.local_file_error(request));
-                    result.warnings.extend(faults.map(|fault| stored_copy_warning(named, &fault.into())));
+                    let faults = requests
+                        .iter()
+                        .filter_map(|request| self.modules.local_file_error(request));
+                    result
+                        .warnings
+                        .extend(faults.map(|fault| stored_copy_warning(named, &fault.into())));
                     let rejections = state.data.iter().filter_map(|file| file.rejection.as_ref());
-                    result.warnings.extend(rejections.map(|fault| stored_copy_warning(named, fault)));
+                    result
+                        .warnings
+                        .extend(rejections.map(|fault| stored_copy_warning(named, fault)));
                 }
                 (Err(fault), _) if validators.is_empty() && only_closes_routes(spec, &state) => {
                     result.warnings.push(closed_routes_warning(named, fault));
@@ -159,11 +183,21 @@ impl PluginLoader {
             if let Some(LoadedModule { plugin, bytes, data }) = module {
                 if handles_requests(&plugin) {
                     // Each policy has its own trial, and its settings may need less than the defaults do.
-                    if let Err(fault) = self.trials.check_handler(&plugin, spec, &data).map_err(PluginError::from) {
+                    if let Err(fault) = self
+                        .trials
+                        .check_handler(&plugin, spec, &data)
+                        .map_err(PluginError::from)
+                    {
                         result.warnings.push(trial_warning(named, &fault));
                         state.progress = Err(fault);
                     }
-                    checks.add(RequestPlugin::new(plugin.clone(), bytes, data, spec, Arc::clone(&self.trials)));
+                    checks.add(RequestPlugin::new(
+                        plugin.clone(),
+                        bytes,
+                        data,
+                        spec,
+                        Arc::clone(&self.trials),
+                    ));
                 }
                 let is_validator =
                     |contract: &Contract| matches!(contract, Contract::AuxiliaryFile | Contract::RenderedOutput);
@@ -177,7 +211,12 @@ impl PluginLoader {
         for named in candidate.required_plugins.iter().filter(|named| !self.is_native(named)) {
             // `purePlugins` concerns the operator's plugins. These are as much a part of haptic as its libraries.
             match self.load_one(named, &[], false) {
-                (PluginState { progress: Err(fault), .. }, _) => {
+                (
+                    PluginState {
+                        progress: Err(fault), ..
+                    },
+                    _,
+                ) => {
                     let error = load_error(named, &fault);
                     // A built-in plugin fails to start only because of this machine.
                     errors.push(match fault.reason {
@@ -186,11 +225,18 @@ impl PluginLoader {
                     });
                 }
                 (_, module) => {
-                    uses.extend(module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() }));
+                    uses.extend(module.map(|module| PluginUse {
+                        plugin: module.plugin,
+                        validators: Vec::new(),
+                    }));
                 }
             }
         }
-        let set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };
+        let set = if errors.is_empty() {
+            result.build_set(candidate, uses, checks)
+        } else {
+            Err(errors)
+        };
         let set = set.map(|set| set.with_translator(self.translator.clone()));
         result.set = set.and_then(|set| self.with_route_filters(set)).map(Arc::new);
         result
@@ -226,12 +272,20 @@ impl PluginLoader {
 
     /// Returns the modules and data files of a candidate that have to be fetched.
     pub fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
-        candidate.plugins.iter().flat_map(|named| module_requests(named, &candidate.attached)).collect()
+        candidate
+            .plugins
+            .iter()
+            .flat_map(|named| module_requests(named, &candidate.attached))
+            .collect()
     }
 
     /// Returns where the last good version of each data file of a candidate is stored.
     pub fn data_slots(candidate: &Candidate) -> Vec<DataSlot> {
-        candidate.plugins.iter().flat_map(|named| data::files(named).map(move |file| data::slot(named, file))).collect()
+        candidate
+            .plugins
+            .iter()
+            .flat_map(|named| data::files(named).map(move |file| data::slot(named, file)))
+            .collect()
     }
 
     fn load_one(
@@ -245,14 +299,24 @@ impl PluginLoader {
             let bytes = self.open(Module::resolve(named, attached, &self.builtin)?, &mut state)?;
             let plugin = self.load_module(named, &bytes, pure)?;
             if !handles_requests(&plugin) || data::files(named).next().is_none() {
-                return Ok(LoadedModule { plugin, bytes, data: DataFiles::new() });
+                return Ok(LoadedModule {
+                    plugin,
+                    bytes,
+                    data: DataFiles::new(),
+                });
             }
             let check = |files: &DataFiles| {
-                self.trials.check_handler(&plugin, &named.plugin.spec, files).map_err(PluginError::from)
+                self.trials
+                    .check_handler(&plugin, &named.plugin.spec, files)
+                    .map_err(PluginError::from)
             };
             let (files, states) = data::load(&self.modules, named, attached, check);
             state.data = states;
-            Ok(LoadedModule { plugin, bytes, data: files? })
+            Ok(LoadedModule {
+                plugin,
+                bytes,
+                data: files?,
+            })
         };
         let loaded: Result<_, PluginError> = load();
         match loaded {
@@ -298,10 +362,16 @@ impl PluginLoader {
         };
         let plugin = self.host.load(&named.raw.name, module, pinned, &settings);
         let plugin = plugin.map_err(|error| PluginError::from_error(&error.reason))?;
-        let Some(request) = &spec.request else { return Ok(plugin) };
+        let Some(request) = &spec.request else {
+            return Ok(plugin);
+        };
         if !handles_requests(&plugin) {
             let message = "spec.request is set, but the module exports no request handler".to_owned();
-            return Err(PluginError::new(api::PluginReason::UseRefused, message, "remove spec.request"));
+            return Err(PluginError::new(
+                api::PluginReason::UseRefused,
+                message,
+                "remove spec.request",
+            ));
         }
         validate_request(request)
             .map_err(|message| PluginError::new(api::PluginReason::ConfigRefused, message, "fix spec.request"))?;
@@ -318,21 +388,23 @@ impl LoadedPlugins {
         uses: Vec<PluginUse>,
         checks: CheckCatalog,
     ) -> Result<PluginSet, Vec<Finding>> {
-        PluginSet::new(uses).map(|set| set.with_request_checks(Arc::new(checks))).map_err(|error| {
-            let culprit = match &error {
-                InvalidPluginSet::Glob { plugin, .. }
-                | InvalidPluginSet::DuplicatePlugin { plugin }
-                | InvalidPluginSet::MixedModes { plugin }
-                | InvalidPluginSet::NoRouteReader { plugin }
-                | InvalidPluginSet::NoValidator { plugin } => plugin,
-                InvalidPluginSet::DuplicateFilter { second, .. } => second,
-            };
-            if let Some(state) = self.states.iter_mut().find(|state| state.name == *culprit) {
-                state.progress = Err(PluginError::from_invalid_set(&error));
-            }
-            let finding = Finding::error(FindingCode::ConfigInvalid, format!("{}: {error}", candidate.name));
-            vec![finding.hint("fix spec.plugins and spec.validators in the configuration")]
-        })
+        PluginSet::new(uses)
+            .map(|set| set.with_request_checks(Arc::new(checks)))
+            .map_err(|error| {
+                let culprit = match &error {
+                    InvalidPluginSet::Glob { plugin, .. }
+                    | InvalidPluginSet::DuplicatePlugin { plugin }
+                    | InvalidPluginSet::MixedModes { plugin }
+                    | InvalidPluginSet::NoRouteReader { plugin }
+                    | InvalidPluginSet::NoValidator { plugin } => plugin,
+                    InvalidPluginSet::DuplicateFilter { second, .. } => second,
+                };
+                if let Some(state) = self.states.iter_mut().find(|state| state.name == *culprit) {
+                    state.progress = Err(PluginError::from_invalid_set(&error));
+                }
+                let finding = Finding::error(FindingCode::ConfigInvalid, format!("{}: {error}", candidate.name));
+                vec![finding.hint("fix spec.plugins and spec.validators in the configuration")]
+            })
     }
 }
 
@@ -349,12 +421,18 @@ fn module_requests(named: &NamedPlugin, attached: &[Arc<RawObject>]) -> Vec<Modu
 }
 
 fn stored_copy_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
-    let message = format!("plugin `{}` uses a stored copy ({}): {}", named.raw.name, fault.reason, fault.message);
+    let message = format!(
+        "plugin `{}` uses a stored copy ({}): {}",
+        named.raw.name, fault.reason, fault.message
+    );
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
 }
 
 fn load_error(named: &NamedPlugin, fault: &PluginError) -> Finding {
-    let message = format!("plugin `{}` cannot be loaded ({}): {}", named.raw.name, fault.reason, fault.message);
+    let message = format!(
+        "plugin `{}` cannot be loaded ({}): {}",
+        named.raw.name, fault.reason, fault.message
+    );
     locate(named, Finding::error(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
 }
 
@@ -387,7 +465,10 @@ fn trial_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
 }
 
 fn native_warning(named: &NamedPlugin) -> Finding {
-    let message = format!("plugin `{}` has no effect, because haptic does its work natively", named.raw.name);
+    let message = format!(
+        "plugin `{}` has no effect, because haptic does its work natively",
+        named.raw.name
+    );
     locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint("remove it from spec.plugins")
 }
 
@@ -405,11 +486,16 @@ fn handles_requests(plugin: &LoadedPlugin) -> bool {
 
 fn locate(named: &NamedPlugin, finding: Finding) -> Finding {
     let source = &named.raw.source;
-    finding.about(Some(named.raw.reference())).at(source.file.clone(), source.line, 0)
+    finding
+        .about(Some(named.raw.reference()))
+        .at(source.file.clone(), source.line, 0)
 }
 
 fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
-    let named = candidate.validators.iter().filter(|validator| validator.plugin == plugin);
+    let named = candidate
+        .validators
+        .iter()
+        .filter(|validator| validator.plugin == plugin);
     named
         .map(|validator| ValidatorScope {
             files: validator.files.clone(),

@@ -64,7 +64,10 @@ enum Kind {
 
 /// The error of an untagged enum quotes no value.
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "`secrets` must be a map of strings, or a list of pairs of strings")]
+#[serde(
+    untagged,
+    expecting = "`secrets` must be a map of strings, or a list of pairs of strings"
+)]
 enum Secrets {
     Map(BTreeMap<String, String>),
     Pairs(Vec<(String, String)>),
@@ -93,9 +96,16 @@ fn check_files(files: &FileSet) -> impl Iterator<Item = (&FilePath, &File)> {
 
 impl CheckCatalog {
     pub(crate) fn add(&mut self, plugin: RequestPlugin) {
-        let code = ModuleCode { wasm: plugin.module.clone(), compiled: Some(plugin.loaded.clone()) };
+        let code = ModuleCode {
+            wasm: plugin.module.clone(),
+            compiled: Some(plugin.loaded.clone()),
+        };
         Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), code);
-        let data = plugin.handler.data.values().map(|file| (file.digest, ModuleCode::uncompiled(file.content.clone())));
+        let data = plugin
+            .handler
+            .data
+            .values()
+            .map(|file| (file.digest, ModuleCode::uncompiled(file.content.clone())));
         Arc::make_mut(&mut self.modules).extend(data);
         self.plugins.insert(plugin.loaded.name().clone(), Ok(plugin));
     }
@@ -108,9 +118,9 @@ impl CheckCatalog {
     fn plugin(&self, name: &str) -> Result<&RequestPlugin, String> {
         match self.plugins.get(name) {
             Some(Ok(plugin)) => Ok(plugin),
-            Some(Err(reason)) => {
-                Err(format!("the plugin `{name}` is not ready ({reason}); the status of its HAProxyPlugin has details"))
-            }
+            Some(Err(reason)) => Err(format!(
+                "the plugin `{name}` is not ready ({reason}); the status of its HAProxyPlugin has details"
+            )),
             None => Err(format!(
                 "there is no request plugin `{name}`; the operator must list it in spec.plugins of the configuration"
             )),
@@ -118,8 +128,17 @@ impl CheckCatalog {
     }
 
     fn spec(&self, description: Description) -> Result<CheckSpec, String> {
-        let Description { tenant, owner, kind, plugin, settings, secrets, allowed_urls, on_failure, features } =
-            description;
+        let Description {
+            tenant,
+            owner,
+            kind,
+            plugin,
+            settings,
+            secrets,
+            allowed_urls,
+            on_failure,
+            features,
+        } = description;
         let urls = allowed_urls.unwrap_or_default();
         let (kind, timeout_ms) = match (kind, plugin) {
             (Kind::Jwt, None) => (CheckKind::Jwt { urls }, JWT_TIMEOUT_MS),
@@ -147,7 +166,15 @@ impl CheckCatalog {
         };
         let settings = settings.unwrap_or_default().into();
         let on_failure = on_failure.unwrap_or(FailureMode::Deny);
-        Ok(CheckSpec { tenant, owner, kind, settings, secrets, timeout_ms, on_failure })
+        Ok(CheckSpec {
+            tenant,
+            owner,
+            kind,
+            settings,
+            secrets,
+            timeout_ms,
+            on_failure,
+        })
     }
 
     /// Runs the code with which the request host loads the check. Returns whether it has a response phase.
@@ -155,7 +182,10 @@ impl CheckCatalog {
         let settings = spec.settings.to_string();
         let secret_bytes: usize = spec.secrets.iter().map(|(name, value)| name.len() + value.len()).sum();
         if settings.len() + secret_bytes > MAX_INPUT_BYTES {
-            return Err(format!("the settings and Secrets are larger than {} KiB", MAX_INPUT_BYTES >> 10));
+            return Err(format!(
+                "the settings and Secrets are larger than {} KiB",
+                MAX_INPUT_BYTES >> 10
+            ));
         }
         let result = match &spec.kind {
             CheckKind::Jwt { .. } => Jwt::new(spec, &mut Providers::default()).map(drop),
@@ -175,12 +205,21 @@ impl RequestChecks for CheckCatalog {
         // The file of an ID never changes, so one map entry switches a route and its checks together.
         let id = Digest::compute(&content).to_string()[..ID_DIGITS].to_owned();
         let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
-        let file = File { sensitive: true, ..File::new(path, FileKind::General, content) };
+        let file = File {
+            sensitive: true,
+            ..File::new(path, FileKind::General, content)
+        };
         let (body_bytes, accepts_partial_body) = match &spec.kind {
             CheckKind::Plugin(plugin) => (plugin.body_bytes, plugin.accepts_partial_body),
             _ => (0, false),
         };
-        Ok(DeclaredCheck { id, body_bytes, accepts_partial_body, sees_responses, file })
+        Ok(DeclaredCheck {
+            id,
+            body_bytes,
+            accepts_partial_body,
+            sees_responses,
+            file,
+        })
     }
 
     fn test_takeover(&self, plugin: &str, settings: &str, secrets: &BTreeMap<String, String>) -> Result<(), String> {
@@ -196,12 +235,19 @@ impl RequestChecks for CheckCatalog {
     }
 
     fn plugin_features(&self) -> Vec<String> {
-        let features: BTreeSet<_> = self.plugins.values().flatten().flat_map(RequestPlugin::features).collect();
+        let features: BTreeSet<_> = self
+            .plugins
+            .values()
+            .flatten()
+            .flat_map(RequestPlugin::features)
+            .collect();
         features.into_iter().collect()
     }
 
     fn granted_secrets(&self, plugin: &str) -> Vec<String> {
-        self.plugin(plugin).map(|plugin| plugin.secrets.clone()).unwrap_or_default()
+        self.plugin(plugin)
+            .map(|plugin| plugin.secrets.clone())
+            .unwrap_or_default()
     }
 
     fn modules(&self) -> RequestModules {

@@ -67,7 +67,11 @@ impl PluginState {
         Self {
             namespace: named.raw.namespace.clone(),
             name: named.raw.name.clone(),
-            generation: named.raw.value().pointer("/metadata/generation").and_then(Value::as_i64),
+            generation: named
+                .raw
+                .value()
+                .pointer("/metadata/generation")
+                .and_then(Value::as_i64),
             verification,
             progress: Ok(()),
             missing: None,
@@ -82,16 +86,39 @@ impl PluginState {
 
     /// Returns one condition of each type, in order.
     pub fn conditions(&self) -> Vec<PluginCondition> {
-        PluginConditionType::ALL.into_iter().map(|kind| self.condition(kind)).collect()
+        PluginConditionType::ALL
+            .into_iter()
+            .map(|kind| self.condition(kind))
+            .collect()
     }
 
     fn condition(&self, kind: PluginConditionType) -> PluginCondition {
-        let condition = |status, reason, message: String| PluginCondition { kind, status, reason, message };
-        let satisfied = || condition(ConditionStatus::True, self.success(kind), self.success_message(kind).to_owned());
+        let condition = |status, reason, message: String| PluginCondition {
+            kind,
+            status,
+            reason,
+            message,
+        };
+        let satisfied = || {
+            condition(
+                ConditionStatus::True,
+                self.success(kind),
+                self.success_message(kind).to_owned(),
+            )
+        };
         let Err(error) = &self.progress else {
             // The plugin is ready with the last good version of such a file.
-            return match self.data.iter().find_map(DataState::error).filter(|_| kind == PluginConditionType::Fetched) {
-                Some(PluginError { reason, message, next_step }) => {
+            return match self
+                .data
+                .iter()
+                .find_map(DataState::error)
+                .filter(|_| kind == PluginConditionType::Fetched)
+            {
+                Some(PluginError {
+                    reason,
+                    message,
+                    next_step,
+                }) => {
                     let message = format!("{message}; the last good version stays in use; next step: {next_step}");
                     condition(ConditionStatus::False, reason, message)
                 }
@@ -149,12 +176,20 @@ impl PluginState {
 
 impl PluginError {
     pub(crate) fn new(reason: PluginReason, message: String, next_step: impl Into<String>) -> Self {
-        Self { reason, message, next_step: next_step.into() }
+        Self {
+            reason,
+            message,
+            next_step: next_step.into(),
+        }
     }
 
     pub fn fetching(wanted: &ModuleRequest) -> Self {
         let message = format!("{} is being fetched", wanted.source.redacted());
-        Self::new(PluginReason::Fetching, message, "wait for the fetch to finish; no action is needed")
+        Self::new(
+            PluginReason::Fetching,
+            message,
+            "wait for the fetch to finish; no action is needed",
+        )
     }
 
     pub(crate) fn from_invalid_set(error: &InvalidPluginSet) -> Self {
@@ -167,35 +202,41 @@ impl PluginError {
 
     pub(crate) fn from_error(error: &LoadErrorReason) -> Self {
         let (reason, next_step) = match error {
-            LoadErrorReason::Digest { .. } => {
-                (PluginReason::DigestMismatch, "pin the new digest if the change is intended")
-            }
+            LoadErrorReason::Digest { .. } => (
+                PluginReason::DigestMismatch,
+                "pin the new digest if the change is intended",
+            ),
             LoadErrorReason::TooLarge { .. } => (PluginReason::TooLarge, "optimize the plugin's build for size"),
-            LoadErrorReason::CoreModule | LoadErrorReason::NotAComponent(_) => {
-                (PluginReason::NotAComponent, "build a component with `haptic plugin build`")
-            }
+            LoadErrorReason::CoreModule | LoadErrorReason::NotAComponent(_) => (
+                PluginReason::NotAComponent,
+                "build a component with `haptic plugin build`",
+            ),
             LoadErrorReason::TooCostly(_) => (PluginReason::TooCostly, "reduce the size and complexity of the plugin"),
-            LoadErrorReason::Compile(failure) if failure.is_cost() => {
-                (PluginReason::TooCostly, "reduce the size of the plugin, or give haptic more memory or CPU")
-            }
+            LoadErrorReason::Compile(failure) if failure.is_cost() => (
+                PluginReason::TooCostly,
+                "reduce the size of the plugin, or give haptic more memory or CPU",
+            ),
             LoadErrorReason::Compile(_) => (
                 PluginReason::CompilerFailed,
                 "check haptic's log and the system log, and report this as a bug with the module attached",
             ),
-            LoadErrorReason::ForeignImports(_) | LoadErrorReason::NotPure(_) => {
-                (PluginReason::ImportsRefused, "run `haptic plugin inspect` to list the module's imports")
-            }
+            LoadErrorReason::ForeignImports(_) | LoadErrorReason::NotPure(_) => (
+                PluginReason::ImportsRefused,
+                "run `haptic plugin inspect` to list the module's imports",
+            ),
             LoadErrorReason::Generation { .. } => (
                 PluginReason::WrongGeneration,
                 "use versions of the plugin and of haptic that support the same contract generation",
             ),
-            LoadErrorReason::NoContract(_) | LoadErrorReason::Type(_) => {
-                (PluginReason::NoContract, "run `haptic plugin inspect` to list the module's exports")
-            }
+            LoadErrorReason::NoContract(_) | LoadErrorReason::Type(_) => (
+                PluginReason::NoContract,
+                "run `haptic plugin inspect` to list the module's exports",
+            ),
             LoadErrorReason::Config { .. } => (PluginReason::ConfigRefused, "fix the plugin's spec.config"),
-            LoadErrorReason::Declaration { .. } => {
-                (PluginReason::DeclarationRefused, "report this to the author of the plugin")
-            }
+            LoadErrorReason::Declaration { .. } => (
+                PluginReason::DeclarationRefused,
+                "report this to the author of the plugin",
+            ),
             LoadErrorReason::Start(PluginFailureKind::Timeout { .. } | PluginFailureKind::MemoryLimit { .. }) => {
                 (PluginReason::StartFailed, "raise the plugin's spec.limits")
             }
@@ -232,7 +273,11 @@ impl PluginError {
 impl From<TrialError> for PluginError {
     fn from(error: TrialError) -> Self {
         let message = format!("the request handler cannot work: {error}");
-        Self::new(PluginReason::StartFailed, message, "fix the grants or data files in spec.request")
+        Self::new(
+            PluginReason::StartFailed,
+            message,
+            "fix the grants or data files in spec.request",
+        )
     }
 }
 

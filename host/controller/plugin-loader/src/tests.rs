@@ -18,7 +18,11 @@ use crate::{PluginLoader, Verification, module::Module};
 fn loader() -> PluginLoader {
     let fetcher = Fetcher::new(Transport::new(Limits::default()).unwrap(), None);
     let builtin = BTreeMap::from([("junk".to_owned(), Bytes::from_static(b"not wasm"))]);
-    PluginLoader::new(Arc::new(PluginHost::new(None).unwrap()), builtin, Modules::new(fetcher, FetchBackoff::default()))
+    PluginLoader::new(
+        Arc::new(PluginHost::new(None).unwrap()),
+        builtin,
+        Modules::new(fetcher, FetchBackoff::default()),
+    )
 }
 
 fn config(plugins: &[&str]) -> Value {
@@ -57,21 +61,34 @@ fn candidate(values: &[Value]) -> Candidate {
 fn failed_condition(candidate: &Candidate) -> (PluginConditionType, PluginReason, String) {
     let mut result = loader().load(candidate);
     let findings = result.set.err().unwrap();
-    assert!(findings[0].to_string().contains("plugin `guard` cannot be loaded"), "{findings:?}");
+    assert!(
+        findings[0].to_string().contains("plugin `guard` cannot be loaded"),
+        "{findings:?}"
+    );
     let state = result.states.remove(0);
     assert_eq!(state.generation, Some(7));
     let conditions = state.conditions();
     let ready = conditions.last().unwrap();
-    assert_eq!((ready.kind, ready.status), (PluginConditionType::Ready, ConditionStatus::False));
+    assert_eq!(
+        (ready.kind, ready.status),
+        (PluginConditionType::Ready, ConditionStatus::False)
+    );
     assert!(ready.message.contains("next step"), "{}", ready.message);
-    let first = conditions.iter().find(|found| found.status == ConditionStatus::False).unwrap();
+    let first = conditions
+        .iter()
+        .find(|found| found.status == ConditionStatus::False)
+        .unwrap();
     assert_eq!(first.reason, ready.reason);
     (first.kind, first.reason, first.message.clone())
 }
 
 #[test]
 fn config_map_module_must_exist_and_match_pin() {
-    let guard = plugin(&json!({ "configMap": { "name": "modules", "key": "m.wasm" } }), b"a module", "Fail");
+    let guard = plugin(
+        &json!({ "configMap": { "name": "modules", "key": "m.wasm" } }),
+        b"a module",
+        "Fail",
+    );
     let map = |field: &str, bytes: &[u8]| {
         json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "namespace": "default", "name": "modules" },
@@ -82,15 +99,28 @@ fn config_map_module_must_exist_and_match_pin() {
     let (kind, reason, _) = failed_condition(&candidate(&[config(&["guard"]), guard.clone()]));
     assert_eq!((kind, reason), (PluginConditionType::Fetched, PluginReason::NotFound));
     let (_, reason, message) = with(map("data", b"a module"));
-    assert!(reason == PluginReason::NotFound && message.contains("binaryData"), "{message}");
+    assert!(
+        reason == PluginReason::NotFound && message.contains("binaryData"),
+        "{message}"
+    );
     let (kind, reason, _) = with(map("binaryData", b"other bytes"));
-    assert_eq!((kind, reason), (PluginConditionType::Verified, PluginReason::DigestMismatch));
+    assert_eq!(
+        (kind, reason),
+        (PluginConditionType::Verified, PluginReason::DigestMismatch)
+    );
     // These bytes match the pin, so they are compiled, but they are not a component.
     let (kind, reason, _) = with(map("binaryData", b"a module"));
-    assert_eq!((kind, reason), (PluginConditionType::Compiled, PluginReason::NotAComponent));
+    assert_eq!(
+        (kind, reason),
+        (PluginConditionType::Compiled, PluginReason::NotAComponent)
+    );
     let mut other_namespace = map("binaryData", b"a module");
     other_namespace["metadata"]["namespace"] = json!("other");
-    assert_eq!(with(other_namespace).1, PluginReason::NotFound, "only the plugin's namespace is searched");
+    assert_eq!(
+        with(other_namespace).1,
+        PluginReason::NotFound,
+        "only the plugin's namespace is searched"
+    );
 }
 
 #[test]
@@ -104,8 +134,14 @@ fn rejects_invalid_pull_secret_without_leaking_it() {
         })
     };
     let with = |secret: Value| failed_condition(&candidate(&[config(&["guard"]), guard.clone(), secret]));
-    assert_eq!(failed_condition(&candidate(&[config(&["guard"]), guard.clone()])).1, PluginReason::InvalidPullSecret);
-    for secret in [secret("Opaque", "{}"), secret("kubernetes.io/dockerconfigjson", "hunter2")] {
+    assert_eq!(
+        failed_condition(&candidate(&[config(&["guard"]), guard.clone()])).1,
+        PluginReason::InvalidPullSecret
+    );
+    for secret in [
+        secret("Opaque", "{}"),
+        secret("kubernetes.io/dockerconfigjson", "hunter2"),
+    ] {
         let (_, reason, message) = with(secret);
         assert_eq!(reason, PluginReason::InvalidPullSecret);
         assert!(!message.contains("hunter2"), "{message}");
@@ -129,8 +165,16 @@ fn rejects_cosign_key_for_non_oci_module() {
         let mut candidate = candidate(&[config(&["guard"]), plugin(&module, b"not wasm", "Fail"), map]);
         candidate.plugins[0].plugin.spec.cosign_key = Some("a key".to_owned());
         let (kind, reason, _) = failed_condition(&candidate);
-        assert_eq!((kind, reason), (PluginConditionType::Verified, PluginReason::SignatureMissing), "{module}");
-        assert_ne!(loader().load(&candidate).states[0].verification, Verification::PinAndSignature, "{module}");
+        assert_eq!(
+            (kind, reason),
+            (PluginConditionType::Verified, PluginReason::SignatureMissing),
+            "{module}"
+        );
+        assert_ne!(
+            loader().load(&candidate).states[0].verification,
+            Verification::PinAndSignature,
+            "{module}"
+        );
         assert!(PluginLoader::wanted(&candidate).is_empty(), "{module}");
     }
 }
@@ -139,11 +183,17 @@ fn rejects_cosign_key_for_non_oci_module() {
 #[test]
 fn listing_remote_modules_does_not_decode_local_ones() {
     let http = json!({ "http": { "url": "http://127.0.0.1:1/m.wasm" } });
-    assert_eq!(PluginLoader::wanted(&candidate(&[config(&["guard"]), plugin(&http, b"", "Fail")])).len(), 1);
+    assert_eq!(
+        PluginLoader::wanted(&candidate(&[config(&["guard"]), plugin(&http, b"", "Fail")])).len(),
+        1
+    );
     let map = json!({ "configMap": { "name": "modules", "key": "m.wasm" } });
     // The ConfigMap is not even looked up, so its absence is an error only for the load.
     let candidate = candidate(&[config(&["guard"]), plugin(&map, b"", "Fail")]);
-    assert!(matches!(Module::remote(&candidate.plugins[0], &candidate.attached), Ok(None)));
+    assert!(matches!(
+        Module::remote(&candidate.plugins[0], &candidate.attached),
+        Ok(None)
+    ));
     assert_eq!(failed_condition(&candidate).1, PluginReason::NotFound);
 }
 
@@ -168,7 +218,13 @@ fn skips_missing_optional_plugin_with_warning() {
     let result = loader().load(&candidate(&[config(&["guard"]), guard]));
     assert_eq!(result.set.unwrap().plugins().count(), 0);
     let warning = result.warnings[0].to_string();
-    for expected in ["`guard` is skipped", "its checks do not run", "NotFound", "available: junk", "next step"] {
+    for expected in [
+        "`guard` is skipped",
+        "its checks do not run",
+        "NotFound",
+        "available: junk",
+        "next step",
+    ] {
         assert!(warning.contains(expected), "{warning}");
     }
     assert_eq!(result.states.len(), 1);
@@ -178,7 +234,11 @@ fn skips_missing_optional_plugin_with_warning() {
 async fn module_is_missing_until_fetched() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("m.wasm");
-    let guard = plugin(&json!({ "file": { "path": path.to_str().unwrap() } }), b"a module", "Fail");
+    let guard = plugin(
+        &json!({ "file": { "path": path.to_str().unwrap() } }),
+        b"a module",
+        "Fail",
+    );
     let candidate = candidate(&[config(&["guard"]), guard]);
     let loader = loader();
     let mut states = loader.load(&candidate).states;
@@ -191,7 +251,9 @@ async fn module_is_missing_until_fetched() {
     assert_eq!(reason(&states[0]), PluginReason::NotFound);
     tokio::fs::write(&path, b"a module").await.unwrap();
     let running = tokio::spawn(loader.modules().clone().run());
-    loader.request_modules(&candidate, Instant::now() + Duration::from_secs(20)).await;
+    loader
+        .request_modules(&candidate, Instant::now() + Duration::from_secs(20))
+        .await;
     let arrived = async {
         let mut changed = loader.modules().changed();
         while !loader.refresh_states(&mut states) {
@@ -211,14 +273,33 @@ fn conditions_become_true_in_order() {
     let guard = plugin(&json!({ "builtin": { "name": "junk" } }), b"not wasm", "Fail");
     let result = loader().load(&candidate(&[config(&["guard"]), guard]));
     let conditions = result.states[0].conditions();
-    let found: Vec<_> = conditions.iter().map(|found| (found.kind, found.status, found.reason)).collect();
+    let found: Vec<_> = conditions
+        .iter()
+        .map(|found| (found.kind, found.status, found.reason))
+        .collect();
     assert_eq!(
         found,
         [
-            (PluginConditionType::Fetched, ConditionStatus::True, PluginReason::BuiltIn),
-            (PluginConditionType::Verified, ConditionStatus::True, PluginReason::BuiltIn),
-            (PluginConditionType::Compiled, ConditionStatus::False, PluginReason::NotAComponent),
-            (PluginConditionType::Ready, ConditionStatus::False, PluginReason::NotAComponent),
+            (
+                PluginConditionType::Fetched,
+                ConditionStatus::True,
+                PluginReason::BuiltIn
+            ),
+            (
+                PluginConditionType::Verified,
+                ConditionStatus::True,
+                PluginReason::BuiltIn
+            ),
+            (
+                PluginConditionType::Compiled,
+                ConditionStatus::False,
+                PluginReason::NotAComponent
+            ),
+            (
+                PluginConditionType::Ready,
+                ConditionStatus::False,
+                PluginReason::NotAComponent
+            ),
         ]
     );
 }

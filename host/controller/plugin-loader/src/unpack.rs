@@ -27,10 +27,16 @@ pub(crate) fn unpack(packed: &[u8], format: ArchiveFormat, entry: &str, limit: u
 fn decompress(packed: &[u8], limit: u64) -> Result<Vec<u8>, PluginError> {
     let mut content = Vec::new();
     let mut decoder = MultiGzDecoder::new(packed).take(limit.saturating_add(1));
-    decoder.read_to_end(&mut content).map_err(|_| wrong_format("it is not valid gzip data"))?;
+    decoder
+        .read_to_end(&mut content)
+        .map_err(|_| wrong_format("it is not valid gzip data"))?;
     if content.len() as u64 > limit {
         let message = format!("it unpacks to more than {limit} bytes");
-        return Err(PluginError::new(PluginReason::TooLarge, message, "use a smaller data file"));
+        return Err(PluginError::new(
+            PluginReason::TooLarge,
+            message,
+            "use a smaller data file",
+        ));
     }
     Ok(content)
 }
@@ -54,7 +60,11 @@ fn extract(archive: &[u8], wanted: &str) -> Result<Vec<u8>, PluginError> {
         }
         if found.is_some() {
             let message = format!("the archive has more than one `{wanted}`, such as {}", printable(&path));
-            return Err(PluginError::new(PluginReason::InvalidSource, message, "add the directory to `entry`"));
+            return Err(PluginError::new(
+                PluginReason::InvalidSource,
+                message,
+                "add the directory to `entry`",
+            ));
         }
         let mut content = Vec::new();
         entry.read_to_end(&mut content).map_err(malformed)?;
@@ -64,17 +74,28 @@ fn extract(archive: &[u8], wanted: &str) -> Result<Vec<u8>, PluginError> {
         found = Some(content);
     }
     found.ok_or_else(|| {
-        let message = format!("the archive has no `{wanted}`; its first files are [{}]", others.join(", "));
+        let message = format!(
+            "the archive has no `{wanted}`; its first files are [{}]",
+            others.join(", ")
+        );
         PluginError::new(PluginReason::NotFound, message, "set `entry` to the file's name")
     })
 }
 
 fn printable(path: &Path) -> String {
-    path.to_string_lossy().chars().filter(|character| !character.is_control()).take(100).collect()
+    path.to_string_lossy()
+        .chars()
+        .filter(|character| !character.is_control())
+        .take(100)
+        .collect()
 }
 
 fn wrong_format(message: &str) -> PluginError {
-    PluginError::new(PluginReason::WrongMediaType, message.to_owned(), "check the source, or correct `unpack`")
+    PluginError::new(
+        PluginReason::WrongMediaType,
+        message.to_owned(),
+        "check the source, or correct `unpack`",
+    )
 }
 
 #[cfg(test)]
@@ -85,7 +106,9 @@ mod tests {
 
     fn compressed(content: &[u8]) -> Vec<u8> {
         let mut packed = Vec::new();
-        flate2::bufread::GzEncoder::new(content, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
+        flate2::bufread::GzEncoder::new(content, flate2::Compression::fast())
+            .read_to_end(&mut packed)
+            .unwrap();
         packed
     }
 
@@ -103,21 +126,35 @@ mod tests {
     #[test]
     fn the_limit_applies_to_the_unpacked_size() {
         let packed = compressed(&vec![0; 100_000]);
-        assert_eq!(unpack(&packed, ArchiveFormat::Gzip, "", 100_000).unwrap().len(), 100_000);
+        assert_eq!(
+            unpack(&packed, ArchiveFormat::Gzip, "", 100_000).unwrap().len(),
+            100_000
+        );
         for format in [ArchiveFormat::Gzip, ArchiveFormat::TarGzip] {
-            assert_eq!(unpack(&packed, format, "a", 99_999).unwrap_err().reason, PluginReason::TooLarge);
+            assert_eq!(
+                unpack(&packed, format, "a", 99_999).unwrap_err().reason,
+                PluginReason::TooLarge
+            );
         }
     }
 
     #[test]
     fn an_entry_is_selected_by_the_end_of_its_path() {
-        let packed = compressed(&archive(&["2027/LICENSE", "2027/old-a.mmdb", "2027/a.mmdb", "2026/LICENSE"]));
+        let packed = compressed(&archive(&[
+            "2027/LICENSE",
+            "2027/old-a.mmdb",
+            "2027/a.mmdb",
+            "2026/LICENSE",
+        ]));
         let entry = |name: &str| unpack(&packed, ArchiveFormat::TarGzip, name, 1 << 20);
         assert_eq!(entry("a.mmdb").unwrap(), "2027/a.mmdb");
         assert_eq!(entry("2026/LICENSE").unwrap(), "2026/LICENSE");
         assert_eq!(entry("LICENSE").unwrap_err().reason, PluginReason::InvalidSource);
         let missing = entry("b.mmdb").unwrap_err();
-        assert!(missing.reason == PluginReason::NotFound && missing.message.contains("2027/a.mmdb"), "{missing:?}");
+        assert!(
+            missing.reason == PluginReason::NotFound && missing.message.contains("2027/a.mmdb"),
+            "{missing:?}"
+        );
     }
 
     #[test]

@@ -55,7 +55,9 @@ pub(crate) fn align<'a, T>(
     key: impl Fn(&'a T) -> &'a str,
 ) -> Option<Vec<UnitChange>> {
     let lists = Lists { old, new };
-    lists.align_nearby(&is_same, &key).or_else(|| lists.align_all(&is_same, &key))
+    lists
+        .align_nearby(&is_same, &key)
+        .or_else(|| lists.align_all(&is_same, &key))
 }
 
 struct Lists<'a, T> {
@@ -72,7 +74,11 @@ impl<'a, T> Lists<'a, T> {
         is_same: impl Fn(&T, &T) -> bool,
         key: impl Fn(&'a T) -> &'a str,
     ) -> Option<Vec<UnitChange>> {
-        let is_removed = |old: &str, next| !(next..self.new.len()).take(WINDOW).any(|new| key(&self.new[new]) == old);
+        let is_removed = |old: &str, next| {
+            !(next..self.new.len())
+                .take(WINDOW)
+                .any(|new| key(&self.new[new]) == old)
+        };
         let steps = self.walk(is_same, &key, is_removed, MAX_NEARBY_STEPS)?;
         // A key that is both removed and added has moved, or was outside of the window.
         let mut seen = HashSet::new();
@@ -162,10 +168,16 @@ mod tests {
     #[test]
     fn reports_changed_added_and_removed_keys() {
         assert_eq!(steps(&["a", "c"], &["a", "c"]), Some(vec![]));
-        assert_eq!(steps(&["a", "b", "c"], &["A", "b", "C"]), Some(vec![Changed(0, 0), Changed(2, 2)]));
+        assert_eq!(
+            steps(&["a", "b", "c"], &["A", "b", "C"]),
+            Some(vec![Changed(0, 0), Changed(2, 2)])
+        );
         assert_eq!(steps(&["a", "c"], &["a", "b", "c"]), Some(vec![new(1, 1)]));
         assert_eq!(steps(&["a", "b", "c"], &["a", "c"]), Some(vec![Removed(1)]));
-        assert_eq!(steps(&["a", "b", "d"], &["b", "c", "d"]), Some(vec![Removed(0), new(1, 2)]));
+        assert_eq!(
+            steps(&["a", "b", "d"], &["b", "c", "d"]),
+            Some(vec![Removed(0), new(1, 2)])
+        );
         assert_eq!(
             steps(&["a", "b", "d", "e"], &["b", "D", "E"]),
             Some(vec![Removed(0), Changed(2, 1), Changed(3, 2)])
@@ -198,7 +210,10 @@ mod tests {
             compared.set(compared.get() + 1);
             a == b
         };
-        assert_eq!(align(&old, &now, is_same, String::as_str), Some(vec![new(500, 500), Removed(19_000)]));
+        assert_eq!(
+            align(&old, &now, is_same, String::as_str),
+            Some(vec![new(500, 500), Removed(19_000)])
+        );
         assert!(compared.get() < 1_000, "{compared:?}");
     }
 

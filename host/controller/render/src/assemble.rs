@@ -54,14 +54,21 @@ pub(crate) fn assemble(
     quarantined: &Quarantined,
     memo: &mut Memo,
 ) -> Result<Rendered, RenderError> {
-    outcome.records.binds.extend(compiled.constant_binds.sockets(&outcome.core));
+    outcome
+        .records
+        .binds
+        .extend(compiled.constant_binds.sockets(&outcome.core));
     ports::reject_shared(compiled, &outcome)?;
     ports::exclude_conflicts(&mut outcome);
     let top_level = merge::TopLevel::new(&outcome, quarantined);
     let mut earlier = memo.assembled.take();
-    let steps = earlier.as_ref().and_then(|earlier| earlier.layout.steps(&outcome.units));
+    let steps = earlier
+        .as_ref()
+        .and_then(|earlier| earlier.layout.steps(&outcome.units));
     let patched = match (&earlier, &steps) {
-        (Some(earlier), Some(steps)) => earlier.shared.patch(&top_level, earlier.layout.units(), &outcome.units, steps),
+        (Some(earlier), Some(steps)) => earlier
+            .shared
+            .patch(&top_level, earlier.layout.units(), &outcome.units, steps),
         _ => None,
     };
     // A patch succeeds only if no declaration of a map or of a sensitive file has changed.
@@ -71,7 +78,11 @@ pub(crate) fn assemble(
     };
     let claimed = match patched {
         Some(shared) => shared,
-        None => merge::shared_files(top_level, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
+        None => merge::shared_files(
+            top_level,
+            &outcome.units,
+            earlier.as_ref().map(|earlier| &earlier.shared),
+        )?,
     };
     // The next render patches `claimed`, which has no fallback entries. They therefore disappear once their cause is
     // fixed.
@@ -84,10 +95,17 @@ pub(crate) fn assemble(
         resolved_keys: shared.resolved_keys.clone(),
         keys_with_findings: shared.keys_with_findings.clone(),
     };
-    let declared = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.declared)).unwrap_or_default();
-    let dropped = shared.rejected_claims().filter(|(rejected, _)| rejected.claim.join.is_some());
+    let declared = earlier
+        .as_mut()
+        .map(|earlier| std::mem::take(&mut earlier.declared))
+        .unwrap_or_default();
+    let dropped = shared
+        .rejected_claims()
+        .filter(|(rejected, _)| rejected.claim.join.is_some());
     let dropped = dropped.filter_map(|(rejected, finding)| Some((rejected.origin.unit.as_ref()?, finding)));
-    let shadowed = shared.shadowed_claims().filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
+    let shadowed = shared
+        .shadowed_claims()
+        .filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
     let conditional = match (&mut earlier, &steps) {
         (Some(earlier), Some(steps)) => {
             std::mem::take(&mut earlier.conditional).update(earlier.layout.units(), &outcome.units, steps)
@@ -101,13 +119,23 @@ pub(crate) fn assemble(
         .map(|(unit, finding)| (unit, finding))
         .chain(shadowed)
         .chain(rejected_parts(&outcome.units, has_quarantine));
-    let losses = LostMapParts { dropped: dropped.collect(), shadowed: shadowed.collect() };
+    let losses = LostMapParts {
+        dropped: dropped.collect(),
+        shadowed: shadowed.collect(),
+    };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
-    let mut summary = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.summary)).unwrap_or_default();
+    let mut summary = earlier
+        .as_mut()
+        .map(|earlier| std::mem::take(&mut earlier.summary))
+        .unwrap_or_default();
     let (layout, earlier) = match earlier {
-        Some(Assembly { layout, config, config_record, plan, .. }) => {
-            (Some(layout), Some((config, config_record, plan)))
-        }
+        Some(Assembly {
+            layout,
+            config,
+            config_record,
+            plan,
+            ..
+        }) => (Some(layout), Some((config, config_record, plan))),
         None => (None, None),
     };
     let units = outcome.units.len();
@@ -120,12 +148,27 @@ pub(crate) fn assemble(
         Ok((layout, changed)) => (layout, Some(changed)),
         Err(outcome) => (Layout::new(compiled, *outcome)?, None),
     };
-    findings.extend(layout.with_findings.values().flat_map(|unit| unit.findings.iter().cloned()));
+    findings.extend(
+        layout
+            .with_findings
+            .values()
+            .flat_map(|unit| unit.findings.iter().cloned()),
+    );
     let failed = layout.with_findings.iter().filter(|(_, unit)| unit.failed);
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.findings.iter().chain(&shared.findings).cloned());
-    findings.extend(shared.rejected_claims().chain(shared.shadowed_claims()).map(|(_, finding)| finding.clone()));
-    findings.extend(declared.findings().chain(active.iter().map(|(_, finding)| finding)).cloned());
+    findings.extend(
+        shared
+            .rejected_claims()
+            .chain(shared.shadowed_claims())
+            .map(|(_, finding)| finding.clone()),
+    );
+    findings.extend(
+        declared
+            .findings()
+            .chain(active.iter().map(|(_, finding)| finding))
+            .cloned(),
+    );
     sensitive.mask(&mut findings);
     findings.sort();
     findings.dedup();
@@ -136,8 +179,14 @@ pub(crate) fn assemble(
         _ => {
             let path = FilePath::new(CONFIG_PATH).expect("CONFIG_PATH is a valid path");
             let content = layout.config_text.text.clone();
-            let file =
-                File { path, kind: FileKind::Config, content, digest, reload_on_change: false, sensitive: false };
+            let file = File {
+                path,
+                kind: FileKind::Config,
+                content,
+                digest,
+                reload_on_change: false,
+                sensitive: false,
+            };
             let record = Arc::new(record(&file, Entries::Opaque));
             (file, record)
         }
@@ -147,8 +196,12 @@ pub(crate) fn assemble(
     files.insert(config.path.clone(), config.clone());
     records.insert(config.path.clone(), Arc::clone(&config_record));
     sensitive.mark(&mut files, &mut records);
-    let mut sources = SourceMap { files: shared.sources.clone() };
-    sources.files.insert(config.path.clone(), Arc::clone(&layout.config_text.spans));
+    let mut sources = SourceMap {
+        files: shared.sources.clone(),
+    };
+    sources
+        .files
+        .insert(config.path.clone(), Arc::clone(&layout.config_text.spans));
     let backends = match (&earlier, changed) {
         (Some((.., plan)), Some(changed)) => {
             let mut backends = plan.backends.clone();
@@ -193,14 +246,21 @@ pub(crate) fn assemble(
         units,
         failed_units,
         owners: Some(Arc::new(owners)),
-        modules: compiled.filters.request_checks().map(|checks| checks.modules()).unwrap_or_default(),
+        modules: compiled
+            .filters
+            .request_checks()
+            .map(|checks| checks.modules())
+            .unwrap_or_default(),
     })
 }
 
 impl Memo {
     /// Returns the summary of the files of `plan`, if that is the latest render.
     pub fn file_summary(&self, plan: &Plan) -> Option<&FileSummary> {
-        self.assembled.as_ref().filter(|latest| latest.plan.id == plan.id).map(|latest| &latest.summary)
+        self.assembled
+            .as_ref()
+            .filter(|latest| latest.plan.id == plan.id)
+            .map(|latest| &latest.summary)
     }
 }
 
@@ -209,9 +269,15 @@ fn rejected_parts(
     units: &haptic_model::SharedList<Arc<UnitOutput>>,
     has_quarantine: bool,
 ) -> impl Iterator<Item = (&Arc<str>, &Finding)> {
-    let units = has_quarantine.then_some(units).into_iter().flat_map(haptic_model::SharedList::iter);
+    let units = has_quarantine
+        .then_some(units)
+        .into_iter()
+        .flat_map(haptic_model::SharedList::iter);
     units.filter_map(|unit| {
-        let finding = unit.findings.iter().find(|finding| finding.code == FindingCode::RefusedByValidator)?;
+        let finding = unit
+            .findings
+            .iter()
+            .find(|finding| finding.code == FindingCode::RefusedByValidator)?;
         Some((unit.origin.unit.as_ref()?, finding))
     })
 }
@@ -241,7 +307,11 @@ fn record(file: &File, entries: Entries) -> FileRecord {
 
 /// Builds a section record for the plan.
 fn section(kind: SectionKind, name: &Arc<str>, text: Digest) -> SectionRecord {
-    SectionRecord { kind, name: Arc::clone(name), text }
+    SectionRecord {
+        kind,
+        name: Arc::clone(name),
+        text,
+    }
 }
 
 fn profile_section(profile: &ProfileRecord) -> SectionRecord {

@@ -78,15 +78,26 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
         let attributes = ATTRIBUTE.captures_iter(&source[span(target)]);
         let namespaces: String = attributes.map(|found| format!("{},", &found[1])).collect();
         let Range { start, end } = span(value);
-        marked += &format!("{}({})|_assigned({namespaces})", &source[copied..start], &source[start..end]);
+        marked += &format!(
+            "{}({})|_assigned({namespaces})",
+            &source[copied..start],
+            &source[start..end]
+        );
         copied = end;
     }
-    if marked.is_empty() { source.into() } else { (marked + &source[copied..]).into() }
+    if marked.is_empty() {
+        source.into()
+    } else {
+        (marked + &source[copied..]).into()
+    }
 }
 
 /// Returns the bytes of the template from the first token to the last.
 fn span(tokens: &[Token<'_>]) -> Range<usize> {
-    tokens.first().zip(tokens.last()).map_or(0..0, |(first, last)| first.start..last.end)
+    tokens
+        .first()
+        .zip(tokens.last())
+        .map_or(0..0, |(first, last)| first.start..last.end)
 }
 
 /// Returns the operand of `TARGET + operand`. Traversing the whole sum would make a loop that collects items quadratic.
@@ -109,18 +120,28 @@ fn appended<'a>(source: &str, target: &[Token<'_>], expression: &'a [Token<'a>])
 /// `value | _assigned(namespace…)`: returns the value without its lazy parts, unless it exceeds a limit.
 fn assigned(state: &mut State, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
     let arguments = arguments.into_values();
-    let Some((value, targets)) = arguments.split_first() else { return Ok(Value::UNDEFINED) };
-    let mut traversal = Traversal { targets, elements: 0, namespaces: Vec::new() };
+    let Some((value, targets)) = arguments.split_first() else {
+        return Ok(Value::UNDEFINED);
+    };
+    let mut traversal = Traversal {
+        targets,
+        elements: 0,
+        namespaces: Vec::new(),
+    };
     let replacement = traversal.visit(value, 0)?;
     state.consume_fuel(traversal.elements / ELEMENTS_PER_FUEL)?;
     if !traversal.namespaces.is_empty() {
-        state.get_or_insert_extension_with(Chains::default).record(targets, traversal.namespaces)?;
+        state
+            .get_or_insert_extension_with(Chains::default)
+            .record(targets, traversal.namespaces)?;
     }
     Ok(replacement.unwrap_or_else(|| value.clone()))
 }
 
 fn rejected(message: impl Into<String>) -> Error {
-    Cause::data(FindingCode::TemplateFailed, message).hint("collect the items in a flat list or map").into()
+    Cause::data(FindingCode::TemplateFailed, message)
+        .hint("collect the items in a flat list or map")
+        .into()
 }
 
 // === impl Chains ===
@@ -134,7 +155,9 @@ impl Chains {
             }
         }
         if self.links.len() > MAX_LINKS {
-            return Err(rejected(format!("at most {MAX_LINKS} nested namespaces can be assigned further ones")));
+            return Err(rejected(format!(
+                "at most {MAX_LINKS} nested namespaces can be assigned further ones"
+            )));
         }
         for namespace in namespaces {
             self.nested.push_front(namespace);
@@ -154,7 +177,9 @@ impl Traversal<'_> {
             let limits = format!("{MAX_DEPTH} levels and {MAX_ELEMENTS} elements");
             return Err(rejected(format!("an attribute of a namespace is limited to {limits}")));
         }
-        let Some(object) = value.as_object() else { return Ok(None) };
+        let Some(object) = value.as_object() else {
+            return Ok(None);
+        };
         let container = Container::from_value(value, object.type_name());
         if container == Container::Host {
             return Ok(None);
@@ -168,7 +193,11 @@ impl Traversal<'_> {
         let mut pairs = Vec::new();
         let mut has_lazy_part = false;
         for (key, element) in object.try_iter_pairs().into_iter().flatten() {
-            let new_key = if key.as_object().is_some() { self.visit(&key, depth + 1)? } else { None };
+            let new_key = if key.as_object().is_some() {
+                self.visit(&key, depth + 1)?
+            } else {
+                None
+            };
             let new_element = self.visit(&element, depth + 1)?;
             has_lazy_part |= new_key.is_some() || new_element.is_some();
             pairs.push((new_key.unwrap_or(key), new_element.unwrap_or(element)));
@@ -183,7 +212,11 @@ fn collect_like(original: &Value, pairs: Vec<(Value, Value)>) -> Value {
         return Value::from_pairs(pairs);
     }
     let elements: Vec<Value> = pairs.into_iter().map(|(_, element)| element).collect();
-    if original.is_tuple() { Value::from(Tuple::from(elements)) } else { Value::from(elements) }
+    if original.is_tuple() {
+        Value::from(Tuple::from(elements))
+    } else {
+        Value::from(elements)
+    }
 }
 
 // === impl Container ===

@@ -70,12 +70,19 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
     let fallback = flag("fallback_certificate")?;
     let address = kwargs.get::<Option<String>>("address")?.unwrap_or_default();
     let further_words = syntax::words(kwargs.get::<Option<&str>>("options")?.unwrap_or_default());
-    let keywords = blocks::keywords(&kwargs, &["address", "quic", "dual_stack", "fallback_certificate", "options"])?;
+    let keywords = blocks::keywords(
+        &kwargs,
+        &["address", "quic", "dual_stack", "fallback_certificate", "options"],
+    )?;
     let further = syntax::texts(&further_words);
     let has = |name: &str| further.contains(&name) || keywords.iter().any(|keyword| &*keyword.name == name);
 
     // The first certificate of a bind is its default, so the fallback precedes `crt-list`.
-    let mut options = if fallback { format!(" {FALLBACK_CERTIFICATE}") } else { String::new() };
+    let mut options = if fallback {
+        format!(" {FALLBACK_CERTIFICATE}")
+    } else {
+        String::new()
+    };
     for word in &further {
         options.push(' ');
         options.push_str(&sink::literal(word).map_err(Cause::unsafe_value)?);
@@ -91,10 +98,18 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
         let port =
             port.ok_or_else(|| Cause::usage("`bind` needs a port, or the address of a Unix or abstract socket"))?;
         let (transport, address) = network_address(&address, if quic { Transport::Quic } else { Transport::Tcp })?;
-        let mut socket = NetworkSocket { transport, address, both_families: false, ports: ports(&port)? };
+        let mut socket = NetworkSocket {
+            transport,
+            address,
+            both_families: false,
+            ports: ports(&port)?,
+        };
         let text = if dual_stack && address.is_none_or(|address| address == IpAddr::from([0u16; 8])) {
             // Separate sockets keep IPv4 clients from appearing as `::ffff:…`. Only the agent knows its kernel.
-            let ipv6 = NetworkSocket { address: Some([0u16; 8].into()), ..socket.clone() };
+            let ipv6 = NetworkSocket {
+                address: Some([0u16; 8].into()),
+                ..socket.clone()
+            };
             socket.address = None;
             socket.both_families = true;
             format!(
@@ -126,7 +141,11 @@ fn local_socket(address: &str) -> Result<Option<String>, Cause> {
     };
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '/' | ':');
     // One spelling for each path, so that conflicts are found by comparing text.
-    let is_canonical = name.strip_prefix('/').unwrap_or(name).split('/').all(|part| !matches!(part, "" | "." | ".."));
+    let is_canonical = name
+        .strip_prefix('/')
+        .unwrap_or(name)
+        .split('/')
+        .all(|part| !matches!(part, "" | "." | ".."));
     if name.len() > MAX_SOCKET_NAME || !name.chars().all(is_allowed) || !is_canonical {
         let hint = format!("use up to {MAX_SOCKET_NAME} characters from `A-Z a-z 0-9 . _ - : /`, without `..` or `//`");
         return Err(invalid_address(address).hint(hint));
@@ -149,7 +168,10 @@ fn network_address(address: &str, transport: Transport) -> Result<(Transport, Op
 }
 
 fn invalid_address(address: &str) -> Cause {
-    Cause::data(FindingCode::InvalidValue, format!("{} is not a valid bind address", sink::quoted(address)))
+    Cause::data(
+        FindingCode::InvalidValue,
+        format!("{} is not a valid bind address", sink::quoted(address)),
+    )
 }
 
 /// Parses a port number, or a range such as `"9000-9010"`.
@@ -157,11 +179,22 @@ fn ports(value: &Value) -> Result<RangeInclusive<u16>, Error> {
     let Some((first, last)) = value.as_str().and_then(|text| text.split_once('-')) else {
         return blocks::port_number(value).map(|port| port..=port);
     };
-    let range = first.parse::<u16>().ok().zip(last.parse::<u16>().ok()).map(|(first, last)| first..=last);
-    range.filter(|range| *range.start() > 0 && (1..=MAX_RANGE).contains(&range.len())).ok_or_else(|| {
-        let message = format!("{} is not a range of up to {MAX_RANGE} ports", sink::quoted(&value.to_string()));
-        Cause::data(FindingCode::InvalidValue, message).hint("write FIRST-LAST, with ports from 1 to 65535").into()
-    })
+    let range = first
+        .parse::<u16>()
+        .ok()
+        .zip(last.parse::<u16>().ok())
+        .map(|(first, last)| first..=last);
+    range
+        .filter(|range| *range.start() > 0 && (1..=MAX_RANGE).contains(&range.len()))
+        .ok_or_else(|| {
+            let message = format!(
+                "{} is not a range of up to {MAX_RANGE} ports",
+                sink::quoted(&value.to_string())
+            );
+            Cause::data(FindingCode::InvalidValue, message)
+                .hint("write FIRST-LAST, with ports from 1 to 65535")
+                .into()
+        })
 }
 
 // === impl BindLine ===
@@ -169,7 +202,9 @@ fn ports(value: &Value) -> Result<RangeInclusive<u16>, Error> {
 impl BindLine {
     /// Returns whether the socket is confined to a network interface or namespace, where its port may be free.
     pub(crate) fn is_confined(&self) -> bool {
-        self.text.split(' ').any(|word| matches!(word, "interface" | "namespace"))
+        self.text
+            .split(' ')
+            .any(|word| matches!(word, "interface" | "namespace"))
     }
 
     /// Returns the TCP addresses that the agent tests before a reload.
@@ -196,7 +231,11 @@ impl Socket {
         match self {
             Self::Local(name) => vec![format!("socket {name}")],
             Self::Network(socket) => {
-                let kind = if socket.transport == Transport::Quic { "UDP port" } else { "port" };
+                let kind = if socket.transport == Transport::Quic {
+                    "UDP port"
+                } else {
+                    "port"
+                };
                 socket.ports.clone().map(|port| format!("{kind} {port}")).collect()
             }
         }
@@ -215,7 +254,8 @@ impl Socket {
 
 impl NetworkSocket {
     fn ip(&self) -> IpAddr {
-        self.address.map_or(IpAddr::from([0, 0, 0, 0]), |address| address.to_canonical())
+        self.address
+            .map_or(IpAddr::from([0, 0, 0, 0]), |address| address.to_canonical())
     }
 
     fn covers(&self, other: IpAddr) -> bool {
@@ -227,7 +267,11 @@ impl NetworkSocket {
 impl fmt::Display for NetworkSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.transport == Transport::Quic {
-            f.write_str(if self.address.is_some_and(|address| address.is_ipv6()) { "quic6@" } else { "quic4@" })?;
+            f.write_str(if self.address.is_some_and(|address| address.is_ipv6()) {
+                "quic6@"
+            } else {
+                "quic4@"
+            })?;
         }
         match self.address {
             None => {}

@@ -78,7 +78,11 @@ pub(crate) fn declare_backend(
         name: strings::shared(name),
         profile: Arc::clone(&profile.record.name),
         mode: options.mode,
-        body: strings::shared(&own_lines.iter().fold(String::new(), |text, line| text + "  " + line + "\n")),
+        body: strings::shared(
+            &own_lines
+                .iter()
+                .fold(String::new(), |text, line| text + "  " + line + "\n"),
+        ),
         servers: open.servers,
     };
     let text: Arc<str> = backend_text(&record)?.into();
@@ -102,7 +106,11 @@ pub(crate) fn declare_backend(
         records.add_backend(&section)?;
         // A unit that prints cannot be added incrementally.
         let has_position = options.from.is_none() && !session.in_unit();
-        Ok(safe(if has_position { format!("{BACKEND_MARK}{name}{BACKEND_MARK}") } else { String::new() }))
+        Ok(safe(if has_position {
+            format!("{BACKEND_MARK}{name}{BACKEND_MARK}")
+        } else {
+            String::new()
+        }))
     })
 }
 
@@ -112,7 +120,10 @@ pub(crate) fn declare_backend(
 /// this content needs no reload.
 pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error> {
     let purpose: Option<String> = kwargs.get("purpose")?;
-    if purpose.as_ref().is_some_and(|purpose| purpose.contains(char::is_control)) {
+    if purpose
+        .as_ref()
+        .is_some_and(|purpose| purpose.contains(char::is_control))
+    {
         return Err(Cause::usage("the purpose of a profile must be one line").into());
     }
     let caller = kwargs.get("caller")?;
@@ -132,7 +143,11 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
 
 /// Converts all keyword arguments except `known` into `server` or `bind` keywords, sorted by name.
 pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, Error> {
-    let mut names: Vec<String> = kwargs.args().filter(|name| !known.contains(name)).map(str::to_owned).collect();
+    let mut names: Vec<String> = kwargs
+        .args()
+        .filter(|name| !known.contains(name))
+        .map(str::to_owned)
+        .collect();
     names.sort();
     let mut keywords = Vec::new();
     for name in names {
@@ -144,13 +159,19 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
         match value.kind() {
             ValueKind::Undefined | ValueKind::None => {}
             ValueKind::Bool if value.is_true() => {
-                keywords.push(Keyword { name: strings::shared(&keyword), value: None });
+                keywords.push(Keyword {
+                    name: strings::shared(&keyword),
+                    value: None,
+                });
             }
             ValueKind::Bool => {}
             ValueKind::Number | ValueKind::String => {
                 let text = value.to_string();
                 sink::literal(&text).map_err(Cause::unsafe_value)?;
-                keywords.push(Keyword { name: strings::shared(&keyword), value: Some(strings::shared(&text)) });
+                keywords.push(Keyword {
+                    name: strings::shared(&keyword),
+                    value: Some(strings::shared(&text)),
+                });
             }
             kind => {
                 return Err(Cause::usage(format!("`{name}` takes a string, a number or a boolean, not {kind}")).into());
@@ -163,9 +184,14 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
 
 /// Returns whether a word has the form of a keyword, which may have an argument as in `set-proxy-v2-tlv-fmt(0xE1)`.
 pub(crate) fn is_keyword(word: &str) -> bool {
-    let (name, argument) = word.strip_suffix(')').and_then(|word| word.split_once('(')).unwrap_or((word, ""));
+    let (name, argument) = word
+        .strip_suffix(')')
+        .and_then(|word| word.split_once('('))
+        .unwrap_or((word, ""));
     !name.is_empty()
-        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+        && name
+            .bytes()
+            .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
         && argument.bytes().all(|b| b.is_ascii_alphanumeric())
 }
 
@@ -183,7 +209,10 @@ pub(crate) fn write_keywords(line: &mut String, keywords: &[Keyword]) -> Result<
 }
 
 pub(crate) fn port_number(port: &Value) -> Result<u16, Error> {
-    let number = port.as_i64().and_then(|number| u16::try_from(number).ok()).filter(|port| *port > 0);
+    let number = port
+        .as_i64()
+        .and_then(|number| u16::try_from(number).ok())
+        .filter(|port| *port > 0);
     number.ok_or_else(|| {
         Cause::data(
             FindingCode::InvalidValue,
@@ -222,8 +251,18 @@ fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<Profi
         let name: Arc<str> = format!("profile-{}", &Digest::compute(key.as_bytes()).short()[..10]).into();
         let text: Arc<str> = format!("defaults {name}{key}").into();
         let server_lines = content.lines().filter_map(server_line).collect();
-        let record = ProfileRecord { name, text: Digest::compute(text.as_bytes()), mode: options.mode, server_lines };
-        ProfileSection { record, from: options.from.as_deref().map(Arc::from), text, purpose: None }
+        let record = ProfileRecord {
+            name,
+            text: Digest::compute(text.as_bytes()),
+            mode: options.mode,
+            server_lines,
+        };
+        ProfileSection {
+            record,
+            from: options.from.as_deref().map(Arc::from),
+            text,
+            purpose: None,
+        }
     };
     with(|session| session.memo.profiles.intern(format!("{from}\n{content}"), section))
 }
@@ -233,7 +272,11 @@ pub(crate) fn backend_text(record: &BackendRecord) -> Result<String, Error> {
     text.push_str(&record.body);
     for server in &record.servers {
         use std::fmt::Write as _;
-        let _ = write!(text, "  server {} {}:{} weight {}", server.name, server.address, server.port, server.weight);
+        let _ = write!(
+            text,
+            "  server {} {}:{} weight {}",
+            server.name, server.address, server.port, server.weight
+        );
         write_keywords(&mut text, &server.keywords)?;
         if server.disabled {
             text.push_str(" disabled");
@@ -258,7 +301,10 @@ fn render_body(state: &mut State, caller: Option<Value>) -> Result<String, Error
 /// Returns the lines that are neither blank nor comments. Trailing whitespace is kept, because it may be an escaped
 /// space.
 fn body_lines(body: &str) -> Vec<&str> {
-    body.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
+    body.lines()
+        .map(str::trim_start)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .collect()
 }
 
 // === impl ProfileOptions ===

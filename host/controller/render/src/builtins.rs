@@ -22,18 +22,27 @@ const BYTES_PER_FUEL: usize = 64;
 /// The filters, each with a one-line description for `haptic functions`.
 pub(crate) const FILTERS: &[(&str, &str)] = &[
     ("ca_error", "is the function `ca_error` as a filter"),
-    ("certificate_error", "certificate_error(key): is the function `certificate_error` as a filter"),
+    (
+        "certificate_error",
+        "certificate_error(key): is the function `certificate_error` as a filter",
+    ),
     (
         "closest_name",
         "closest_name(candidates): returns the candidate that the string is probably a misspelling of, or none",
     ),
-    ("coalesce", "coalesce(fallback…): returns the first value that is defined and not none; keeps false, 0 and \"\""),
+    (
+        "coalesce",
+        "coalesce(fallback…): returns the first value that is defined and not none; keeps false, 0 and \"\"",
+    ),
     (
         "directives",
         "directives(word…): returns the words of each line of HAProxy text that starts with these words; a list stands for \
          any of its words",
     ),
-    ("duration_ms", "converts a duration such as `1m30s` to milliseconds, rounded up"),
+    (
+        "duration_ms",
+        "converts a duration such as `1m30s` to milliseconds, rounded up",
+    ),
     ("fromyaml", "parses a YAML document"),
     (
         "header_block",
@@ -43,23 +52,53 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ("hex", "encodes a string as hex"),
     ("hmac_sha1", "hmac_sha1(key): returns the HMAC-SHA1 as hex"),
     ("html_escape", "replaces `&`, `<`, `>` and quotes with HTML entities"),
-    ("index_by", "index_by(path): returns a map from the value at this path to the first item that has it"),
-    ("md5", "returns the MD5 digest as hex; use it only where another system requires it"),
-    ("regex_error", "returns why the string is not a valid pattern for the regex filters, or none"),
-    ("regex_findall", "regex_findall(pattern): returns every match, or its first group"),
-    ("regex_prefix", "returns the literal text that every match of the pattern starts with; empty if it is invalid"),
+    (
+        "index_by",
+        "index_by(path): returns a map from the value at this path to the first item that has it",
+    ),
+    (
+        "md5",
+        "returns the MD5 digest as hex; use it only where another system requires it",
+    ),
+    (
+        "regex_error",
+        "returns why the string is not a valid pattern for the regex filters, or none",
+    ),
+    (
+        "regex_findall",
+        "regex_findall(pattern): returns every match, or its first group",
+    ),
+    (
+        "regex_prefix",
+        "returns the literal text that every match of the pattern starts with; empty if it is invalid",
+    ),
     ("regex_split", "regex_split(pattern): splits the string at every match"),
-    ("regex_syntax_error", "returns why the string is not a usable pattern, or none; it compiles nothing"),
-    ("sha1", "returns the SHA-1 digest as hex; use it only where another system requires it"),
+    (
+        "regex_syntax_error",
+        "returns why the string is not a usable pattern, or none; it compiles nothing",
+    ),
+    (
+        "sha1",
+        "returns the SHA-1 digest as hex; use it only where another system requires it",
+    ),
     (
         "sort_by",
         "sort_by(criterion…): sorts by paths such as `spec.priority`, each optionally followed by `:length`, `:exists` \
          or `:desc`; missing values come last",
     ),
     ("unix_time", "converts an RFC 3339 timestamp to seconds since 1970"),
-    ("url_decode_only", "url_decode_only(characters): decodes the percent-escapes of these ASCII characters"),
-    ("url_encode", "url_encode(safe=\"\"): percent-encodes all but the unreserved characters and those in `safe`"),
-    ("words", "escapes each item of a list as one configuration word, and separates them with spaces"),
+    (
+        "url_decode_only",
+        "url_decode_only(characters): decodes the percent-escapes of these ASCII characters",
+    ),
+    (
+        "url_encode",
+        "url_encode(safe=\"\"): percent-encodes all but the unreserved characters and those in `safe`",
+    ),
+    (
+        "words",
+        "escapes each item of a list as one configuration word, and separates them with spaces",
+    ),
 ];
 
 pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {

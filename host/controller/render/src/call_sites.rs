@@ -24,12 +24,19 @@ struct CallSite {
 }
 
 pub(crate) fn register(env: &mut Environment<'static>) {
-    env.add_function("_called_at", |template: String, line: u32, has_trailing_words: bool, callee: Value| {
-        let site = CallSite { template, line, has_trailing_words };
-        Value::from_function(move |state: &mut State, arguments: Rest<ValueOrKwargs>| {
-            site.call(state, &callee, &arguments.into_values())
-        })
-    });
+    env.add_function(
+        "_called_at",
+        |template: String, line: u32, has_trailing_words: bool, callee: Value| {
+            let site = CallSite {
+                template,
+                line,
+                has_trailing_words,
+            };
+            Value::from_function(move |state: &mut State, arguments: Rest<ValueOrKwargs>| {
+                site.call(state, &callee, &arguments.into_values())
+            })
+        },
+    );
 }
 
 /// Wraps the calls in a template with this display name. The lines keep their numbers.
@@ -42,11 +49,17 @@ pub(crate) fn mark<'a>(name: &str, source: &'a str) -> Cow<'a, str> {
     });
     let name = name.replace(|c: char| c.is_control() || "\"\\#".contains(c), "_");
     RAW_BLOCK_OR_CALL.replace_all(source, |found: &Captures<'_>| {
-        let Some(callee) = found.get(2) else { return found[0].to_owned() };
+        let Some(callee) = found.get(2) else {
+            return found[0].to_owned();
+        };
         let line = source[..callee.end()].matches('\n').count() + 1;
         let rest = source[callee.start()..].lines().next().unwrap_or_default();
         let has_trailing_words = trailing_words(rest).is_some();
-        format!("{}_called_at(\"{name}\", {line}, {has_trailing_words}, {})(", &found[1], callee.as_str())
+        format!(
+            "{}_called_at(\"{name}\", {line}, {has_trailing_words}, {})(",
+            &found[1],
+            callee.as_str()
+        )
     })
 }
 
@@ -81,7 +94,10 @@ impl CallSite {
         if finding.object.is_none() && finding.location.is_none() {
             *finding = finding.clone().at(template.as_str(), *line, 0);
         } else {
-            finding.hint = finding.hint.take().map(|hint| format!("{hint}; the call is in line {line} of {template}"));
+            finding.hint = finding
+                .hint
+                .take()
+                .map(|hint| format!("{hint}; the call is in line {line} of {template}"));
         }
     }
 }

@@ -47,7 +47,10 @@ struct PublicKey {
 pub(crate) fn check_bundle(text: &str) -> Result<(), CertificateError> {
     let blocks = blocks(text)?;
     let certified = certified_keys(&blocks)?;
-    let key = blocks.iter().find(|block| block.tag().ends_with("PRIVATE KEY")).ok_or(CertificateError::Encoding)?;
+    let key = blocks
+        .iter()
+        .find(|block| block.tag().ends_with("PRIVATE KEY"))
+        .ok_or(CertificateError::Encoding)?;
     if key.tag().starts_with("ENCRYPTED") || key.headers().get("DEK-Info").is_some() {
         return Err(CertificateError::EncryptedKey);
     }
@@ -73,22 +76,32 @@ pub(crate) fn check_chain(text: &str) -> Result<(), CertificateError> {
 /// Returns the DNS names of the first certificate's subjectAltName extension.
 pub(crate) fn dns_names(bundle: &[u8]) -> Vec<String> {
     let blocks = pem::parse_many(bundle).unwrap_or_default();
-    let Some(leaf) = blocks.iter().find(|block| block.tag() == CERTIFICATE) else { return Vec::new() };
+    let Some(leaf) = blocks.iter().find(|block| block.tag() == CERTIFICATE) else {
+        return Vec::new();
+    };
     let der = CertificateDer::from(leaf.contents());
     let parsed = webpki::EndEntityCert::try_from(&der);
-    parsed.map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
+    parsed
+        .map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect())
+        .unwrap_or_default()
 }
 
 /// Returns the SHA-256 digest of the first certificate as hex.
 pub(crate) fn fingerprint(bundle: &[u8]) -> String {
     let blocks = pem::parse_many(bundle).unwrap_or_default();
-    let leaf = blocks.iter().find(|block| block.tag() == CERTIFICATE).map_or(&[][..], Pem::contents);
+    let leaf = blocks
+        .iter()
+        .find(|block| block.tag() == CERTIFICATE)
+        .map_or(&[][..], Pem::contents);
     hex::encode(ring::digest::digest(&ring::digest::SHA256, leaf))
 }
 
 /// Returns the key algorithm of the first certificate.
 pub(crate) fn key_algorithm(bundle: &[u8]) -> Option<KeyAlgorithm> {
-    let leaf = pem::parse_many(bundle).ok()?.into_iter().find(|block| block.tag() == CERTIFICATE)?;
+    let leaf = pem::parse_many(bundle)
+        .ok()?
+        .into_iter()
+        .find(|block| block.tag() == CERTIFICATE)?;
     let fields = CertificateFields::parse(leaf.contents())?;
     match fields.key_algorithm() {
         OID_RSA => Some(KeyAlgorithm::Rsa),
@@ -98,7 +111,9 @@ pub(crate) fn key_algorithm(bundle: &[u8]) -> Option<KeyAlgorithm> {
 }
 
 fn blocks(text: &str) -> Result<Vec<Pem>, CertificateError> {
-    let blocks = pem::parse_many(text).ok().filter(|blocks| blocks.len() == text.matches("-----BEGIN ").count());
+    let blocks = pem::parse_many(text)
+        .ok()
+        .filter(|blocks| blocks.len() == text.matches("-----BEGIN ").count());
     blocks.ok_or(CertificateError::Encoding)
 }
 
@@ -110,7 +125,9 @@ fn certified_keys(blocks: &[Pem]) -> Result<Vec<Option<PublicKey>>, CertificateE
 /// Returns `None` for a complete certificate that is not strict DER, because OpenSSL may accept it.
 fn certified_key(der: &[u8]) -> Result<Option<PublicKey>, CertificateError> {
     if let Some(fields) = CertificateFields::parse(der) {
-        return from_certificate(&fields).map(Some).ok_or(CertificateError::DamagedCertificate);
+        return from_certificate(&fields)
+            .map(Some)
+            .ok_or(CertificateError::DamagedCertificate);
     }
 
     match sequence(der).as_deref() {
@@ -141,7 +158,10 @@ fn from_pkcs8(der: &[u8]) -> Option<PublicKey> {
         OID_EC => from_sec1(key),
         OID_ED25519 => {
             let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok();
-            Some(PublicKey { algorithm, value: pair.map(|pair| pair.public_key().as_ref().to_vec()) })
+            Some(PublicKey {
+                algorithm,
+                value: pair.map(|pair| pair.public_key().as_ref().to_vec()),
+            })
         }
         _ => Some(PublicKey { algorithm, value: None }),
     }
@@ -150,7 +170,10 @@ fn from_pkcs8(der: &[u8]) -> Option<PublicKey> {
 /// Extracts the public key from a PKCS #1 private key (RFC 8017, appendix A.1.2).
 fn from_pkcs1(der: &[u8]) -> Option<PublicKey> {
     let fields = sequence(der).filter(|fields| fields.len() >= 9)?;
-    Some(PublicKey { algorithm: OID_RSA.to_vec(), value: Some(magnitude(&fields[1])) })
+    Some(PublicKey {
+        algorithm: OID_RSA.to_vec(),
+        value: Some(magnitude(&fields[1])),
+    })
 }
 
 /// Extracts the public key from a SEC 1 private key (RFC 5915, section 3).
@@ -164,13 +187,20 @@ fn from_sec1(der: &[u8]) -> Option<PublicKey> {
         }
         None => None,
     };
-    Some(PublicKey { algorithm: OID_EC.to_vec(), value })
+    Some(PublicKey {
+        algorithm: OID_EC.to_vec(),
+        value,
+    })
 }
 
 /// Returns the x coordinate, because a point may be compressed in the certificate and uncompressed in the key.
 fn x_coordinate(point: &[u8]) -> Option<Vec<u8>> {
     let (form, coordinates) = point.split_first()?;
-    let length = if matches!(form, 2 | 3) { coordinates.len() } else { coordinates.len() / 2 };
+    let length = if matches!(form, 2 | 3) {
+        coordinates.len()
+    } else {
+        coordinates.len() / 2
+    };
     Some(coordinates[..length].to_vec())
 }
 

@@ -76,8 +76,11 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let mut env = environment();
     for conflict in filters::register_plugins(&mut env, filters.as_ref()) {
         findings.push(
-            Finding::error(FindingCode::ConfigInvalid, format!("{conflict} has the same name as another filter"))
-                .hint("rename the filter in the plugin, or remove one of the two plugins"),
+            Finding::error(
+                FindingCode::ConfigInvalid,
+                format!("{conflict} has the same name as another filter"),
+            )
+            .hint("rename the filter in the plugin, or remove one of the two plugins"),
         );
     }
     assignments::register(&mut env);
@@ -89,8 +92,15 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let write_access = Arc::new(write_access);
     declare::register(&mut env, &write_access);
     let (templates, files) = named(set.clone(), &mut findings);
-    let names = Arc::new(Names(templates.into_iter().map(|(name, template)| (name.into(), template)).collect()));
-    findings.extend(nesting::with_stack(names.templates(), || add_templates(&mut env, &names))?);
+    let names = Arc::new(Names(
+        templates
+            .into_iter()
+            .map(|(name, template)| (name.into(), template))
+            .collect(),
+    ));
+    findings.extend(nesting::with_stack(names.templates(), || {
+        add_templates(&mut env, &names)
+    })?);
     if !findings.is_empty() {
         findings.sort();
         return Err(findings);
@@ -102,7 +112,9 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         nesting::with_stack(names.templates(), || tracer.instrument(&mut env, &names))?
             .map_err(|error| vec![failure::finding(&names, &error, None)])?;
     }
-    let TemplateSet { raw_text, unit_failure, .. } = set;
+    let TemplateSet {
+        raw_text, unit_failure, ..
+    } = set;
     Ok(Compiled {
         id,
         env,
@@ -141,14 +153,22 @@ pub fn is_builtin(name: &str) -> bool {
         declare::register(&mut env, &Arc::default());
         call_sites::register(&mut env);
         let documented = functions::FUNCTIONS.iter().map(|(name, _)| *name);
-        env.globals().map(|(name, _)| name).chain(documented).map(str::to_owned).collect()
+        env.globals()
+            .map(|(name, _)| name)
+            .chain(documented)
+            .map(str::to_owned)
+            .collect()
     });
     name == "resources" || name == "haproxy" || NAMES.iter().any(|known| known == name)
 }
 
 fn environment() -> Environment<'static> {
     let mut env = Environment::new();
-    let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build();
+    let syntax = SyntaxConfig::builder()
+        .trim_blocks(true)
+        .lstrip_blocks(true)
+        .keep_trailing_newline(true)
+        .build();
     env.set_syntax(syntax.expect("the default delimiters are valid"));
     env.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     // Debug mode adds variable names to error messages and costs nothing on success.
@@ -184,14 +204,18 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
         ValueKind::String | ValueKind::Number | ValueKind::Bool => filters::plain(value),
         ValueKind::Undefined => return Err(Error::from(ErrorKind::UndefinedError)),
         ValueKind::None => {
-            return Err(Cause::data(FindingCode::InvalidValue, "cannot print a value that is none")
-                .hint("provide a default with `| default(…, true)`, or print the value only if it is set")
-                .into());
+            return Err(
+                Cause::data(FindingCode::InvalidValue, "cannot print a value that is none")
+                    .hint("provide a default with `| default(…, true)`, or print the value only if it is set")
+                    .into(),
+            );
         }
         kind => {
-            return Err(Cause::data(FindingCode::InvalidValue, format!("a {kind} cannot be printed"))
-                .hint("print a list with `| words`, or as one word with `| join(\",\")`")
-                .into());
+            return Err(
+                Cause::data(FindingCode::InvalidValue, format!("a {kind} cannot be printed"))
+                    .hint("print a list with `| words`, or as one word with `| join(\",\")`")
+                    .into(),
+            );
         }
     };
     let sink = match state.auto_escape() {
@@ -243,7 +267,13 @@ fn named(set: TemplateSet, findings: &mut Vec<Finding>) -> (BTreeMap<String, Tem
             Ok(path) => {
                 // The `@` prefix prevents accidental collisions with snippet names.
                 let engine_name = format!("@{path}");
-                files.push(FileSource { path, template: engine_name.clone(), kind, ordered, reload_on_change });
+                files.push(FileSource {
+                    path,
+                    template: engine_name.clone(),
+                    kind,
+                    ordered,
+                    reload_on_change,
+                });
                 templates.insert(engine_name, template);
             }
             Err(error) => findings.push(
@@ -257,7 +287,14 @@ fn named(set: TemplateSet, findings: &mut Vec<Finding>) -> (BTreeMap<String, Tem
         add("maps", name, map.template, FileKind::Map, map.ordered, false);
     }
     for (name, file) in set.files {
-        add("general", name, file.template, FileKind::General, false, file.reload_on_change);
+        add(
+            "general",
+            name,
+            file.template,
+            FileKind::General,
+            false,
+            file.reload_on_change,
+        );
     }
     for (name, template) in set.certificates {
         add("ssl", name, template, FileKind::Cert, false, false);
@@ -273,7 +310,8 @@ fn named(set: TemplateSet, findings: &mut Vec<Finding>) -> (BTreeMap<String, Tem
 impl Names {
     /// Returns the display name of the template with the engine name `name`.
     pub(crate) fn display(&self, name: &str) -> Arc<str> {
-        self.template(name).map_or_else(|| name.into(), |template| Arc::clone(&template.name))
+        self.template(name)
+            .map_or_else(|| name.into(), |template| Arc::clone(&template.name))
     }
 
     /// Returns the template with the engine name `name`.
@@ -289,8 +327,13 @@ impl Names {
     /// Returns the snippets of a hook, sorted by name.
     pub(crate) fn hook_snippets(&self, hook: &str) -> Vec<Arc<str>> {
         let prefix = format!("{hook}/");
-        let from = self.0.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-        from.map(|(name, _)| name).take_while(|name| name.starts_with(&prefix)).cloned().collect()
+        let from = self
+            .0
+            .range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+        from.map(|(name, _)| name)
+            .take_while(|name| name.starts_with(&prefix))
+            .cloned()
+            .collect()
     }
 
     /// Returns whether a hook has no snippets, and a snippet of that name has at most a comment.

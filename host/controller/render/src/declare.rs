@@ -55,10 +55,17 @@ pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>
         status::status(&status_access, &object, &fields, &kwargs)
     });
     let resource_access = Arc::clone(access);
-    env.add_function("resource", move |manifest: Value| object::resource(&resource_access, &manifest));
+    env.add_function("resource", move |manifest: Value| {
+        object::resource(&resource_access, &manifest)
+    });
     env.add_function("keep_resources", object::keep_resources);
 
-    let Installation { namespace, standalone, upgraded, ingress_status } = &access.installation;
+    let Installation {
+        namespace,
+        standalone,
+        upgraded,
+        ingress_status,
+    } = &access.installation;
     let value = json!({ "namespace": &**namespace, "standalone": standalone, "upgraded": upgraded, "ingress_status": ingress_status });
     env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
 }
@@ -73,7 +80,11 @@ impl Declared {
     }
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
-        Checkpoint { statuses: self.statuses.len(), objects: self.objects.len(), kept: self.kept.len() }
+        Checkpoint {
+            statuses: self.statuses.len(),
+            objects: self.objects.len(),
+            kept: self.kept.len(),
+        }
     }
 
     pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
@@ -92,7 +103,10 @@ impl Declared {
     pub(crate) fn for_skipped_unit(declared: Option<&Self>, finding: &Finding) -> Arc<Self> {
         let statuses = declared.iter().flat_map(|declared| &declared.statuses);
         Arc::new(Self {
-            statuses: statuses.filter(|claim| claim.layer.phase == StatusPhase::Failed).cloned().collect(),
+            statuses: statuses
+                .filter(|claim| claim.layer.phase == StatusPhase::Failed)
+                .cloned()
+                .collect(),
             objects: Vec::new(),
             kept: declared.map(|declared| declared.kept.clone()).unwrap_or_default(),
             failure: Some(Box::new(finding.clone())),
@@ -101,6 +115,9 @@ impl Declared {
 
     /// Returns the declarations of a skipped unit, with the objects of the earlier version that stays active.
     pub(crate) fn with_objects_from(&self, kept: Option<&Self>) -> Arc<Self> {
-        Arc::new(Self { objects: kept.map(|kept| kept.objects.clone()).unwrap_or_default(), ..self.clone() })
+        Arc::new(Self {
+            objects: kept.map(|kept| kept.objects.clone()).unwrap_or_default(),
+            ..self.clone()
+        })
     }
 }

@@ -48,8 +48,26 @@ impl Cause {
     }
 
     pub(crate) fn from_finding(fault: Fault, finding: Finding) -> Self {
-        let Finding { code, reason, message, hint, field, reference, detail, .. } = finding;
-        Self { fault, code, reason, message, hint, field, reference, detail }
+        let Finding {
+            code,
+            reason,
+            message,
+            hint,
+            field,
+            reference,
+            detail,
+            ..
+        } = finding;
+        Self {
+            fault,
+            code,
+            reason,
+            message,
+            hint,
+            field,
+            reference,
+            detail,
+        }
     }
 
     pub(crate) fn finding(&self) -> Finding {
@@ -147,7 +165,10 @@ fn engine_finding(error: &Error) -> Finding {
         Some(detail) => format!("{kind}: {detail}"),
         None => kind.to_string(),
     };
-    Finding { hint: hint_for(kind).map(str::to_owned), ..Finding::error(FindingCode::TemplateFailed, message) }
+    Finding {
+        hint: hint_for(kind).map(str::to_owned),
+        ..Finding::error(FindingCode::TemplateFailed, message)
+    }
 }
 
 fn hint_for(kind: ErrorKind) -> Option<&'static str> {

@@ -45,7 +45,9 @@ pub(crate) fn on_failure(state: &mut State, kwargs: Kwargs) -> Result<Value, Err
 fn check_position() -> Result<(), Error> {
     try_with(|session| {
         if !session.in_unit() || session.frame().backend.is_some() {
-            return Err(Cause::usage("`on_failure` may be used only in a unit, and not inside a `backend`"));
+            return Err(Cause::usage(
+                "`on_failure` may be used only in a unit, and not inside a `backend`",
+            ));
         }
         Ok(())
     })
@@ -66,7 +68,10 @@ impl OpenFallback {
         check_position()?;
         with(|session| {
             let records = session.records();
-            Self { checkpoint: records.checkpoint(), first_entry: records.map_entries.len() }
+            Self {
+                checkpoint: records.checkpoint(),
+                first_entry: records.map_entries.len(),
+            }
         })
     }
 

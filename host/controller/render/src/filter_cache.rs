@@ -197,7 +197,9 @@ mod tests {
         let result: Value = serde_json::from_str(&text).unwrap();
         let mut cache = FilterCache::default();
         (0..10).for_each(|filter| cache.put(Key::new(Vec::new(), filter), result.clone(), &text));
-        let entries = (0..10).filter(|filter| cache.get(Key::new(Vec::new(), *filter)).is_ok()).count();
+        let entries = (0..10)
+            .filter(|filter| cache.get(Key::new(Vec::new(), *filter)).is_ok())
+            .count();
         assert_eq!(entries, 3);
     }
 

@@ -32,25 +32,52 @@ pub(crate) const METERED_BYTES_PER_FUEL: usize = 4;
 
 /// haptic's filters, each with a one-line description for `haptic functions`.
 pub(crate) const FILTERS: &[(&str, &str)] = &[
-    ("b64decode", "b64decode(invalid=): decodes base64 to UTF-8; for other input, returns `invalid` or fails"),
+    (
+        "b64decode",
+        "b64decode(invalid=): decodes base64 to UTF-8; for other input, returns `invalid` or fails",
+    ),
     ("b64encode", "encodes a string as base64"),
     ("basename", "returns the part after the last `/`"),
-    ("dig", "dig(key…): returns the nested value at this path, or none if a key is missing"),
+    (
+        "dig",
+        "dig(key…): returns the nested value at this path, or none if a key is missing",
+    ),
     ("fromjson", "parses a JSON string"),
-    ("glob_match", "glob_match(pattern): tests whether the whole string matches; supports `*` and `?`"),
+    (
+        "glob_match",
+        "glob_match(pattern): tests whether the whole string matches; supports `*` and `?`",
+    ),
     ("hmac_sha256", "hmac_sha256(key): returns the HMAC-SHA256 as hex"),
-    ("literal", "escapes a value as one word for a position that is not a log-format string"),
+    (
+        "literal",
+        "escapes a value as one word for a position that is not a log-format string",
+    ),
     ("log_format", "escapes a value as one word for a log-format string"),
-    ("raw", "prints a value without escaping; requires templating.rawText: Allowed"),
-    ("regex_escape", "escapes a value as a regular expression that matches it literally"),
-    ("regex_match", "regex_match(pattern): tests whether the string contains a match"),
+    (
+        "raw",
+        "prints a value without escaping; requires templating.rawText: Allowed",
+    ),
+    (
+        "regex_escape",
+        "escapes a value as a regular expression that matches it literally",
+    ),
+    (
+        "regex_match",
+        "regex_match(pattern): tests whether the string contains a match",
+    ),
     (
         "regex_replace",
         "regex_replace(pattern, replacement): replaces every match; refer to groups as `$1` or `${name}`",
     ),
-    ("regex_search", "regex_search(pattern): returns the first match or its first group, or none"),
+    (
+        "regex_search",
+        "regex_search(pattern): returns the first match or its first group, or none",
+    ),
     ("sha256", "returns the SHA-256 digest as hex"),
-    ("token", "escapes a value as one configuration word (the default when printing)"),
+    (
+        "token",
+        "escapes a value as one configuration word (the default when printing)",
+    ),
 ];
 
 /// MiniJinja's built-in filters, whose names plugins may not use.
@@ -123,7 +150,9 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("raw", raw);
     env.add_filter("b64decode", b64decode_or);
     env.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
-    env.add_filter("basename", |text: &str| text.rsplit('/').next().unwrap_or_default().to_owned());
+    env.add_filter("basename", |text: &str| {
+        text.rsplit('/').next().unwrap_or_default().to_owned()
+    });
     env.add_filter("sha256", |text: &str| Digest::compute(text.as_bytes()).to_string());
     env.add_filter("hmac_sha256", hmac_sha256);
     env.add_filter("dig", |value: &Value, path: &[Value]| dig(value, path));
@@ -136,14 +165,20 @@ pub(crate) fn register(env: &mut Environment<'static>) {
         Ok(compile(&cache, pattern)?.is_match(text))
     });
     let cache = Arc::clone(&patterns);
-    env.add_filter("regex_search", move |text: &str, pattern: &str| -> Result<Value, Error> {
-        let found = compile(&cache, pattern)?.captures(text);
-        let found = found.and_then(|captures| captures.get(1).or_else(|| captures.get(0)));
-        Ok(found.map_or_else(|| Value::from(()), |found| Value::from(found.as_str())))
-    });
-    env.add_filter("regex_replace", move |text: &str, pattern: &str, replacement: &str| -> Result<String, Error> {
-        Ok(compile(&patterns, pattern)?.replace_all(text, replacement).into_owned())
-    });
+    env.add_filter(
+        "regex_search",
+        move |text: &str, pattern: &str| -> Result<Value, Error> {
+            let found = compile(&cache, pattern)?.captures(text);
+            let found = found.and_then(|captures| captures.get(1).or_else(|| captures.get(0)));
+            Ok(found.map_or_else(|| Value::from(()), |found| Value::from(found.as_str())))
+        },
+    );
+    env.add_filter(
+        "regex_replace",
+        move |text: &str, pattern: &str, replacement: &str| -> Result<String, Error> {
+            Ok(compile(&patterns, pattern)?.replace_all(text, replacement).into_owned())
+        },
+    );
 }
 
 /// Registers the plugins' filters, and returns a description of each one whose name is already taken.
@@ -153,13 +188,22 @@ pub(crate) fn register_plugins(env: &mut Environment<'static>, filters: &dyn Tem
     let mut conflicts = Vec::new();
     for (index, declaration) in (0..).zip(filters.declared()) {
         if taken.contains(&declaration.name.as_str()) {
-            conflicts.push(format!("plugin `{}`, filter `{}`", declaration.plugin, declaration.name));
+            conflicts.push(format!(
+                "plugin `{}`, filter `{}`",
+                declaration.plugin, declaration.name
+            ));
             continue;
         }
-        let filter = PluginFilter { index, name: declaration.name.clone() };
-        env.add_filter(declaration.name, move |state: &State, value: &Value, arguments: Rest<ValueOrKwargs>| {
-            filter.apply(state, value, arguments.into_values())
-        });
+        let filter = PluginFilter {
+            index,
+            name: declaration.name.clone(),
+        };
+        env.add_filter(
+            declaration.name,
+            move |state: &State, value: &Value, arguments: Rest<ValueOrKwargs>| {
+                filter.apply(state, value, arguments.into_values())
+            },
+        );
     }
     conflicts
 }
@@ -175,7 +219,10 @@ impl PluginFilter {
     /// Applies the filter. Extracts keyword arguments by hand, because a `Kwargs` parameter would allocate on every
     /// call.
     fn apply(&self, state: &State, value: &Value, mut positional: Vec<Value>) -> Result<Value, Error> {
-        let named = positional.pop_if(|last| last.is_kwargs()).map(Kwargs::try_from).transpose()?;
+        let named = positional
+            .pop_if(|last| last.is_kwargs())
+            .map(Kwargs::try_from)
+            .transpose()?;
         let mut key = Key::new(with(|session| session.filter_cache.take_buffer())?, self.index);
         // Build the key outside of `with`, because serializing an object may access the session.
         key.value(value)?;
@@ -205,15 +252,27 @@ impl PluginFilter {
         positional: &[Value],
         named: &[(&str, Value)],
     ) -> Result<Value, Error> {
-        let value = key.first_json().map_or_else(|| json(value), |text| Ok(text.to_owned()))?;
+        let value = key
+            .first_json()
+            .map_or_else(|| json(value), |text| Ok(text.to_owned()))?;
         let positional = positional.iter().map(json).collect::<Result<Vec<_>, _>>()?;
-        let named = named.iter().map(|(name, argument)| Ok(((*name).to_owned(), json(argument)?)));
+        let named = named
+            .iter()
+            .map(|(name, argument)| Ok(((*name).to_owned(), json(argument)?)));
         let named = named.collect::<Result<Vec<_>, Error>>()?;
-        let call = FilterCall { filter: &self.name, value: &value, positional: &positional, named: &named };
+        let call = FilterCall {
+            filter: &self.name,
+            value: &value,
+            positional: &positional,
+            named: &named,
+        };
         let text = try_with(|session| session.call_filter(call, ArgumentForm::Canonical))?;
         let result = serde_json::from_str::<Value>(&text).map_err(|error| {
             let filter = &self.name;
-            Cause::system(FindingCode::PluginFailed, format!("filter `{filter}` returned invalid JSON: {error}"))
+            Cause::system(
+                FindingCode::PluginFailed,
+                format!("filter `{filter}` returned invalid JSON: {error}"),
+            )
         })?;
         with(|session| session.filter_cache.put(key, result.clone(), &text))?;
         Ok(result)
@@ -230,7 +289,11 @@ pub(crate) fn json_into(text: &mut Vec<u8>, value: &Value) -> Result<(), Error> 
 }
 
 fn not_serializable(error: &serde_json::Error) -> Error {
-    Cause::data(FindingCode::InvalidValue, format!("a filter argument cannot be converted to JSON: {error}")).into()
+    Cause::data(
+        FindingCode::InvalidValue,
+        format!("a filter argument cannot be converted to JSON: {error}"),
+    )
+    .into()
 }
 
 pub(crate) fn escape_with(value: &Value, sink: impl Fn(&str) -> Result<String, String>) -> Result<Value, Error> {
@@ -241,9 +304,11 @@ pub(crate) fn escape_with(value: &Value, sink: impl Fn(&str) -> Result<String, S
     let text = match value.kind() {
         ValueKind::String | ValueKind::Number | ValueKind::Bool => plain(value),
         kind => {
-            return Err(
-                Cause::data(FindingCode::InvalidValue, format!("a {kind} cannot be printed as one word")).into()
-            );
+            return Err(Cause::data(
+                FindingCode::InvalidValue,
+                format!("a {kind} cannot be printed as one word"),
+            )
+            .into());
         }
     };
     Ok(safe(sink(&text).map_err(Cause::unsafe_value)?))
@@ -296,7 +361,10 @@ fn b64decode(text: &str) -> Result<String, Error> {
 }
 
 fn hmac_sha256(text: &str, key: &str) -> String {
-    hex::encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), text.as_bytes()))
+    hex::encode(hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()),
+        text.as_bytes(),
+    ))
 }
 
 pub(crate) fn dig(value: &Value, path: &[Value]) -> Value {
@@ -350,7 +418,11 @@ pub(crate) fn compile(patterns: &Patterns, pattern: &str) -> Result<Arc<Regex>, 
     let regex = Regex::new(pattern).map_err(|error| {
         // The earlier lines repeat the pattern.
         let error = error.to_string();
-        let error = error.lines().next_back().unwrap_or_default().trim_start_matches("error: ");
+        let error = error
+            .lines()
+            .next_back()
+            .unwrap_or_default()
+            .trim_start_matches("error: ");
         Cause::data(
             FindingCode::InvalidValue,
             format!("{} is not a valid regular expression: {error}", sink::quoted(pattern)),

@@ -29,13 +29,19 @@ const MAX_REASON: usize = 128;
 
 /// The template functions, each with a one-line description for `haptic functions`.
 pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
-    ("backend", "{% call backend(name, from=, mode=, balance=, hash_type=) %}…{% endcall %}: declares a backend"),
+    (
+        "backend",
+        "{% call backend(name, from=, mode=, balance=, hash_type=) %}…{% endcall %}: declares a backend",
+    ),
     (
         "bind",
         "bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, options=\"\", \
          keyword=value …): writes and declares a bind line",
     ),
-    ("ca_error", "ca_error(pem): returns why `ca_file` would reject the text, or none"),
+    (
+        "ca_error",
+        "ca_error(pem): returns why `ca_file` would reject the text, or none",
+    ),
     ("ca_file", "ca_file(name, pem): declares a CA file and returns its path"),
     (
         "certificate",
@@ -46,7 +52,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "certificate_error",
         "certificate_error(certificate, key): returns why `certificate` would reject the pair, or none",
     ),
-    ("collected", "collected(collection, key…): returns the emitted values whose key starts with these parts"),
+    (
+        "collected",
+        "collected(collection, key…): returns the emitted values whose key starts with these parts",
+    ),
     (
         "collected_keys",
         "collected_keys(collection, key…): returns the distinct keys that start with these parts, sorted",
@@ -55,25 +64,43 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "certificate_fingerprint",
         "certificate_fingerprint(path): returns the SHA-256 digest of a certificate that the unit has declared, as hex",
     ),
-    ("certificate_names", "certificate_names(path): returns the DNS names of a certificate that the unit has declared"),
+    (
+        "certificate_names",
+        "certificate_names(path): returns the DNS names of a certificate that the unit has declared",
+    ),
     (
         "contested",
         "contested(collection): returns one value of each unit whose keys overlap with those of another namespace",
     ),
-    ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
-    ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
-    ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
+    (
+        "crl_file",
+        "crl_file(name, pem): declares a certificate revocation list and returns its path",
+    ),
+    (
+        "crt_list_entry",
+        "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list",
+    ),
+    (
+        "crt_list_file",
+        "crt_list_file(name): declares a crt-list and returns its path",
+    ),
     (
         "declare_request_check",
         "declare_request_check(check): validates and declares a check of the request host; returns `id`, \
          `reads_body`, `body_bytes`, `accepts_partial_body` and `sees_responses`, or `error`",
     ),
-    ("emit", "emit(collection, key=[], value=true): adds a value to a collection that later units can read"),
+    (
+        "emit",
+        "emit(collection, key=[], value=true): adds a value to a collection that later units can read",
+    ),
     (
         "emitted_anywhere",
         "emitted_anywhere(collection): returns whether anything emits into the collection, even later in the render",
     ),
-    ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
+    (
+        "encode_url_path",
+        "encode_url_path(path): percent-encodes non-ASCII characters",
+    ),
     (
         "fail",
         "fail(message, reason=, hint=, field=, reference=, detail=): skips the enclosing part or unit with this message",
@@ -82,7 +109,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "file",
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
     ),
-    ("find_templates", "find_templates(pattern): returns the names of the templates whose text contains a match"),
+    (
+        "find_templates",
+        "find_templates(pattern): returns the names of the templates whose text contains a match",
+    ),
     (
         "hook",
         "hook(name, after=, before=, variables=): renders every snippet whose name starts with `name/`, sorted by name",
@@ -102,8 +132,14 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
          shadowed_by_guards=false, condition=none): adds a line to a map, or with `join` a part of a line; a key may be \
          a list of parts; with `yields`, any other claim of the key wins",
     ),
-    ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
-    ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
+    (
+        "map_file",
+        "map_file(name, ordered=false, sensitive=false): declares a map and returns its path",
+    ),
+    (
+        "normalize_url_path",
+        "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes",
+    ),
     (
         "on_failure",
         "{% call on_failure() %}…{% endcall %}: declares the map entries that hold if the rest of the unit fails; \
@@ -113,21 +149,39 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "profile",
         "{% call profile(from=, mode=, balance=, purpose=) %}…{% endcall %}: declares a profile that is loaded even if unused",
     ),
-    ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
+    (
+        "render_each",
+        "render_each(snippet, items): renders the snippet once per item, as isolated units",
+    ),
     (
         "request_plugin_features",
         "request_plugin_features(): returns what the installed request plugins need from the rules: `body`, `large-body`, \
          `responses`, `target` and `log:NAME`",
     ),
-    ("request_plugin_secrets", "request_plugin_secrets(plugin): returns the Secrets that a request plugin is granted"),
-    ("resource", "resource(manifest): declares a Kubernetes object that the controller applies and prunes"),
+    (
+        "request_plugin_secrets",
+        "request_plugin_secrets(plugin): returns the Secrets that a request plugin is granted",
+    ),
+    (
+        "resource",
+        "resource(manifest): declares a Kubernetes object that the controller applies and prunes",
+    ),
     (
         "result_of",
         "result_of(macro, argument…): calls a macro, and returns the value that it passes to `returns`, or none",
     ),
-    ("results_of", "results_of(macro, items): returns the result of the macro for each item, as `result_of` does"),
-    ("returns", "returns(value): sets the result of a macro that `result_of` has called"),
-    ("select_keys", "select_keys(map, names): returns the entries of a map that have one of these names"),
+    (
+        "results_of",
+        "results_of(macro, items): returns the result of the macro for each item, as `result_of` does",
+    ),
+    (
+        "returns",
+        "returns(value): sets the result of a macro that `result_of` has called",
+    ),
+    (
+        "select_keys",
+        "select_keys(map, names): returns the entries of a map that have one of these names",
+    ),
     (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, options=\"\", keyword=value …): declares a server \
@@ -194,7 +248,13 @@ fn map_file(name: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let sensitive = kwargs.get::<Option<bool>>("sensitive")?.unwrap_or(false);
     kwargs.assert_all_used()?;
     let path = path("maps", name)?;
-    with(|session| session.declare_map(MapDeclaration { path: path.clone(), ordered, sensitive }))?;
+    with(|session| {
+        session.declare_map(MapDeclaration {
+            path: path.clone(),
+            ordered,
+            sensitive,
+        })
+    })?;
     Ok(safe(path.as_str()))
 }
 
@@ -216,18 +276,27 @@ fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
 fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let severity = severity(&kwargs, Severity::Warning)?;
     let entry: Option<Value> = kwargs.get("while_entry")?;
-    let finding = Finding { severity, ..finding(message, &kwargs, FindingCode::TemplateWarning)? };
+    let finding = Finding {
+        severity,
+        ..finding(message, &kwargs, FindingCode::TemplateWarning)?
+    };
     let Some(entry) = entry else {
         with(|session| session.report(finding))?;
         return Ok(safe(""));
     };
     let map = path("maps", &words(&entry.get_attr("map")?)?.concat())?;
-    let keys = words(&entry.get_attr("keys")?)?.iter().map(|key| strings::shared(key)).collect();
+    let keys = words(&entry.get_attr("keys")?)?
+        .iter()
+        .map(|key| strings::shared(key))
+        .collect();
     try_with(|session| {
         if !session.in_unit() {
             return Err(Cause::usage("`while_entry` may be used only in a unit"));
         }
-        session.records().conditional_findings.push(ConditionalFinding { map, keys, finding });
+        session
+            .records()
+            .conditional_findings
+            .push(ConditionalFinding { map, keys, finding });
         Ok(())
     })?;
     Ok(safe(""))
@@ -250,7 +319,11 @@ pub(crate) fn excerpt(message: &str) -> String {
             excerpt.push('…');
             break;
         }
-        if c.is_control() { excerpt.extend(c.escape_default()) } else { excerpt.push(c) }
+        if c.is_control() {
+            excerpt.extend(c.escape_default())
+        } else {
+            excerpt.push(c)
+        }
     }
     excerpt
 }
@@ -271,12 +344,22 @@ fn finding(message: &str, kwargs: &Kwargs, default: FindingCode) -> Result<Findi
         Some("RouteConflict") => FindingCode::RouteConflict,
         Some(other) if is_reason(other) => default,
         Some(other) => {
-            let message = format!("`{}` is not a reason: use a CamelCase word such as InvalidValue", excerpt(other));
+            let message = format!(
+                "`{}` is not a reason: use a CamelCase word such as InvalidValue",
+                excerpt(other)
+            );
             return Err(Cause::usage(message).into());
         }
     };
     let reason = reason.filter(|reason| reason != code.label()).map(Into::into);
-    Ok(Finding { reason, hint, field, reference, detail, ..Finding::warning(code, excerpt(message)) })
+    Ok(Finding {
+        reason,
+        hint,
+        field,
+        reference,
+        detail,
+        ..Finding::warning(code, excerpt(message))
+    })
 }
 
 /// Reads an argument with the path of a field. An invalid path is not an error, because it can contain an object's keys.
@@ -286,7 +369,9 @@ pub(crate) fn field_path(kwargs: &Kwargs, name: &str) -> Result<Option<Arc<str>>
 }
 
 fn reference(kwargs: &Kwargs) -> Result<Option<Arc<FindingReference>>, Error> {
-    let Some(given) = kwargs.get::<Option<Value>>("reference")? else { return Ok(None) };
+    let Some(given) = kwargs.get::<Option<Value>>("reference")? else {
+        return Ok(None);
+    };
     let (Some(kind), Some(name)) = (attribute_text(&given, "kind"), attribute_text(&given, "name")) else {
         let message = "`reference` must have a `kind` and a `name`";
         return Err(Cause::data(FindingCode::TemplateFailed, message).into());
@@ -294,7 +379,10 @@ fn reference(kwargs: &Kwargs) -> Result<Option<Arc<FindingReference>>, Error> {
 
     let namespace = attribute_text(&given, "namespace").unwrap_or_default();
     let object = ObjectRef::new(&kind, &namespace, &name);
-    Ok(Some(Arc::new(FindingReference { object, port: attribute_text(&given, "port") })))
+    Ok(Some(Arc::new(FindingReference {
+        object,
+        port: attribute_text(&given, "port"),
+    })))
 }
 
 fn attribute_text(map: &Value, name: &str) -> Option<String> {
@@ -306,9 +394,14 @@ fn attribute_text(map: &Value, name: &str) -> Option<String> {
 }
 
 fn detail(kwargs: &Kwargs) -> Result<Option<Arc<str>>, Error> {
-    let Some(detail) = kwargs.get::<Option<String>>("detail")? else { return Ok(None) };
+    let Some(detail) = kwargs.get::<Option<String>>("detail")? else {
+        return Ok(None);
+    };
     if !is_reason(&detail) {
-        let message = format!("`{}` is not a detail: use a CamelCase word such as NotFound", excerpt(&detail));
+        let message = format!(
+            "`{}` is not a detail: use a CamelCase word such as NotFound",
+            excerpt(&detail)
+        );
         return Err(Cause::usage(message).into());
     }
     Ok(Some(detail.into()))
@@ -335,11 +428,25 @@ pub(crate) fn declare(file: &File) -> Result<Value, Error> {
 /// Returns `directory/NAME`, with invalid path characters replaced by `_`. If the name is too long, its middle is
 /// replaced by its digest.
 pub(crate) fn path(directory: &str, name: &str) -> Result<FilePath, Cause> {
-    let name = name.strip_prefix(directory).and_then(|rest| rest.strip_prefix('/')).unwrap_or(name);
-    let mut clean: String =
-        name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-') { c } else { '_' }).collect();
+    let name = name
+        .strip_prefix(directory)
+        .and_then(|rest| rest.strip_prefix('/'))
+        .unwrap_or(name);
+    let mut clean: String = name
+        .chars()
+        .map(|c| {
+            if c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-') {
+                c
+            } else {
+                '_'
+            }
+        })
+        .collect();
     if directory.len() + 1 + clean.len() > FilePath::MAX_BYTES {
-        clean.replace_range(100..clean.len() - 20, &format!("_{}_", Digest::compute(name.as_bytes())));
+        clean.replace_range(
+            100..clean.len() - 20,
+            &format!("_{}_", Digest::compute(name.as_bytes())),
+        );
     }
     FilePath::new(&format!("{directory}/{clean}")).map_err(|error| Cause::unsafe_value(error.to_string()))
 }
@@ -363,5 +470,9 @@ pub(crate) fn words(value: &Value) -> Result<Vec<String>, Error> {
 }
 
 fn not_text(value: &Value) -> Error {
-    Cause::data(FindingCode::InvalidValue, format!("expected a string or a number, not {}", value.kind())).into()
+    Cause::data(
+        FindingCode::InvalidValue,
+        format!("expected a string or a number, not {}", value.kind()),
+    )
+    .into()
 }

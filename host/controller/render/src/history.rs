@@ -34,19 +34,43 @@ pub(crate) struct GoodUnit {
 impl History {
     /// Returns the part that remains valid with different templates or another HAProxy version.
     pub(crate) fn without_outputs(&self) -> Self {
-        let version = |item: &GoodItem| vec![GoodUnit { item: item.clone(), output: None }];
-        let units = self.newest.objects.iter().map(|(key, item)| (Arc::clone(key), version(item)));
-        Self { units: units.collect(), ..self.clone() }
+        let version = |item: &GoodItem| {
+            vec![GoodUnit {
+                item: item.clone(),
+                output: None,
+            }]
+        };
+        let units = self
+            .newest
+            .objects
+            .iter()
+            .map(|(key, item)| (Arc::clone(key), version(item)));
+        Self {
+            units: units.collect(),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn restore(newest: LastGood) -> Self {
         let files = newest.certificates.clone();
-        let certificates = files.iter().map(|(path, file)| (path.clone(), vec![file.clone()])).collect();
-        Self { certificates, files, units: OrdMap::new(), newest }.without_outputs()
+        let certificates = files
+            .iter()
+            .map(|(path, file)| (path.clone(), vec![file.clone()]))
+            .collect();
+        Self {
+            certificates,
+            files,
+            units: OrdMap::new(),
+            newest,
+        }
+        .without_outputs()
     }
 
     pub(crate) fn certificate(&self, path: &FilePath, quarantined: &Quarantined) -> Option<&File> {
-        self.certificates.get(path)?.iter().find(|file| quarantined.file(path, file.digest).is_none())
+        self.certificates
+            .get(path)?
+            .iter()
+            .find(|file| quarantined.file(path, file.digest).is_none())
     }
 
     pub(crate) fn certificate_versions(&self, path: &FilePath) -> usize {
@@ -60,8 +84,12 @@ impl History {
                 DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. }
                     if file.kind == FileKind::Cert =>
                 {
-                    let older =
-                        self.certificates.get(path).into_iter().flatten().filter(|old| old.digest != file.digest);
+                    let older = self
+                        .certificates
+                        .get(path)
+                        .into_iter()
+                        .flatten()
+                        .filter(|old| old.digest != file.digest);
                     let versions = std::iter::once(file).chain(older).take(VERSIONS).cloned().collect();
                     self.certificates.insert(path.clone(), versions);
                     self.newest.certificates.insert(path.clone(), file.clone());
@@ -89,7 +117,13 @@ impl History {
             Some(output) => output.digest(ServerLines::Ignored) != digest,
             None => old.item.value != item.value,
         });
-        versions.insert(0, GoodUnit { item, output: Some(output) });
+        versions.insert(
+            0,
+            GoodUnit {
+                item,
+                output: Some(output),
+            },
+        );
         versions.truncate(VERSIONS);
     }
 

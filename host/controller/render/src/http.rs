@@ -80,20 +80,30 @@ fn read(session: &mut Session, request: &Arc<HttpRequest>, critical: bool) -> Re
         HttpAccess::Denied => Err("the configuration has no httpSources".to_owned()),
         HttpAccess::Network(policy) => policy.check(request.url()),
         HttpAccess::Fixtures(fixtures) => {
-            return fixtures.get(request.url()).map(|text| Value::from(Arc::clone(text))).ok_or_else(|| {
-                Cause::usage(format!("the test has no fixture for {name}"))
-                    .hint("add the URL to httpResources of the test, or of `_global` for all tests")
-            });
+            return fixtures
+                .get(request.url())
+                .map(|text| Value::from(Arc::clone(text)))
+                .ok_or_else(|| {
+                    Cause::usage(format!("the test has no fixture for {name}"))
+                        .hint("add the URL to httpResources of the test, or of `_global` for all tests")
+                });
         }
     };
     allowed.map_err(|reason| {
-        Cause::data(FindingCode::InvalidValue, format!("the URL {name} is not allowed: {reason}"))
-            .hint("use a URL that spec.httpSources allows, or add it there")
+        Cause::data(
+            FindingCode::InvalidValue,
+            format!("the URL {name} is not allowed: {reason}"),
+        )
+        .hint("use a URL that spec.httpSources allows, or add it there")
     })?;
     session.memo.http.keys.insert(Arc::clone(request.key()));
     let entry = snapshot.http().get(request.key());
     if entry.is_none() {
-        session.memo.http.missing.insert(Arc::clone(request.key()), Arc::clone(request));
+        session
+            .memo
+            .http
+            .missing
+            .insert(Arc::clone(request.key()), Arc::clone(request));
     }
     let retry = "check the server and its content; the fetch is retried";
     let cause = match entry.map_or((None, None), |entry| (entry.text(), entry.error.as_ref())) {
@@ -104,16 +114,21 @@ fn read(session: &mut Session, request: &Arc<HttpRequest>, critical: bool) -> Re
             }
             return Ok(Value::from(Arc::clone(text)));
         }
-        (None, Some(error)) => {
-            Cause::data(FindingCode::FetchFailed, format!("{name} has no content: {}", excerpt(error))).hint(retry)
-        }
+        (None, Some(error)) => Cause::data(
+            FindingCode::FetchFailed,
+            format!("{name} has no content: {}", excerpt(error)),
+        )
+        .hint(retry),
         (None, None) => Cause::data(FindingCode::FetchPending, format!("{name} has not been fetched yet"))
             .hint("wait for the controller to fetch and validate it"),
     };
     if critical {
         return Err(cause);
     }
-    session.report(Finding { severity: Severity::Warning, ..cause.finding() });
+    session.report(Finding {
+        severity: Severity::Warning,
+        ..cause.finding()
+    });
     Ok(Value::from(""))
 }
 
@@ -121,7 +136,11 @@ fn read(session: &mut Session, request: &Arc<HttpRequest>, critical: bool) -> Re
 fn request(url: &Value, kwargs: &Kwargs) -> Result<HttpRequest, Error> {
     // An argument that is present but `none` or undefined is an error, so that a missing Secret is reported.
     let given = |name: &'static str| -> Result<Option<Value>, Error> {
-        if kwargs.args().any(|argument| argument == name) { kwargs.get(name).map(Some) } else { Ok(None) }
+        if kwargs.args().any(|argument| argument == name) {
+            kwargs.get(name).map(Some)
+        } else {
+            Ok(None)
+        }
     };
     let token = given("token")?;
     let username = given("username")?;
@@ -133,7 +152,10 @@ fn request(url: &Value, kwargs: &Kwargs) -> Result<HttpRequest, Error> {
         (None, None, None) => {}
         (Some(token), None, None) => {
             // A Secret that was created from a file often ends in a newline.
-            pairs.push(("authorization".to_owned(), format!("Bearer {}", text(&token, "`token`")?.trim())));
+            pairs.push((
+                "authorization".to_owned(),
+                format!("Bearer {}", text(&token, "`token`")?.trim()),
+            ));
         }
         (None, Some(username), Some(password)) => {
             let pair = format!("{}:{}", text(&username, "`username`")?, text(&password, "`password`")?);
@@ -151,8 +173,16 @@ fn request(url: &Value, kwargs: &Kwargs) -> Result<HttpRequest, Error> {
         }
     }
     let url = text(url, "the URL")?.to_owned();
-    if url.len() + pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_REQUEST_BYTES {
-        return Err(invalid(format!("the URL and the headers exceed {MAX_REQUEST_BYTES} bytes")));
+    if url.len()
+        + pairs
+            .iter()
+            .map(|(name, value)| name.len() + value.len())
+            .sum::<usize>()
+        > MAX_REQUEST_BYTES
+    {
+        return Err(invalid(format!(
+            "the URL and the headers exceed {MAX_REQUEST_BYTES} bytes"
+        )));
     }
     let mut headers = BTreeMap::new();
     for (name, value) in pairs {
@@ -165,22 +195,34 @@ fn request(url: &Value, kwargs: &Kwargs) -> Result<HttpRequest, Error> {
 }
 
 fn check_header(name: &str, value: &str) -> Result<(), Error> {
-    if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_')) {
-        return Err(invalid("a header name may contain only letters, digits, `-` and `_`".to_owned()));
+    if name.is_empty()
+        || !name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+    {
+        return Err(invalid(
+            "a header name may contain only letters, digits, `-` and `_`".to_owned(),
+        ));
     }
     if RESERVED_HEADERS.contains(&name) || name.starts_with("proxy-") {
         return Err(invalid(format!("the header `{name}` cannot be set")));
     }
     if value.chars().any(char::is_control) {
-        return Err(invalid(format!("the value of the header `{name}` contains a control character")));
+        return Err(invalid(format!(
+            "the value of the header `{name}` contains a control character"
+        )));
     }
     Ok(())
 }
 
 fn text<'a>(value: &'a Value, description: &str) -> Result<&'a str, Error> {
-    value.as_str().ok_or_else(|| invalid(format!("{description} must be a string, not {}", value.kind())))
+    value
+        .as_str()
+        .ok_or_else(|| invalid(format!("{description} must be a string, not {}", value.kind())))
 }
 
 fn invalid(message: String) -> Error {
-    Cause::data(FindingCode::InvalidValue, format!("http.fetch: {message}")).hint("correct the argument").into()
+    Cause::data(FindingCode::InvalidValue, format!("http.fetch: {message}"))
+        .hint("correct the argument")
+        .into()
 }

@@ -64,48 +64,89 @@ impl LastGood {
 
     pub fn to_files(&self) -> FileSet {
         let objects = self.objects.iter().filter_map(|(key, item)| {
-            Some((Arc::clone(key), (Object::from_value(&item.value)?.reference().clone(), &item.value)))
+            Some((
+                Arc::clone(key),
+                (Object::from_value(&item.value)?.reference().clone(), &item.value),
+            ))
         });
         let fetched = self.fetched.entries().filter_map(|entry| {
             let url = entry.request.url().to_owned();
             let headers = entry.request.headers().clone();
-            Some(StoredResponse { url, headers, text: Arc::clone(entry.text()?) })
+            Some(StoredResponse {
+                url,
+                headers,
+                text: Arc::clone(entry.text()?),
+            })
         });
-        let versions = StoredVersions { objects: objects.collect(), fetched: fetched.collect() };
+        let versions = StoredVersions {
+            objects: objects.collect(),
+            fetched: fetched.collect(),
+        };
         let json = serde_json::to_vec(&versions).expect("the objects were read from JSON");
         let path = FilePath::new(VERSIONS_FILE).expect("the path is a constant");
-        self.certificates.update(path.clone(), File::new(path, FileKind::General, json))
+        self.certificates
+            .update(path.clone(), File::new(path, FileKind::General, json))
     }
 
     /// Restores the result of [`Self::to_files`], without the entries whose keys are `outdated`.
     pub fn from_files(mut files: FileSet, outdated: &BTreeSet<String>) -> Option<Self> {
         let versions: StoredVersions<serde_json::Value> =
             serde_json::from_slice(&files.remove(VERSIONS_FILE)?.content).ok()?;
-        let certificates = files.into_iter().filter(|(path, _)| !outdated.contains(path.as_str())).collect();
-        let mut restored = Self { certificates, ..Self::default() };
-        for (key, (reference, json)) in versions.objects.into_iter().filter(|(key, _)| !outdated.contains(&**key)) {
+        let certificates = files
+            .into_iter()
+            .filter(|(path, _)| !outdated.contains(path.as_str()))
+            .collect();
+        let mut restored = Self {
+            certificates,
+            ..Self::default()
+        };
+        for (key, (reference, json)) in versions
+            .objects
+            .into_iter()
+            .filter(|(key, _)| !outdated.contains(&**key))
+        {
             let object = Arc::new(Object::detached(reference, &json));
-            restored.objects.insert(key, GoodItem { value: object.as_value(), fingerprint: object.serial() });
+            restored.objects.insert(
+                key,
+                GoodItem {
+                    value: object.as_value(),
+                    fingerprint: object.serial(),
+                },
+            );
         }
         for StoredResponse { url, headers, text } in versions.fetched {
             let request = Arc::new(HttpRequest::new(url, headers));
             if !outdated.contains(&**request.key()) {
-                let content = Some(HttpContent { text, ..HttpContent::default() });
-                restored.fetched.insert(HttpEntry { content, ..HttpEntry::pending(request) });
+                let content = Some(HttpContent {
+                    text,
+                    ..HttpContent::default()
+                });
+                restored.fetched.insert(HttpEntry {
+                    content,
+                    ..HttpEntry::pending(request)
+                });
             }
         }
         Some(restored)
     }
 
     fn fetched_texts(&self) -> OrdMap<&Arc<str>, &Arc<str>> {
-        self.fetched.entries().filter_map(|entry| Some((entry.request.key(), entry.text()?))).collect()
+        self.fetched
+            .entries()
+            .filter_map(|entry| Some((entry.request.key(), entry.text()?)))
+            .collect()
     }
 }
 
 impl fmt::Debug for LastGood {
     // Omit the content, which is secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "LastGood({} certificates, {} objects)", self.certificates.len(), self.objects.len())
+        write!(
+            f,
+            "LastGood({} certificates, {} objects)",
+            self.certificates.len(),
+            self.objects.len()
+        )
     }
 }
 

@@ -201,7 +201,12 @@ impl Renderer {
 
     /// Returns a top-level value of the `extraContext`, or null.
     pub fn setting(&self, name: &str) -> serde_json::Value {
-        let value = self.compiled.env.globals().find(|(global, _)| *global == name).map(|(_, value)| value);
+        let value = self
+            .compiled
+            .env
+            .globals()
+            .find(|(global, _)| *global == name)
+            .map(|(_, value)| value);
         serde_json::to_value(value).unwrap_or_default()
     }
 

@@ -33,19 +33,28 @@ impl Renderer {
         let text = &host_names::as_written(output.get(index).filter(|text| !text.is_empty())?);
 
         let file_template = names.template(&format!("@{file}"));
-        let unit = rendered.sources.origin(file, line).filter(|origin| origin.unit.is_some());
+        let unit = rendered
+            .sources
+            .origin(file, line)
+            .filter(|origin| origin.unit.is_some());
         let writers: Vec<_> = match unit {
-            Some(origin) => {
-                with_includes(&self.compiled, &origin.template).iter().filter_map(|name| names.template(name)).collect()
-            }
+            Some(origin) => with_includes(&self.compiled, &origin.template)
+                .iter()
+                .filter_map(|name| names.template(name))
+                .collect(),
             None => file_template.into_iter().collect(),
         };
         let other_files = self.compiled.files.iter().filter(|source| source.path.as_str() != file);
-        let mut excluded: Vec<_> = other_files.filter_map(|source| names.template(&source.template)).collect();
+        let mut excluded: Vec<_> = other_files
+            .filter_map(|source| names.template(&source.template))
+            .collect();
         excluded.extend(names.template(CONFIG_PATH).filter(|_| file_template.is_some()));
 
         let mut candidates = Vec::new();
-        for template in names.templates().filter(|template| !excluded.iter().any(|other| ptr::eq(*other, *template))) {
+        for template in names
+            .templates()
+            .filter(|template| !excluded.iter().any(|other| ptr::eq(*other, *template)))
+        {
             let is_writer = writers.iter().any(|writer| ptr::eq(*writer, template));
             let source: Vec<&str> = template.source.lines().map(str::trim).collect();
             for (position, candidate) in source.iter().enumerate() {
@@ -84,7 +93,11 @@ fn servers_call(compiled: &Compiled, before: &[&str], text: &str) -> Option<(Arc
             }
             let is_call = line.contains(SERVERS_CALL) && !line.contains("macro ");
             if is_call && (is_server || trailing_words(line) == Some(text)) {
-                let shared_options = text.split_whitespace().skip(3).filter(|word| line.contains(word)).count();
+                let shared_options = text
+                    .split_whitespace()
+                    .skip(3)
+                    .filter(|word| line.contains(word))
+                    .count();
                 candidates.push(((is_in_section, shared_options), &template.name, number));
             }
         }
@@ -97,7 +110,9 @@ fn servers_call(compiled: &Compiled, before: &[&str], text: &str) -> Option<(Arc
 fn matching_lines<'a>(source: impl Iterator<Item = &'a &'a str>, output: impl Iterator<Item = &'a &'a str>) -> usize {
     let source = source.filter(|line| literals(line).any(|literal| !literal.trim().is_empty()));
     let pairs = source.zip(output.filter(|line| !line.is_empty())).take(CONTEXT_LINES);
-    pairs.take_while(|(source, output)| coverage(source, output) > 0).count()
+    pairs
+        .take_while(|(source, output)| coverage(source, output) > 0)
+        .count()
 }
 
 /// Returns `name` and the snippets that it includes or imports by a literal name, directly or indirectly.
@@ -156,11 +171,20 @@ pub(crate) fn lines_like(compiled: &Compiled, name: &str, text: &str) -> Vec<u32
 
 /// Returns the lines of template `name` that contain `needle`.
 pub(crate) fn lines_with(compiled: &Compiled, name: &str, needle: &str) -> Vec<u32> {
-    template_lines(compiled, name).filter(|(_, source)| source.contains(needle)).map(|(line, _)| line).collect()
+    template_lines(compiled, name)
+        .filter(|(_, source)| source.contains(needle))
+        .map(|(line, _)| line)
+        .collect()
 }
 
 fn template_lines<'a>(compiled: &'a Compiled, name: &str) -> impl Iterator<Item = (u32, &'a str)> {
-    (1..).zip(compiled.names.template(name).into_iter().flat_map(|template| template.source.lines()))
+    (1..).zip(
+        compiled
+            .names
+            .template(name)
+            .into_iter()
+            .flat_map(|template| template.source.lines()),
+    )
 }
 
 /// Returns whether a template line that covers this many bytes of `text` is likely to have written it.
@@ -195,7 +219,10 @@ fn literals(line: &str) -> impl Iterator<Item = &str> {
             rest = None;
             return Some(current);
         };
-        let close = ["}}", "%}", "#}"].iter().filter_map(|close| current[open..].find(close)).min();
+        let close = ["}}", "%}", "#}"]
+            .iter()
+            .filter_map(|close| current[open..].find(close))
+            .min();
         rest = close.map(|close| &current[open + close + 2..]);
         Some(&current[..open])
     })

@@ -25,7 +25,10 @@ pub(crate) fn call_for_result(
 
 /// `results_of(macro, items)`: returns the result of the macro for each item.
 pub(crate) fn map_to_results(state: &mut State, callee: Value, list: &Value) -> Result<Value, Error> {
-    items(state, list, "results_of")?.into_iter().map(|item| call(state, &callee, &[item])).collect()
+    items(state, list, "results_of")?
+        .into_iter()
+        .map(|item| call(state, &callee, &[item]))
+        .collect()
 }
 
 fn call(state: &mut State, callee: &Value, arguments: &[Value]) -> Result<Value, Error> {
@@ -40,7 +43,9 @@ pub(crate) fn capture(render: impl FnOnce() -> Result<Value, Error>) -> Result<V
     let is_blank = |text: &str| text.split(BACKEND_MARK).step_by(2).all(|part| part.trim().is_empty());
     if !text?.as_str().is_some_and(is_blank) {
         let cause = Cause::usage("`result_of` needs a macro that prints nothing, because its text would be lost");
-        return Err(cause.hint("pass the result to `returns`, or call the macro directly").into());
+        return Err(cause
+            .hint("pass the result to `returns`, or call the macro directly")
+            .into());
     }
     Ok(result.unwrap_or_default())
 }
@@ -48,5 +53,7 @@ pub(crate) fn capture(render: impl FnOnce() -> Result<Value, Error>) -> Result<V
 /// `returns(value)`: sets the result of the enclosing `result_of`. The macro continues.
 pub(crate) fn returns(value: Value) -> Result<Value, Error> {
     let previous = RESULT.with_borrow_mut(|result| result.as_mut().map(|result| std::mem::replace(result, value)));
-    previous.map(|_| safe("")).ok_or_else(|| Cause::usage("call a macro that uses `returns` with `result_of`").into())
+    previous
+        .map(|_| safe(""))
+        .ok_or_else(|| Cause::usage("call a macro that uses `returns` with `result_of`").into())
 }

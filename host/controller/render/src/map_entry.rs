@@ -48,13 +48,31 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     let key: Value = kwargs.get("key")?;
     let value: Value = kwargs.get("value")?;
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
-    let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
-    let shadowed_by_guards = kwargs.get::<Option<Value>>("shadowed_by_guards")?.is_some_and(|flag| flag.is_true());
+    let order = kwargs
+        .get::<Option<Value>>("order")?
+        .map(sort_key)
+        .transpose()?
+        .unwrap_or_default();
+    let shadowed_by_guards = kwargs
+        .get::<Option<Value>>("shadowed_by_guards")?
+        .is_some_and(|flag| flag.is_true());
     let condition = kwargs.get::<Option<&str>>("condition")?.map(strings::shared);
-    let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|value| overflow(&value, join)).transpose()?;
-    let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
-    let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
-    let yields = kwargs.get::<Option<Value>>("yields")?.is_some_and(|yields| yields.is_true());
+    let overflow = kwargs
+        .get::<Option<Value>>("overflow")?
+        .map(|value| overflow(&value, join))
+        .transpose()?;
+    let backends = kwargs
+        .get::<Option<Value>>("backends")?
+        .as_ref()
+        .map(words)
+        .transpose()?
+        .unwrap_or_default();
+    let guard = kwargs
+        .get::<Option<Value>>("guard")?
+        .is_some_and(|guard| guard.is_true());
+    let yields = kwargs
+        .get::<Option<Value>>("yields")?
+        .is_some_and(|yields| yields.is_true());
     kwargs.assert_all_used()?;
     let key = words(&key)?.concat();
     let value = words(&value)?.concat();
@@ -63,7 +81,9 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     sink::map_line(&key, &value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
     if let Some(separator) = join.filter(|separator| value.contains(*separator)) {
         let message = format!("{} contains the separator {separator}", sink::quoted(&value));
-        return Err(Cause::unsafe_value(message).hint("encode the value, or join with another character").into());
+        return Err(Cause::unsafe_value(message)
+            .hint("encode the value, or join with another character")
+            .into());
     }
     let map = shared_path(map)?;
     let backends = backend_names(backends.iter().map(|name| strings::shared(name)));
@@ -71,8 +91,18 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
         let plain = MapClaim::plain(map, key.into(), strings::shared(&value));
-        let claim =
-            MapClaim { join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer, ..plain };
+        let claim = MapClaim {
+            join,
+            order,
+            shadowed_by_guards,
+            condition,
+            overflow,
+            backends,
+            guard,
+            yields,
+            writer,
+            ..plain
+        };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -86,7 +116,10 @@ fn shared_path(name: &str) -> Result<FilePath, Cause> {
         static RECENT: RefCell<Vec<FilePath>> = const { RefCell::new(Vec::new()) };
     }
     RECENT.with_borrow_mut(|recent| {
-        if let Some(known) = recent.iter().find(|known| known.as_str().strip_prefix("maps/") == Some(name)) {
+        if let Some(known) = recent
+            .iter()
+            .find(|known| known.as_str().strip_prefix("maps/") == Some(name))
+        {
             return Ok(known.clone());
         }
         recent.truncate(MAX_RECENT - 1);
@@ -100,8 +133,11 @@ fn separator(join: &str) -> Result<char, Cause> {
     let mut characters = join.chars();
     match (characters.next(), characters.next()) {
         (Some(separator), None) if !separator.is_control() => Ok(separator),
-        _ => Err(Cause::usage(format!("`join` must be one printable character, not {}", sink::quoted(join)))
-            .hint("use a character that no value contains, such as `^`")),
+        _ => Err(Cause::usage(format!(
+            "`join` must be one printable character, not {}",
+            sink::quoted(join)
+        ))
+        .hint("use a character that no value contains, such as `^`")),
     }
 }
 
@@ -109,12 +145,16 @@ fn overflow(fields: &Value, join: Option<char>) -> Result<Arc<Overflow>, Cause> 
     let text = |name: &str| {
         let text = fields.get_attr(name).ok()?.as_str()?.to_owned();
         let separator = join?;
-        text.chars().all(|c| c.is_ascii_graphic() && c != separator).then_some(text)
+        text.chars()
+            .all(|c| c.is_ascii_graphic() && c != separator)
+            .then_some(text)
     };
     match (text("prefix"), text("skipped")) {
         (Some(prefix), Some(skipped)) => Ok(Arc::new(Overflow { prefix, skipped })),
-        _ => Err(Cause::usage("`overflow` needs `join`, and a map with the words `prefix` and `skipped`")
-            .hint("neither may contain white space or the separator")),
+        _ => Err(
+            Cause::usage("`overflow` needs `join`, and a map with the words `prefix` and `skipped`")
+                .hint("neither may contain white space or the separator"),
+        ),
     }
 }
 

@@ -90,25 +90,43 @@ impl Memo {
     /// Creates a memo for new templates that keeps the last valid certificates and objects.
     #[must_use]
     pub fn for_successor(&self) -> Self {
-        Self { history: self.history.without_outputs(), ..Self::default() }
+        Self {
+            history: self.history.without_outputs(),
+            ..Self::default()
+        }
     }
 
     /// Creates a memo that falls back on the versions of another process.
     pub fn restore(last_good: LastGood) -> Self {
-        Self { history: History::restore(last_good), ..Self::default() }
+        Self {
+            history: History::restore(last_good),
+            ..Self::default()
+        }
     }
 
     /// Returns the versions that the last render used.
     pub fn last_good(&self) -> LastGood {
-        let fetched = self.snapshot.as_ref().map(|snapshot| snapshot.http().clone()).unwrap_or_default();
-        LastGood { fetched, ..self.history.newest.clone() }
+        let fetched = self
+            .snapshot
+            .as_ref()
+            .map(|snapshot| snapshot.http().clone())
+            .unwrap_or_default();
+        LastGood {
+            fetched,
+            ..self.history.newest.clone()
+        }
     }
 
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
     #[must_use]
     pub fn without_caches(&self) -> Self {
         let Self { renderer, haproxy, .. } = *self;
-        Self { renderer, haproxy, history: self.history.clone(), ..Self::default() }
+        Self {
+            renderer,
+            haproxy,
+            history: self.history.clone(),
+            ..Self::default()
+        }
     }
 
     /// Replaces the caches with those of another memo, and keeps the earlier versions to fall back on. `namespace` is one
@@ -139,13 +157,26 @@ impl Memo {
     /// Returns the full-key lookups by an object's units that found nothing in the last render.
     pub fn missed_lookups(&self, object: &ObjectRef) -> Vec<Read> {
         let suffix = format!("/{}/{}/{}", object.kind, object.namespace, object.name);
-        let Some(snapshot) = &self.snapshot else { return Vec::new() };
+        let Some(snapshot) = &self.snapshot else {
+            return Vec::new();
+        };
         let mut reads: Vec<Read> = Vec::new();
-        let lists = self.snippet_results.values().flat_map(|snippet| &snippet.lists).chain(&self.top_level_lists);
+        let lists = self
+            .snippet_results
+            .values()
+            .flat_map(|snippet| &snippet.lists)
+            .chain(&self.top_level_lists);
         for CachedUnit { unit, .. } in lists.filter_map(|list| self.units.get(&*format!("{}{suffix}", list.snippet))) {
             let has_full_key = |read: &&Read| matches!(read, Read::Fetch { resource, keys } if snapshot.arity(resource) == Some(keys.len()));
             let is_empty = |read: &&Read| snapshot.stamp(read).is_empty_result();
-            reads.extend(unit.reads.iter().map(|(read, _)| read).filter(has_full_key).filter(is_empty).cloned());
+            reads.extend(
+                unit.reads
+                    .iter()
+                    .map(|(read, _)| read)
+                    .filter(has_full_key)
+                    .filter(is_empty)
+                    .cloned(),
+            );
         }
         reads.sort();
         reads.dedup();
@@ -162,7 +193,10 @@ impl Memo {
     pub fn unread_http(&self) -> Option<(&HttpContents, Vec<Arc<str>>)> {
         let contents = self.snapshot.as_ref()?.http();
         let unit_reads = self.units.values().flat_map(|cached| cached.unit.reads.iter());
-        let snippet_reads = self.snippet_results.values().flat_map(|snippet| snippet.reads.iter().flatten());
+        let snippet_reads = self
+            .snippet_results
+            .values()
+            .flat_map(|snippet| snippet.reads.iter().flatten());
         let tracked = unit_reads.chain(snippet_reads).filter_map(|(read, _)| read.http_key());
         let read: HashSet<_> = tracked.chain(&self.http.keys).collect();
         let keys = contents.entries().map(|entry| entry.request.key());
@@ -172,7 +206,11 @@ impl Memo {
     pub(crate) fn begin(&mut self, renderer: u64, inputs: &Inputs) {
         let meter = self.meter.take();
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
-            *self = Self { renderer, haproxy: inputs.haproxy, ..self.for_successor() };
+            *self = Self {
+                renderer,
+                haproxy: inputs.haproxy,
+                ..self.for_successor()
+            };
         }
         if self.values.is_bloated() {
             *self = self.without_caches();
@@ -195,7 +233,10 @@ impl Memo {
         self.hits = 0;
         self.misses = 0;
         self.visited = 0;
-        self.changes = self.snapshot.as_ref().map(|earlier| inputs.snapshot.changes_since(earlier));
+        self.changes = self
+            .snapshot
+            .as_ref()
+            .map(|earlier| inputs.snapshot.changes_since(earlier));
     }
 
     /// Evicts entries that this render did not use.
@@ -203,7 +244,15 @@ impl Memo {
     /// Every remaining entry must have been checked against this render's snapshot, because the next render considers
     /// only later changes.
     pub(crate) fn end(&mut self, inputs: &Inputs, unit_count: usize) {
-        let Self { render, snippet_results, units, present, released, history, .. } = self;
+        let Self {
+            render,
+            snippet_results,
+            units,
+            present,
+            released,
+            history,
+            ..
+        } = self;
         snippet_results.retain(|_, snippet| snippet.render == *render);
         for key in std::mem::take(released) {
             if units.get(&key).is_some_and(|cached| cached.list == NO_LIST) {
@@ -271,7 +320,10 @@ impl Memo {
     }
 
     pub(crate) fn slot(&self, unit: &str, list: ListId) -> Option<u32> {
-        self.units.get(unit).filter(|cached| cached.list == list).map(|cached| cached.slot)
+        self.units
+            .get(unit)
+            .filter(|cached| cached.list == list)
+            .map(|cached| cached.slot)
     }
 
     /// Returns the cached version of a unit, which may be outdated.
@@ -283,14 +335,20 @@ impl Memo {
     /// Returns true if every read would have the same result in `snapshot`.
     pub(crate) fn is_unchanged(&self, reads: &[(Read, Stamp)], snapshot: &Snapshot) -> bool {
         let unaffected = |read: &Read| self.changes.as_ref().is_some_and(|changes| !changes.may_affect(read));
-        reads.iter().all(|(read, stamp)| unaffected(read) || snapshot.stamp(read) == *stamp)
+        reads
+            .iter()
+            .all(|(read, stamp)| unaffected(read) || snapshot.stamp(read) == *stamp)
     }
 
     /// Caches a rendered unit.
     pub(crate) fn remember(&mut self, unit: Unit) -> Arc<Unit> {
         self.misses += 1;
         let unit = Arc::new(unit);
-        let new = || CachedUnit { unit: Arc::clone(&unit), list: NO_LIST, slot: 0 };
+        let new = || CachedUnit {
+            unit: Arc::clone(&unit),
+            list: NO_LIST,
+            slot: 0,
+        };
         self.units.entry(Arc::clone(unit.key())).or_insert_with(new).unit = Arc::clone(&unit);
         unit
     }
@@ -316,7 +374,13 @@ impl Memo {
 
     /// Reduces a collection to what the units of this render and `top_level` emit.
     pub(crate) fn settle<'a>(&mut self, collection: usize, top_level: impl Iterator<Item = &'a Emission> + Clone) {
-        let Self { values, units, present, visited, .. } = self;
+        let Self {
+            values,
+            units,
+            present,
+            visited,
+            ..
+        } = self;
         values.settle(collection, top_level, |unit| {
             *visited += 1;
             units.get(unit).is_some_and(|cached| present.contains(&cached.list))
@@ -332,7 +396,10 @@ impl Memo {
         self.changes.is_some()
             && self.same_quarantine
             && snippet.render != self.render
-            && snippet.reads.as_ref().is_some_and(|reads| self.is_unchanged(reads, snapshot))
+            && snippet
+                .reads
+                .as_ref()
+                .is_some_and(|reads| self.is_unchanged(reads, snapshot))
     }
 
     pub(crate) fn store_snippet(&mut self, name: &Arc<str>, mut snippet: Box<SnippetResult>) {

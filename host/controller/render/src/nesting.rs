@@ -26,7 +26,9 @@ pub(crate) fn with_stack<'a, T: Send>(
         return Ok(compile());
     }
     std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().stack_size(deepest * STACK_PER_LEVEL).spawn_scoped(scope, compile);
+        let thread = std::thread::Builder::new()
+            .stack_size(deepest * STACK_PER_LEVEL)
+            .spawn_scoped(scope, compile);
         let thread = thread.map_err(|error| {
             let message = format!("cannot start a thread to compile the templates: {error}");
             vec![Finding::error(FindingCode::TemplateFailed, message).hint("raise the limits of the process")]
@@ -83,5 +85,7 @@ fn longest_chain(tag: &Tag<'_>) -> usize {
         }
         longest = longest.max(chain);
     }
-    brackets.iter().fold(longest, |longest, (_, before)| longest.max(*before))
+    brackets
+        .iter()
+        .fold(longest, |longest, (_, before)| longest.max(*before))
 }

@@ -62,12 +62,23 @@ impl OpenPart {
             let declared = frame.records.declared.checkpoint();
             let path = field.as_deref().and_then(label_as_path);
             let earlier_findings = frame.records.findings.len();
-            Ok(Self { field, path, earlier_findings, severity, is_only_for_rejections, records, declared })
+            Ok(Self {
+                field,
+                path,
+                earlier_findings,
+                severity,
+                is_only_for_rejections,
+                records,
+                declared,
+            })
         })
     }
 
     pub(crate) fn at(self, path: Option<Arc<str>>) -> Self {
-        Self { path: path.or(self.path), ..self }
+        Self {
+            path: path.or(self.path),
+            ..self
+        }
     }
 
     /// Ends the part with the result of its body. Returns `None` if it has failed alone.
@@ -81,7 +92,10 @@ impl OpenPart {
         };
 
         with(|session| {
-            let mut finding = Finding { severity: self.severity, ..failure::finding(&session.names, &error, None) };
+            let mut finding = Finding {
+                severity: self.severity,
+                ..failure::finding(&session.names, &error, None)
+            };
             finding.field = finding.field.or(self.path);
             if let Some(field) = &self.field {
                 finding.message = format!("{} is skipped: {}", functions::excerpt(field), finding.message);

@@ -28,10 +28,12 @@ pub fn content_at(rendered: &Rendered, path: &str, line: u32) -> Option<(FilePat
     let (path, record) = rendered.plan.files.get_key_value(path)?;
     let index = usize::try_from(line).ok()?.checked_sub(1);
     let digest = match &record.entries {
-        Entries::Map { entries, .. } => entries.get(index?).map(|entry| entry_digest(&entry.key, &entry.value))?,
-        Entries::CrtList(entries) => {
-            entries.get(index?).map(|entry| entry_digest(entry.certificate.as_str(), &entry.options))?
-        }
+        Entries::Map { entries, .. } => entries
+            .get(index?)
+            .map(|entry| entry_digest(&entry.key, &entry.value))?,
+        Entries::CrtList(entries) => entries
+            .get(index?)
+            .map(|entry| entry_digest(entry.certificate.as_str(), &entry.options))?,
         Entries::Opaque => record.digest,
     };
     Some((path.clone(), digest))
@@ -54,9 +56,15 @@ impl Quarantined {
     pub fn extend(&mut self, other: &Self) {
         self.units.extend(other.units.iter().cloned());
         for (unit, outputs) in &other.outputs {
-            self.outputs.entry(Arc::clone(unit)).or_default().extend(outputs.clone());
+            self.outputs
+                .entry(Arc::clone(unit))
+                .or_default()
+                .extend(outputs.clone());
         }
-        let files = other.files.iter().map(|(file, finding)| (file.clone(), finding.clone()));
+        let files = other
+            .files
+            .iter()
+            .map(|(file, finding)| (file.clone(), finding.clone()));
         Arc::make_mut(&mut self.files).extend(files);
     }
 
@@ -67,25 +75,43 @@ impl Quarantined {
     /// Looks up a map entry by key and value, or a crt-list entry by certificate and options.
     pub(crate) fn entry(&self, path: &FilePath, key: &str, value: &str) -> Option<&Finding> {
         // Skip hashing the entry in the common case that nothing in this file is quarantined.
-        if self.concerns(path) { self.file(path, entry_digest(key, value)) } else { None }
+        if self.concerns(path) {
+            self.file(path, entry_digest(key, value))
+        } else {
+            None
+        }
     }
 
     fn concerns(&self, path: &FilePath) -> bool {
         static ANY: LazyLock<Digest> = LazyLock::new(|| Digest::compute(b""));
         let pivot = (path.clone(), *ANY);
-        let neighbours = [self.files.range(..&pivot).next_back(), self.files.range(&pivot..).next()];
+        let neighbours = [
+            self.files.range(..&pivot).next_back(),
+            self.files.range(&pivot..).next(),
+        ];
         neighbours.into_iter().flatten().any(|((other, _), _)| other == path)
     }
 
     pub(crate) fn output(&self, unit: &str, output: &UnitOutput) -> Option<&Finding> {
         let rejected = self.outputs.get(unit)?;
-        [ServerLines::Ignored, ServerLines::Included].into_iter().find_map(|lines| rejected.get(&output.digest(lines)))
+        [ServerLines::Ignored, ServerLines::Included]
+            .into_iter()
+            .find_map(|lines| rejected.get(&output.digest(lines)))
     }
 
     pub(crate) fn contains_any(&self, claims: &Claims) -> bool {
         let mut certificates = claims.crt_list_entries.iter();
-        claims.files.iter().any(|file| self.file(&file.path, file.digest).is_some())
-            || claims.map_entries.iter().any(|claim| self.entry(&claim.map, &claim.key, &claim.value).is_some())
-            || certificates.any(|claim| self.entry(&claim.list, claim.certificate.as_str(), &claim.options).is_some())
+        claims
+            .files
+            .iter()
+            .any(|file| self.file(&file.path, file.digest).is_some())
+            || claims
+                .map_entries
+                .iter()
+                .any(|claim| self.entry(&claim.map, &claim.key, &claim.value).is_some())
+            || certificates.any(|claim| {
+                self.entry(&claim.list, claim.certificate.as_str(), &claim.options)
+                    .is_some()
+            })
     }
 }

@@ -29,7 +29,10 @@ impl Readers {
         values: impl Iterator<Item = &'a ValueRead>,
     ) -> Option<Vec<u32>> {
         let mut hashes: Vec<u32> = values.map(hash).collect();
-        for (resource, keys) in changes.by_resource().filter(|(resource, _)| self.resources.contains(*resource)) {
+        for (resource, keys) in changes
+            .by_resource()
+            .filter(|(resource, _)| self.resources.contains(*resource))
+        {
             hashes.push(hash_of_keys(resource, &[]));
             for key in keys? {
                 // A fetch may use a prefix of the key.
@@ -38,7 +41,9 @@ impl Readers {
         }
         hashes.sort_unstable();
         hashes.dedup();
-        let entries = hashes.into_iter().flat_map(|hash| self.entries.range((hash, 0)..=(hash, u32::MAX)));
+        let entries = hashes
+            .into_iter()
+            .flat_map(|hash| self.entries.range((hash, 0)..=(hash, u32::MAX)));
         Some(entries.map(|(_, slot)| *slot).collect())
     }
 

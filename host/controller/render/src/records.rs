@@ -152,7 +152,14 @@ impl Records {
         }
         self.binds.extend_from_slice(&other.binds);
         self.emissions.extend_from_slice(&other.emissions);
-        self.maps.extend(other.maps.iter().filter(|map| !self.maps.contains(map)).cloned().collect::<Vec<_>>());
+        self.maps.extend(
+            other
+                .maps
+                .iter()
+                .filter(|map| !self.maps.contains(map))
+                .cloned()
+                .collect::<Vec<_>>(),
+        );
         self.map_entries.extend_from_slice(&other.map_entries);
         let lists = other.crt_lists.iter().filter(|list| !self.crt_lists.contains(list));
         self.crt_lists.extend(lists.cloned().collect::<Vec<_>>());
@@ -183,7 +190,17 @@ impl Records {
     pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
         let [emissions, rest @ ..] = checkpoint.0;
         self.emissions.truncate(emissions);
-        let [profiles, backends, binds, maps, map_entries, crt_lists, crt_list_entries, files, optional] = rest;
+        let [
+            profiles,
+            backends,
+            binds,
+            maps,
+            map_entries,
+            crt_lists,
+            crt_list_entries,
+            files,
+            optional,
+        ] = rest;
         self.profiles.truncate(profiles);
         self.backends.truncate(backends);
         self.binds.truncate(binds);
@@ -201,13 +218,21 @@ impl Records {
     }
 
     pub(crate) fn add_profile(&mut self, section: &Arc<ProfileSection>) {
-        if !self.profiles.iter().any(|existing| existing.record.name == section.record.name) {
+        if !self
+            .profiles
+            .iter()
+            .any(|existing| existing.record.name == section.record.name)
+        {
             self.profiles.push(Arc::clone(section));
         }
     }
 
     pub(crate) fn add_backend(&mut self, section: &Arc<BackendSection>) -> Result<(), Cause> {
-        match self.backends.iter().find(|existing| existing.record.name == section.record.name) {
+        match self
+            .backends
+            .iter()
+            .find(|existing| existing.record.name == section.record.name)
+        {
             Some(existing) if existing.digest == section.digest => Ok(()),
             Some(_) => Err(declared_twice("backend", &section.record.name)),
             None => {
@@ -233,7 +258,10 @@ impl Records {
 }
 
 fn declared_twice(description: &str, name: &str) -> Cause {
-    Cause::data(FindingCode::InvalidValue, format!("{description} `{name}` is declared twice with different content"))
+    Cause::data(
+        FindingCode::InvalidValue,
+        format!("{description} `{name}` is declared twice with different content"),
+    )
 }
 
 // === impl Precedence ===
@@ -278,7 +306,11 @@ impl UnitOutput {
             conditional_findings: shrunk(records.conditional_findings),
         };
         Self {
-            text: if text.trim().is_empty() { strings::shared(&text) } else { text.into() },
+            text: if text.trim().is_empty() {
+                strings::shared(&text)
+            } else {
+                text.into()
+            },
             origin,
             precedence,
             profiles: shared(records.profiles),
@@ -286,8 +318,16 @@ impl UnitOutput {
             binds: shared(records.binds),
             emissions: shared(records.emissions),
             fallback: shared(records.fallback),
-            claims: if claims == **NO_CLAIMS { Arc::clone(&NO_CLAIMS) } else { Arc::new(claims) },
-            findings: if records.findings.is_empty() { Arc::clone(&NO_FINDINGS) } else { Arc::new(records.findings) },
+            claims: if claims == **NO_CLAIMS {
+                Arc::clone(&NO_CLAIMS)
+            } else {
+                Arc::new(claims)
+            },
+            findings: if records.findings.is_empty() {
+                Arc::clone(&NO_FINDINGS)
+            } else {
+                Arc::new(records.findings)
+            },
             declared: records.declared.shared(),
             failed: false,
         }
@@ -312,11 +352,21 @@ impl UnitOutput {
     ) -> Self {
         // Share the empty parts, so that assembly sees a unit that stays excluded as unchanged.
         static EMPTY: LazyLock<UnitOutput> = LazyLock::new(|| {
-            let origin = Arc::new(Origin { template: "".into(), unit: None, object: None });
+            let origin = Arc::new(Origin {
+                template: "".into(),
+                unit: None,
+                object: None,
+            });
             UnitOutput::finish(String::new(), origin, Precedence::default(), Records::default())
         });
         let declared = Some(Declared::for_skipped_unit(declared, &finding));
-        Self { origin, precedence, declared, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
+        Self {
+            origin,
+            precedence,
+            declared,
+            findings: Arc::new(vec![finding]),
+            ..EMPTY.clone()
+        }
     }
 
     /// Returns this output with `fallback` as its only map entries.
@@ -324,17 +374,34 @@ impl UnitOutput {
         if fallback.is_empty() {
             return self;
         }
-        Self { claims: Arc::new(Claims { map_entries: fallback.to_vec(), ..Claims::default() }), ..self }
+        Self {
+            claims: Arc::new(Claims {
+                map_entries: fallback.to_vec(),
+                ..Claims::default()
+            }),
+            ..self
+        }
     }
 
     /// Returns this output with the fallback entries for the keys that it does not claim itself.
     pub(crate) fn with_fallback(&self) -> Self {
-        let own: HashSet<_> = self.claims.map_entries.iter().map(|claim| (&claim.map, &claim.key)).collect();
-        let mut claims = Claims::clone(&self.claims);
-        claims
+        let own: HashSet<_> = self
+            .claims
             .map_entries
-            .extend(self.fallback.iter().filter(|entry| !own.contains(&(&entry.map, &entry.key))).cloned());
-        Self { claims: Arc::new(claims), ..self.clone() }
+            .iter()
+            .map(|claim| (&claim.map, &claim.key))
+            .collect();
+        let mut claims = Claims::clone(&self.claims);
+        claims.map_entries.extend(
+            self.fallback
+                .iter()
+                .filter(|entry| !own.contains(&(&entry.map, &entry.key)))
+                .cloned(),
+        );
+        Self {
+            claims: Arc::new(claims),
+            ..self.clone()
+        }
     }
 
     /// Hashes everything that the unit contributes to haproxy.cfg, and the files that those lines may load.
@@ -342,10 +409,15 @@ impl UnitOutput {
         let mut framer = Framer::default();
         framer.field(&*self.text);
         for profile in self.profiles.iter() {
-            framer.field(&*profile.text).field(profile.purpose.as_deref().unwrap_or_default());
+            framer
+                .field(&*profile.text)
+                .field(profile.purpose.as_deref().unwrap_or_default());
         }
         for backend in self.backends.iter() {
-            framer.field(&*backend.record.name).field(&*backend.record.profile).field(&*backend.record.body);
+            framer
+                .field(&*backend.record.name)
+                .field(&*backend.record.profile)
+                .field(&*backend.record.body);
             if servers == ServerLines::Included {
                 framer.field(backend.digest.as_bytes());
             }
@@ -373,7 +445,12 @@ impl UnitOutput {
             self.backends = Arc::clone(&earlier.backends);
         } else {
             let kept = |section: &Arc<BackendSection>| {
-                earlier.backends.iter().find(|old| ***old == **section).unwrap_or(section).clone()
+                earlier
+                    .backends
+                    .iter()
+                    .find(|old| ***old == **section)
+                    .unwrap_or(section)
+                    .clone()
             };
             self.backends = self.backends.iter().map(kept).collect();
         }

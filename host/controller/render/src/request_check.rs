@@ -16,12 +16,25 @@ pub(crate) const DECLARE: &str = "declare_request_check";
 pub(crate) fn register(env: &mut Environment<'static>, checks: Option<Arc<dyn RequestChecks>>) {
     let granting = checks.clone();
     env.add_function("request_plugin_secrets", move |plugin: &str| {
-        Value::from(granting.as_ref().map(|checks| checks.granted_secrets(plugin)).unwrap_or_default())
+        Value::from(
+            granting
+                .as_ref()
+                .map(|checks| checks.granted_secrets(plugin))
+                .unwrap_or_default(),
+        )
     });
-    let features = checks.as_ref().map(|checks| checks.plugin_features()).unwrap_or_default();
+    let features = checks
+        .as_ref()
+        .map(|checks| checks.plugin_features())
+        .unwrap_or_default();
     env.add_function("request_plugin_features", move || Value::from(features.clone()));
     env.add_function(DECLARE, move |check: &Value| {
-        declare_check(checks.as_deref().ok_or_else(|| Cause::usage("request checks are not available"))?, check)
+        declare_check(
+            checks
+                .as_deref()
+                .ok_or_else(|| Cause::usage("request checks are not available"))?,
+            check,
+        )
     });
 }
 
@@ -29,7 +42,13 @@ pub(crate) fn register(env: &mut Environment<'static>, checks: Option<Arc<dyn Re
 fn declare_check(checks: &dyn RequestChecks, check: &Value) -> Result<Value, Error> {
     let description = serde_json::to_value(check).map_err(|error| error.to_string());
     match description.and_then(|description| checks.declare(description)) {
-        Ok(DeclaredCheck { id, body_bytes, accepts_partial_body, sees_responses, file }) => {
+        Ok(DeclaredCheck {
+            id,
+            body_bytes,
+            accepts_partial_body,
+            sees_responses,
+            file,
+        }) => {
             declare(&file)?;
             Ok(
                 context! { id => safe(id), reads_body => body_bytes > 0, body_bytes, accepts_partial_body, sees_responses },

@@ -69,8 +69,15 @@ impl Object for Resource {
                 if !args.is_empty() {
                     return Err(Cause::usage(format!("`resources.{resource}.list()` takes no argument")).into());
                 }
-                let snapshot = with(|session| session.read(Read::List { resource: Arc::clone(&resource) }))?;
-                snapshot.objects(&resource).map(Selected::value).map_err(|error| system(&error))
+                let snapshot = with(|session| {
+                    session.read(Read::List {
+                        resource: Arc::clone(&resource),
+                    })
+                })?;
+                snapshot
+                    .objects(&resource)
+                    .map(Selected::value)
+                    .map_err(|error| system(&error))
             }
             // Equivalent to `list() | selectattr(path, "in", values)`, but avoids an engine value per path segment.
             "select" => {
@@ -90,17 +97,27 @@ impl Object for Resource {
                 })?;
                 let wanted: Vec<Value> = wanted.try_iter()?.collect();
                 let selection = with(|session| {
-                    let snapshot = session.read(Read::List { resource: Arc::clone(&resource) });
+                    let snapshot = session.read(Read::List {
+                        resource: Arc::clone(&resource),
+                    });
                     session.memo.select(&snapshot, &resource, &path, &wanted, &presence)
                 })?;
-                selection.map(|selection| Selected::value(selection.objects().clone())).map_err(|error| system(&error))
+                selection
+                    .map(|selection| Selected::value(selection.objects().clone()))
+                    .map_err(|error| system(&error))
             }
             "fetch" | "get_single" => {
                 let keys = keys(&resource, method, args)?;
-                let read = Read::Fetch { resource: Arc::clone(&resource), keys: keys.clone() };
+                let read = Read::Fetch {
+                    resource: Arc::clone(&resource),
+                    keys: keys.clone(),
+                };
                 let snapshot = with(|session| session.read(read))?;
                 if method == "fetch" {
-                    snapshot.fetch(&resource, &keys).map(|objects| values(&objects)).map_err(|error| system(&error))
+                    snapshot
+                        .fetch(&resource, &keys)
+                        .map(|objects| values(&objects))
+                        .map_err(|error| system(&error))
                 } else {
                     let single = snapshot.get_single(&resource, &keys).map_err(|error| system(&error))?;
                     Ok(single.map_or_else(|| Value::from(()), |object| object.as_value()))
@@ -115,7 +132,10 @@ impl Object for Resource {
 
 impl Selected {
     fn value(objects: Objects) -> Value {
-        Value::from_object(Self { objects, by_index: OnceLock::new() })
+        Value::from_object(Self {
+            objects,
+            by_index: OnceLock::new(),
+        })
     }
 
     fn values(&self) -> impl Iterator<Item = Value> {
@@ -130,7 +150,10 @@ impl Object for Selected {
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let index = key.as_usize()?;
-        self.by_index.get_or_init(|| self.values().collect()).get(index).cloned()
+        self.by_index
+            .get_or_init(|| self.values().collect())
+            .get(index)
+            .cloned()
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
@@ -156,10 +179,16 @@ fn field_names(path: &Value) -> Option<Vec<Arc<str>>> {
 fn presence(options: &Kwargs) -> Result<Vec<Presence>, Error> {
     let mut conditions = Vec::new();
     for name in ["set", "unset"] {
-        let Some(path) = options.get::<Option<Value>>(name)?.filter(|path| !path.is_none()) else { continue };
+        let Some(path) = options.get::<Option<Value>>(name)?.filter(|path| !path.is_none()) else {
+            continue;
+        };
         let path = field_names(&path)
             .ok_or_else(|| Cause::usage(format!("`{name}` must be a path like `spec.type`, or a list of names")))?;
-        conditions.push(if name == "set" { Presence::Set(path) } else { Presence::Unset(path) });
+        conditions.push(if name == "set" {
+            Presence::Set(path)
+        } else {
+            Presence::Unset(path)
+        });
     }
     options.assert_all_used()?;
     Ok(conditions)
@@ -174,7 +203,10 @@ fn keys(resource: &str, method: &str, args: &[Value]) -> Result<Box<[Arc<str>]>,
                 .ok_or_else(|| {
                     Cause::data(
                         FindingCode::InvalidValue,
-                        format!("a key in `resources.{resource}.{method}(…)` must be a string, not {}", arg.kind()),
+                        format!(
+                            "a key in `resources.{resource}.{method}(…)` must be a string, not {}",
+                            arg.kind()
+                        ),
                     )
                     .into()
                 })
@@ -212,11 +244,15 @@ impl Object for Haproxy {
     }
 
     fn call_method(self: &Arc<Self>, _: &mut State, method: &str, args: &[Value]) -> Result<Value, Error> {
-        let number = |index: usize| args.get(index).and_then(Value::as_i64).and_then(|n| u16::try_from(n).ok());
+        let number = |index: usize| {
+            args.get(index)
+                .and_then(Value::as_i64)
+                .and_then(|n| u16::try_from(n).ok())
+        };
         match (method, number(0), number(1)) {
-            ("at_least", Some(major), Some(minor)) => {
-                Ok(Value::from(with(|session| session.inputs.haproxy)? >= MinorVersion::new(major, minor)))
-            }
+            ("at_least", Some(major), Some(minor)) => Ok(Value::from(
+                with(|session| session.inputs.haproxy)? >= MinorVersion::new(major, minor),
+            )),
             _ => Err(Cause::usage("`haproxy` supports only `version` and `at_least(major, minor)`").into()),
         }
     }

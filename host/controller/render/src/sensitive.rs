@@ -39,7 +39,11 @@ pub(crate) struct SensitivePaths {
 
 impl Declared {
     pub(crate) fn new(set: &TemplateSet, names: &Names) -> Self {
-        let maps = set.maps.iter().filter(|(_, map)| map.sensitive).map(|(name, map)| ("maps", name, &map.template));
+        let maps = set
+            .maps
+            .iter()
+            .filter(|(_, map)| map.sensitive)
+            .map(|(name, map)| ("maps", name, &map.template));
         let files = set.files.iter().filter(|(_, file)| file.sensitive);
         let mut paths = BTreeSet::new();
         let mut templates = BTreeSet::new();
@@ -51,16 +55,29 @@ impl Declared {
             let mut words = template.source.split(|c: char| !c.is_ascii_alphabetic() && c != '_');
             words.any(|word| word == "sensitive" || word == request_check::DECLARE)
         });
-        Self { known: SensitivePaths { paths: Arc::new(paths), templates: Arc::new(templates) }, has_calls }
+        Self {
+            known: SensitivePaths {
+                paths: Arc::new(paths),
+                templates: Arc::new(templates),
+            },
+            has_calls,
+        }
     }
 
     /// Makes the errors of `map_entry` name their map, so that they can be masked once all declarations are known.
     pub(crate) fn register(&self, env: &mut Environment<'static>) {
-        let found = env.globals().find(|(name, _)| *name == "map_entry").map(|(_, function)| function);
-        let Some(map_entry) = found.filter(|_| self.has_calls || !self.known.paths.is_empty()) else { return };
+        let found = env
+            .globals()
+            .find(|(name, _)| *name == "map_entry")
+            .map(|(_, function)| function);
+        let Some(map_entry) = found.filter(|_| self.has_calls || !self.known.paths.is_empty()) else {
+            return;
+        };
         env.add_function("map_entry", move |state: &mut State, arguments: Rest<ValueOrKwargs>| {
             let arguments = arguments.into_values();
-            map_entry.call(state, &arguments).map_err(|error| name_map(error, arguments.first()))
+            map_entry
+                .call(state, &arguments)
+                .map_err(|error| name_map(error, arguments.first()))
         });
     }
 
@@ -69,8 +86,16 @@ impl Declared {
         let mut all = self.known.clone();
         if self.has_calls {
             let claims = || outcome.units.iter().map(|unit| &*unit.claims);
-            let maps = outcome.records.maps.iter().chain(claims().flat_map(|claims| &claims.maps));
-            let files = outcome.records.files.iter().chain(claims().flat_map(|claims| &claims.files));
+            let maps = outcome
+                .records
+                .maps
+                .iter()
+                .chain(claims().flat_map(|claims| &claims.maps));
+            let files = outcome
+                .records
+                .files
+                .iter()
+                .chain(claims().flat_map(|claims| &claims.files));
             let paths = Arc::make_mut(&mut all.paths);
             paths.extend(maps.filter(|map| map.sensitive).map(|map| map.path.clone()));
             paths.extend(files.filter(|file| file.sensitive).map(|file| file.path.clone()));
@@ -108,7 +133,10 @@ impl SensitivePaths {
     pub(crate) fn mask(&self, findings: &mut [Finding]) {
         for finding in findings.iter_mut().filter(|_| !self.paths.is_empty()) {
             let is_in_template = matches!(finding.code, FindingCode::UnsafeValue | FindingCode::InvalidValue)
-                && finding.location.as_ref().is_some_and(|location| self.templates.contains(&location.file));
+                && finding
+                    .location
+                    .as_ref()
+                    .is_some_and(|location| self.templates.contains(&location.file));
             if is_in_template || mentioned_paths(finding).any(|path| self.paths.contains(path)) {
                 mask(&mut finding.message);
             }
@@ -119,7 +147,10 @@ impl SensitivePaths {
 /// Returns the location's file and the words of the message. A path in backticks is the subject, not the place of a
 /// quoted value.
 fn mentioned_paths(finding: &Finding) -> impl Iterator<Item = &str> {
-    let words = finding.message.split(' ').map(|word| word.trim_end_matches([')', ':', ';', ',']));
+    let words = finding
+        .message
+        .split(' ')
+        .map(|word| word.trim_end_matches([')', ':', ';', ',']));
     finding.location.iter().map(|location| &*location.file).chain(words)
 }
 
@@ -134,10 +165,20 @@ fn mask(message: &mut String) {
 
 fn name_map(error: Error, name: Option<&Value>) -> Error {
     let map = name.and_then(|name| path("maps", name.as_str()?).ok());
-    let cause = failure::cause(&error).filter(|_| !failure::is_quarantine(&error)).cloned();
-    let (Some(map), Some(mut cause)) = (map, cause) else { return error };
+    let cause = failure::cause(&error)
+        .filter(|_| !failure::is_quarantine(&error))
+        .cloned();
+    let (Some(map), Some(mut cause)) = (map, cause) else {
+        return error;
+    };
     // The error discards the unit's own declaration, which may be the only one.
-    let is_own = with(|session| session.records().maps.iter().any(|own| own.sensitive && own.path == map));
+    let is_own = with(|session| {
+        session
+            .records()
+            .maps
+            .iter()
+            .any(|own| own.sensitive && own.path == map)
+    });
     if is_own.unwrap_or(true) {
         mask(&mut cause.message);
     }

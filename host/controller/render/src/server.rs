@@ -40,7 +40,9 @@ pub(crate) fn server(state: &State, name: &str, address: &str, port: &Value, kwa
     let declaration = Declaration::new(name, address, port, &kwargs)?;
     try_with(|session| {
         let writer = session.names.current(state);
-        let Some(open) = session.frame().backend.as_mut() else { return declaration.line().map(safe) };
+        let Some(open) = session.frame().backend.as_mut() else {
+            return declaration.line().map(safe);
+        };
         open.server_writer = writer;
         declaration.add_to(open).map(|()| safe(""))
     })
@@ -63,7 +65,10 @@ fn parse_options(options: &str) -> Result<Vec<Keyword>, Cause> {
         if !blocks::is_keyword(name) {
             return Err(invalid(format!("{} is not a server keyword", sink::quoted(name))).hint("correct the options"));
         }
-        if value.as_deref().is_some_and(|value| value.contains("${") || value.contains('\\')) {
+        if value
+            .as_deref()
+            .is_some_and(|value| value.contains("${") || value.contains('\\'))
+        {
             let message = format!("the value of `{name}` has a variable or an escape sequence");
             return Err(invalid(message).hint("set this keyword in a `default-server` line"));
         }
@@ -76,13 +81,18 @@ fn host_name(name: &str) -> Result<(), Cause> {
         !label.is_empty()
             && label.len() <= 63
             && !label.starts_with('-')
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
+            && label
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
     };
     let trimmed = name.strip_suffix('.').unwrap_or(name);
     if name.len() <= 253 && trimmed.split('.').all(label) {
         return Ok(());
     }
-    Err(Cause::unsafe_value(format!("{} is neither an address nor a host name", sink::quoted(name))))
+    Err(Cause::unsafe_value(format!(
+        "{} is neither an address nor a host name",
+        sink::quoted(name)
+    )))
 }
 
 // === impl Declaration ===
@@ -116,13 +126,32 @@ impl Declaration {
             return Err(cause.hint("use a weight from 0 to 256").into());
         }
         let port = blocks::port_number(port)?;
-        let record = ServerRecord { name: name.into(), address, port, weight: weight.unwrap_or(1), disabled, keywords };
-        Ok(Self { record, has_weight: weight.is_some(), on_conflict, resolvers })
+        let record = ServerRecord {
+            name: name.into(),
+            address,
+            port,
+            weight: weight.unwrap_or(1),
+            disabled,
+            keywords,
+        };
+        Ok(Self {
+            record,
+            has_weight: weight.is_some(),
+            on_conflict,
+            resolvers,
+        })
     }
 
     /// Returns the marked line for a written section. It has only what the call gives, and inherits the rest.
     fn line(self) -> Result<String, Cause> {
-        let ServerRecord { name, address, port, weight, disabled, keywords } = self.record;
+        let ServerRecord {
+            name,
+            address,
+            port,
+            weight,
+            disabled,
+            keywords,
+        } = self.record;
         let mark = match self.on_conflict {
             NameConflict::Fail => SERVER_MARK,
             NameConflict::Merge => POD_MARK,
@@ -134,15 +163,25 @@ impl Declaration {
             disabled.then(|| Keyword::flag("disabled")),
             self.resolvers.map(|name| Keyword::with("resolvers", &name)),
         ];
-        blocks::write_keywords(&mut line, &fields.into_iter().flatten().chain(keywords).collect::<Vec<_>>())?;
+        blocks::write_keywords(
+            &mut line,
+            &fields.into_iter().flatten().chain(keywords).collect::<Vec<_>>(),
+        )?;
         Ok(line)
     }
 
     fn add_to(self, open: &mut OpenBackend) -> Result<(), Cause> {
-        let Self { mut record, on_conflict, resolvers, .. } = self;
+        let Self {
+            mut record,
+            on_conflict,
+            resolvers,
+            ..
+        } = self;
         if matches!(record.address, ServerAddress::Host(_)) {
             // A name that does not resolve must not delay HAProxy's start.
-            record.keywords.push(Keyword::with("resolvers", resolvers.as_deref().unwrap_or("haptic")));
+            record
+                .keywords
+                .push(Keyword::with("resolvers", resolvers.as_deref().unwrap_or("haptic")));
             record.keywords.push(Keyword::with("init-addr", "none"));
         }
         record.keywords.shrink_to_fit();
@@ -161,7 +200,10 @@ impl Declaration {
                 }
             }
             Some(ServerRecord { name, address, .. }) => {
-                let message = format!("server `{name}` is declared twice, for {address} and {}", record.address);
+                let message = format!(
+                    "server `{name}` is declared twice, for {address} and {}",
+                    record.address
+                );
                 return Err(Cause::data(FindingCode::InvalidValue, message));
             }
             None => open.servers.push(record),

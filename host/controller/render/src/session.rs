@@ -96,24 +96,35 @@ pub(crate) struct SessionOutput {
 pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
     let first = run_once(compiled, inputs, memo).or_else(|error| {
         // An outdated assumption may be the cause. A cold render has none.
-        if std::mem::take(&mut memo.values.assumed).is_empty() { Err(error) } else { run_once(compiled, inputs, memo) }
+        if std::mem::take(&mut memo.values.assumed).is_empty() {
+            Err(error)
+        } else {
+            run_once(compiled, inputs, memo)
+        }
     })?;
     if memo.values.correct_assumptions().is_none() {
         return Ok(first);
     }
     drop(first);
     let second = run_once(compiled, inputs, memo)?;
-    let Some(collection) = memo.values.correct_assumptions() else { return Ok(second) };
+    let Some(collection) = memo.values.correct_assumptions() else {
+        return Ok(second);
+    };
     let message = format!("whether anything emits into collection `{collection}` depends on `emitted_anywhere`");
     let finding =
         Finding::error(FindingCode::TemplateFailed, message).hint("emit regardless of that function's result");
-    Err(RenderError { findings: vec![finding] })
+    Err(RenderError {
+        findings: vec![finding],
+    })
 }
 
 fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
     let mut taken = std::mem::take(memo);
     taken.begin(compiled.id, inputs);
-    let records = Records { emissions: taken.values.assumed.clone(), ..Records::default() };
+    let records = Records {
+        emissions: taken.values.assumed.clone(),
+        ..Records::default()
+    };
     let earlier = std::mem::take(&mut taken.top_level_lists).into();
     let session = Session {
         inputs: inputs.clone(),
@@ -126,27 +137,44 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
         translator: compiled.filters.translator(),
         filter_cache: FilterCache::default(),
         open_snippets: Vec::new(),
-        frames: vec![Frame { records, earlier, ..Frame::default() }],
+        frames: vec![Frame {
+            records,
+            earlier,
+            ..Frame::default()
+        }],
     };
     CURRENT.with_borrow_mut(|current| *current = Some(session));
     let rendered = render_templates(compiled);
-    let session = CURRENT.with_borrow_mut(Option::take).expect("the session was set above");
+    let session = CURRENT
+        .with_borrow_mut(Option::take)
+        .expect("the session was set above");
     *memo = session.memo;
     let (core, files) = rendered.inspect_err(|_| memo.invalidate())?;
-    let bottom = session.frames.into_iter().next().expect("the bottom frame is never popped");
+    let bottom = session
+        .frames
+        .into_iter()
+        .next()
+        .expect("the bottom frame is never popped");
     for id in memo.values.ids() {
         memo.settle(id, bottom.records.emissions.iter());
     }
     memo.top_level_lists = bottom.lists;
     memo.end(inputs, session.units.len());
-    Ok(SessionOutput { core, files, records: bottom.records, units: session.units })
+    Ok(SessionOutput {
+        core,
+        files,
+        records: bottom.records,
+        units: session.units,
+    })
 }
 
 type Texts = (String, Vec<(FileSource, String)>);
 
 fn render_templates(compiled: &Compiled) -> Result<Texts, RenderError> {
     let render = |name: &str| compiled.env.get_template(name).and_then(|template| template.render(()));
-    let failed = |error| RenderError { findings: vec![failure::finding(&compiled.names, &error, None)] };
+    let failed = |error| RenderError {
+        findings: vec![failure::finding(&compiled.names, &error, None)],
+    };
     let core = render(&compiled.main).map_err(failed)?;
     let mut files = Vec::new();
     for source in &compiled.files {
@@ -159,7 +187,9 @@ fn render_templates(compiled: &Compiled) -> Result<Texts, RenderError> {
             let finding = Finding::error(FindingCode::TemplateFailed, "`server` cannot write into this file")
                 .at(compiled.names.display(&source.template), 0, 0)
                 .hint("call it in a section of haproxy.cfg, or inside `{% call backend(…) %}`");
-            return Err(RenderError { findings: vec![finding] });
+            return Err(RenderError {
+                findings: vec![finding],
+            });
         }
         if text.contains(BACKEND_MARK) {
             text = text.split(BACKEND_MARK).step_by(2).collect();
@@ -230,7 +260,9 @@ impl Session {
         &mut self,
         lookup: impl FnOnce(&Quarantined) -> Option<&Finding>,
     ) -> Result<(), Cause> {
-        let Some(cause) = lookup(&self.inputs.quarantined).map(Cause::quarantined) else { return Ok(()) };
+        let Some(cause) = lookup(&self.inputs.quarantined).map(Cause::quarantined) else {
+            return Ok(());
+        };
         self.frame().depends_on_quarantine = true;
         Err(cause)
     }
@@ -279,11 +311,20 @@ impl Session {
 
 impl Frame {
     pub(crate) fn for_unit(object: Option<ObjectRef>) -> Self {
-        Self { object, is_unit: true, max_reads: usize::MAX, ..Self::default() }
+        Self {
+            object,
+            is_unit: true,
+            max_reads: usize::MAX,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn for_snippet(earlier: Vec<UnitList>) -> Self {
-        Self { max_reads: MAX_SNIPPET_READS, earlier: earlier.into(), ..Self::default() }
+        Self {
+            max_reads: MAX_SNIPPET_READS,
+            earlier: earlier.into(),
+            ..Self::default()
+        }
     }
 }
 
@@ -311,7 +352,10 @@ impl Reads {
 /// Returns true for the limits that one object's data can make a working plugin exceed.
 fn depends_on_input(failure: &PluginFailureKind) -> bool {
     use PluginFailureKind::{InputLimit, MemoryLimit, OutputLimit, StackLimit, Timeout};
-    matches!(failure, Timeout { .. } | MemoryLimit { .. } | OutputLimit { .. } | InputLimit { .. } | StackLimit)
+    matches!(
+        failure,
+        Timeout { .. } | MemoryLimit { .. } | OutputLimit { .. } | InputLimit { .. } | StackLimit
+    )
 }
 
 /// Returns true if `error` fails the whole render and not only the current unit.

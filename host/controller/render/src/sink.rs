@@ -53,7 +53,10 @@ pub(crate) fn literal(value: &str) -> Result<String, String> {
     }
     reject_control(value)?;
     if value.starts_with('-') {
-        return Err(format!("{} starts with `-`, which HAProxy may read as a flag", quoted(value)));
+        return Err(format!(
+            "{} starts with `-`, which HAProxy may read as a flag",
+            quoted(value)
+        ));
     }
     if matches!(value, "{" | "}" | "||" | "or" | "!") {
         return Err(format!("{} is reserved in HAProxy's condition syntax", quoted(value)));
@@ -90,10 +93,16 @@ pub(crate) fn map_key(value: &str) -> Result<(), String> {
     }
     reject_control(value)?;
     if value.contains(char::is_whitespace) {
-        return Err(format!("{} contains whitespace, which is not allowed in a map key", quoted(value)));
+        return Err(format!(
+            "{} contains whitespace, which is not allowed in a map key",
+            quoted(value)
+        ));
     }
     if value.starts_with('#') {
-        return Err(format!("{} starts with `#`, which makes the map line a comment", quoted(value)));
+        return Err(format!(
+            "{} starts with `#`, which makes the map line a comment",
+            quoted(value)
+        ));
     }
     Ok(())
 }
@@ -114,7 +123,10 @@ pub(crate) fn map_value(value: &str) -> Result<(), String> {
 pub(crate) fn map_line(key: &str, value: &str, limit: usize) -> Result<(), String> {
     let length = key.len() + 1 + value.len();
     if length > limit {
-        return Err(format!("the map entry {} has {length} bytes, and HAProxy's limit is {limit}", quoted(key)));
+        return Err(format!(
+            "the map entry {} has {length} bytes, and HAProxy's limit is {limit}",
+            quoted(key)
+        ));
     }
     Ok(())
 }
@@ -192,7 +204,10 @@ pub(crate) fn crt_list_word(value: &str) -> Result<(), String> {
         return Err(format!("{} is not allowed in a crt-list line", quoted(value)));
     }
     if value.len() > MAX_CRT_LIST_WORD {
-        return Err(format!("the server name {} is longer than {MAX_CRT_LIST_WORD} bytes", quoted(value)));
+        return Err(format!(
+            "the server name {} is longer than {MAX_CRT_LIST_WORD} bytes",
+            quoted(value)
+        ));
     }
     Ok(())
 }
@@ -228,8 +243,15 @@ pub(crate) fn quoted(value: &str) -> String {
 }
 
 fn reject_control(value: &str) -> Result<(), String> {
-    match value.chars().find(|c| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}')) {
-        Some(c) => Err(format!("{} contains the control character U+{:04X}", quoted(value), u32::from(c))),
+    match value
+        .chars()
+        .find(|c| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'))
+    {
+        Some(c) => Err(format!(
+            "{} contains the control character U+{:04X}",
+            quoted(value),
+            u32::from(c)
+        )),
         None => Ok(()),
     }
 }

@@ -63,9 +63,10 @@ pub(crate) fn hook(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Valu
             Ok(session.is_outermost() && session.frame().open_parts == 0)
         })?;
         let rendered = match &variables {
-            Some(variables) => {
-                state.env().get_template(&snippet).and_then(|template| template.render(variables.clone()))
-            }
+            Some(variables) => state
+                .env()
+                .get_template(&snippet)
+                .and_then(|template| template.render(variables.clone())),
             None if outermost => render_cached(state, &snippet),
             None => render(state, &snippet),
         };
@@ -86,7 +87,10 @@ fn open(session: &mut Session, snippet: &Arc<str>) -> Result<(), Cause> {
         return Ok(());
     }
     let message = match open.iter().rposition(|name| name == snippet) {
-        Some(start) => format!("a snippet calls its own hook: {} → {snippet}", open[start..].join(" → ")),
+        Some(start) => format!(
+            "a snippet calls its own hook: {} → {snippet}",
+            open[start..].join(" → ")
+        ),
         None => format!("hooks are nested more than {MAX_DEPTH} deep"),
     };
     Err(Cause::usage(message).hint("move the snippet out of the hook that it calls, or remove the call"))
@@ -114,13 +118,27 @@ fn render_cached(state: &mut State, snippet: &Arc<str>) -> Result<String, Error>
         session.units.len()
     })?;
     let rendered = render(state, snippet);
-    let Frame { records, reads, values, lists, .. } = with(Session::pop)?;
+    let Frame {
+        records,
+        reads,
+        values,
+        lists,
+        ..
+    } = with(Session::pop)?;
     let text = rendered?;
     try_with(|session| {
         session.records().append(&records)?;
         let reads = reads.complete();
         let values = values.into_snippet(&session.memo.values);
-        let cached = SnippetResult { render: 0, reads, values, records, text: text.clone(), first, lists };
+        let cached = SnippetResult {
+            render: 0,
+            reads,
+            values,
+            records,
+            text: text.clone(),
+            first,
+            lists,
+        };
         session.memo.store_snippet(snippet, Box::new(cached));
         Ok(text)
     })
@@ -155,7 +173,9 @@ fn changed_units(state: &mut State, cached: &SnippetResult) -> Result<Option<Vec
         let touched = |list: &UnitList| Some(list.touched(session.memo.changes_for(list.id)?, &session.memo.values));
         let touched: Vec<_> = cached.lists.iter().map(touched).collect::<Option<_>>()?;
         let is_touched = touched.iter().any(|positions| !positions.is_empty());
-        session.begin_replay(&cached.values, &cached.records.emissions, is_touched).then_some(touched)
+        session
+            .begin_replay(&cached.values, &cached.records.emissions, is_touched)
+            .then_some(touched)
     })?;
     let Some(touched) = touched else { return Ok(None) };
     let changed = evaluate(state, cached, &touched);
@@ -178,7 +198,11 @@ fn evaluate(
                 return Ok(None);
             }
             if !Arc::ptr_eq(&unit, before) {
-                changed.push(ChangedUnit { list: index, position, unit });
+                changed.push(ChangedUnit {
+                    list: index,
+                    position,
+                    unit,
+                });
             }
         }
     }
@@ -194,7 +218,9 @@ fn renumbered(text: &str, from: usize, to: usize) -> String {
         renumbered.push_str(before);
         let (index, unit) = marked.split_once(MARK).expect("an index is followed by a marker");
         let index: usize = index.parse().expect("a marker is followed by an index");
-        let end = unit.find([MARK, MARK]).map_or(unit.len(), |end| end + 2 * MARK.len_utf8());
+        let end = unit
+            .find([MARK, MARK])
+            .map_or(unit.len(), |end| end + 2 * MARK.len_utf8());
         renumbered.push_str(&format!("{MARK}{}{MARK}{}", index - from + to, &unit[..end]));
         rest = &unit[end..];
     }

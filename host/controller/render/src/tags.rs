@@ -48,15 +48,25 @@ pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
             Some(b'#') => find(brace + 1, "#}").unwrap_or(source.len()),
             Some(b'{') => {
                 let (tokens, end) = tokens(source, brace + 1, b"}}");
-                tags.push(Tag { start: brace + 1, keyword: "", tokens });
+                tags.push(Tag {
+                    start: brace + 1,
+                    keyword: "",
+                    tokens,
+                });
                 end
             }
             Some(b'%') => {
                 let (mut tokens, end) = tokens(source, brace + 1, b"%}");
                 let keyword = if tokens.is_empty() { "" } else { tokens.remove(0).text };
-                tags.push(Tag { start: brace + 1, keyword, tokens });
+                tags.push(Tag {
+                    start: brace + 1,
+                    keyword,
+                    tokens,
+                });
                 if keyword == "raw" {
-                    END_OF_RAW.find_at(source, end).map_or(source.len(), |found| found.end())
+                    END_OF_RAW
+                        .find_at(source, end)
+                        .map_or(source.len(), |found| found.end())
                 } else {
                     end
                 }
@@ -83,8 +93,15 @@ fn tokens<'a>(source: &'a str, start: usize, close: &[u8]) -> (Vec<Token<'a>>, u
         let (kind, range) = match byte {
             b'"' | b'\'' => (TokenKind::String, offset + 1..closing_quote(bytes, offset)),
             _ if is_word(&byte) => {
-                let kind = if byte.is_ascii_digit() { TokenKind::Other } else { TokenKind::Name };
-                (kind, offset..offset + bytes[offset..].iter().take_while(|byte| is_word(byte)).count())
+                let kind = if byte.is_ascii_digit() {
+                    TokenKind::Other
+                } else {
+                    TokenKind::Name
+                };
+                (
+                    kind,
+                    offset..offset + bytes[offset..].iter().take_while(|byte| is_word(byte)).count(),
+                )
             }
             b'=' | b'!' | b'<' | b'>' if bytes.get(offset + 1) == Some(&b'=') => (TokenKind::Other, offset..offset + 2),
             _ => (TokenKind::Other, offset..offset + 1),
@@ -92,7 +109,13 @@ fn tokens<'a>(source: &'a str, start: usize, close: &[u8]) -> (Vec<Token<'a>>, u
         let token_start = offset;
         offset = (range.end + usize::from(kind == TokenKind::String)).min(source.len());
         if !byte.is_ascii_whitespace() {
-            tokens.push(Token { kind, text: &source[range], start: token_start, end: offset, depth });
+            tokens.push(Token {
+                kind,
+                text: &source[range],
+                start: token_start,
+                end: offset,
+                depth,
+            });
         }
         match byte {
             b'(' | b'[' | b'{' => depth += 1,
@@ -130,7 +153,10 @@ impl<'a> Tag<'a> {
 
     /// Returns the token at `index` if it is a string.
     pub(crate) fn string(&self, index: usize) -> Option<&'a str> {
-        self.tokens.get(index).filter(|token| token.kind == TokenKind::String).map(|token| token.text)
+        self.tokens
+            .get(index)
+            .filter(|token| token.kind == TokenKind::String)
+            .map(|token| token.text)
     }
 
     /// Returns the index of the first token with this code outside of brackets, or else the number of tokens.
@@ -147,7 +173,10 @@ mod tests {
     #[test]
     fn only_an_endraw_tag_ends_a_raw_block() {
         let source = "{% raw %} endraw {{ a }} {# {%- endraw +%} {% set b = 1 %} #}";
-        assert_eq!(tags(source).iter().map(|tag| tag.keyword).collect::<Vec<_>>(), ["raw", "set"]);
+        assert_eq!(
+            tags(source).iter().map(|tag| tag.keyword).collect::<Vec<_>>(),
+            ["raw", "set"]
+        );
     }
 
     #[test]

@@ -46,10 +46,15 @@ pub(crate) fn crt_list_entry(state: &State, list: &str, certificate: &str, kwarg
     }
     names.sort();
     names.dedup();
-    let (exclusions, sni): (Vec<Arc<str>>, _) =
-        names.into_iter().map(Arc::from).partition(|name: &Arc<str>| name.starts_with('!'));
+    let (exclusions, sni): (Vec<Arc<str>>, _) = names
+        .into_iter()
+        .map(Arc::from)
+        .partition(|name: &Arc<str>| name.starts_with('!'));
     if exclusions.len() > sink::MAX_CRT_LIST_EXCLUSIONS {
-        let message = format!("a crt-list entry may exclude at most {} names", sink::MAX_CRT_LIST_EXCLUSIONS);
+        let message = format!(
+            "a crt-list entry may exclude at most {} names",
+            sink::MAX_CRT_LIST_EXCLUSIONS
+        );
         return Err(Cause::unsafe_value(message).into());
     }
     try_with(|session| {
@@ -57,7 +62,15 @@ pub(crate) fn crt_list_entry(state: &State, list: &str, certificate: &str, kwarg
         let file = session.records().files.iter().find(|file| file.path == certificate);
         let algorithm = file.and_then(|file| certificates::key_algorithm(&file.content));
         let writer = session.names.current(state);
-        let claim = CrtListClaim { list, certificate, algorithm, options: options.into(), sni, exclusions, writer };
+        let claim = CrtListClaim {
+            list,
+            certificate,
+            algorithm,
+            options: options.into(),
+            sni,
+            exclusions,
+            writer,
+        };
         session.records().crt_list_entries.push(claim);
         Ok(())
     })?;
@@ -76,8 +89,11 @@ pub(crate) fn certificate_fingerprint(path: &str) -> Result<String, Error> {
 
 fn read_declared<T>(function: &str, path: &str, read: impl FnOnce(&[u8]) -> T) -> Result<T, Error> {
     try_with(|session| {
-        let file =
-            session.records().files.iter().find(|file| file.kind == FileKind::Cert && file.path.as_str() == path);
+        let file = session
+            .records()
+            .files
+            .iter()
+            .find(|file| file.kind == FileKind::Cert && file.path.as_str() == path);
         let file = file.ok_or_else(|| Cause::usage(format!("`{function}` takes the result of `certificate`")))?;
         Ok(read(&file.content))
     })
@@ -89,7 +105,9 @@ fn own_names(certificate: &FilePath) -> Result<Vec<String>, Error> {
     try_with(|session| {
         let in_unit = session.in_unit();
         let file = session.records().files.iter().find(|file| file.path == *certificate);
-        let Some(file) = file.filter(|_| in_unit) else { return Ok(Vec::new()) };
+        let Some(file) = file.filter(|_| in_unit) else {
+            return Ok(Vec::new());
+        };
         let names = certificates::dns_names(&file.content);
         if names.is_empty() {
             let message = format!("no host is given for {certificate}, and the certificate has no DNS name");
@@ -109,13 +127,16 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
     kwargs.assert_all_used()?;
     let path = path("ssl", name)?;
     // The line is part of the file, so that it is also stored for a restart.
-    let origin =
-        uid.map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::compute(uid.as_bytes()).short())).unwrap_or_default();
+    let origin = uid
+        .map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::compute(uid.as_bytes()).short()))
+        .unwrap_or_default();
     let checked =
         check_pair(&path, certificate, key).map(|pem| File::new(path.clone(), FileKind::Cert, origin.clone() + &pem));
     let file = try_with(|session| {
         let usable = checked.and_then(|file| {
-            session.check_quarantine(|quarantined| quarantined.file(&file.path, file.digest)).map(|()| file)
+            session
+                .check_quarantine(|quarantined| quarantined.file(&file.path, file.digest))
+                .map(|()| file)
         });
         let cause = match usable {
             Err(cause) if keep_last => cause,
@@ -146,7 +167,9 @@ pub(crate) fn or_previous(source: &FileSource, rendered: Result<String, Error>) 
     with(|session| {
         let digest = rendered.as_ref().ok().map(|text| Digest::compute(text.as_bytes()));
         let quarantined = &session.inputs.quarantined;
-        let Some(previous) = session.memo.history.certificate(path, quarantined) else { return rendered };
+        let Some(previous) = session.memo.history.certificate(path, quarantined) else {
+            return rendered;
+        };
         if Some(previous.digest) == digest {
             // HAProxy checks a render in the background, and may still reject this version.
             if session.memo.history.certificate_versions(path) > 1 {
@@ -190,12 +213,20 @@ pub(crate) fn crl_file(name: &str, pem: &str) -> Result<Value, Error> {
 /// Returns why `certificate` would reject the pair, or none. A value that is not a string counts as empty.
 pub(crate) fn certificate_error(certificate: &Value, key: &Value) -> Value {
     let [certificate, key] = [certificate, key].map(|pem| pem.as_str().unwrap_or_default());
-    Value::from(check_pair(&"the key pair", certificate, key).err().map(|cause| cause.message))
+    Value::from(
+        check_pair(&"the key pair", certificate, key)
+            .err()
+            .map(|cause| cause.message),
+    )
 }
 
 /// Returns why `ca_file` would reject the text, or none.
 pub(crate) fn ca_error(pem: &Value) -> Value {
-    Value::from(check_ca(&"the CA bundle", pem.as_str().unwrap_or_default()).err().map(|cause| cause.message))
+    Value::from(
+        check_ca(&"the CA bundle", pem.as_str().unwrap_or_default())
+            .err()
+            .map(|cause| cause.message),
+    )
 }
 
 fn check_ca(path: &dyn Display, pem: &str) -> Result<(), Cause> {

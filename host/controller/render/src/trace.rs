@@ -72,7 +72,10 @@ impl Tracer {
         for name in engine_names {
             let source = assignments::mark(names.template(&name).map_or("", |template| &*template.source));
             // The engine drops the newline, and treats the white space on the template's first line as before.
-            env.add_template_owned(name, format!("{{% do _trace_enter() %}}\n{source}{{{{ _trace_leave() }}}}"))?;
+            env.add_template_owned(
+                name,
+                format!("{{% do _trace_enter() %}}\n{source}{{{{ _trace_leave() }}}}"),
+            )?;
         }
         let tracer = self.clone();
         env.add_function("_trace_enter", move |state: &mut State| tracer.enter(state));
@@ -81,7 +84,10 @@ impl Tracer {
             tracer.0.lock().close();
             safe("")
         });
-        let found = env.globals().find(|(name, _)| *name == "try_part").map(|(_, function)| function);
+        let found = env
+            .globals()
+            .find(|(name, _)| *name == "try_part")
+            .map(|(_, function)| function);
         if let Some(try_part) = found {
             let tracer = self.clone();
             env.add_function("try_part", move |state: &mut State, arguments: Rest<ValueOrKwargs>| {
@@ -98,13 +104,27 @@ impl Tracer {
         let (template, object) = with(|session| (session.names.display(state.name()), session.frame().object.clone()))?;
         let Recording { spans, open } = &mut *self.0.lock();
         let zero = Duration::ZERO;
-        spans.push(Span { template, object, depth: open.len(), total: zero, own: zero, failed: false });
-        open.push(OpenSpan { index: spans.len() - 1, started: Instant::now(), nested: zero });
+        spans.push(Span {
+            template,
+            object,
+            depth: open.len(),
+            total: zero,
+            own: zero,
+            failed: false,
+        });
+        open.push(OpenSpan {
+            index: spans.len() - 1,
+            started: Instant::now(),
+            nested: zero,
+        });
         Ok(())
     }
 
     fn unwinder(&self) -> Unwinder {
-        Unwinder { tracer: self.clone(), depth: self.0.lock().open.len() }
+        Unwinder {
+            tracer: self.clone(),
+            depth: self.0.lock().open.len(),
+        }
     }
 }
 

@@ -22,8 +22,16 @@ use crate::{
 };
 
 /// The functions that a filter may call.
-const FUNCTIONS: [&str; 8] =
-    ["crt_list_entry", "emit", "fail", "map_entry", "on_failure", "resource", "status", "warn"];
+const FUNCTIONS: [&str; 8] = [
+    "crt_list_entry",
+    "emit",
+    "fail",
+    "map_entry",
+    "on_failure",
+    "resource",
+    "status",
+    "warn",
+];
 /// The number of times that one translation may call its filter.
 const MAX_ROUNDS: usize = 64;
 /// The number of translations that may be open at once.
@@ -64,7 +72,15 @@ fn run_filter(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> 
         state.consume_fuel((request.len() / METERED_BYTES_PER_FUEL) as u64)?;
         let value = str::from_utf8(&request).expect("JSON is UTF-8");
         let text = try_with(|session| {
-            session.call_filter(FilterCall { filter, value, positional: &[], named: &[] }, ArgumentForm::Verbatim)
+            session.call_filter(
+                FilterCall {
+                    filter,
+                    value,
+                    positional: &[],
+                    named: &[],
+                },
+                ArgumentForm::Verbatim,
+            )
         })?;
         let response: Response = serde_json::from_str(&text)
             .map_err(|error| Cause::usage(format!("filter `{filter}` returned no translation: {error}")))?;
@@ -85,7 +101,9 @@ fn run_filter(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> 
     }
     let message =
         format!("filter `{filter}` exceeds {MAX_ROUNDS} rounds of lookups, or {MAX_NESTING} nested translations");
-    Err(Cause::data(FindingCode::PluginFailed, message).hint("split the object, or fix the plugin").into())
+    Err(Cause::data(FindingCode::PluginFailed, message)
+        .hint("split the object, or fix the plugin")
+        .into())
 }
 
 fn make_calls(state: &mut State, calls: Vec<Call>) -> Result<(), Error> {
@@ -110,9 +128,21 @@ fn write_json(value: &Value, text: &mut Vec<u8>, depth: usize) -> Result<(), Err
     let start = text.len();
     let separate = |text: &mut Vec<u8>| text.extend((text.len() > start).then_some(b','));
     if value.kind() == ValueKind::Map {
-        for (name, field) in value.as_object().and_then(DynObject::try_iter_pairs).into_iter().flatten() {
+        for (name, field) in value
+            .as_object()
+            .and_then(DynObject::try_iter_pairs)
+            .into_iter()
+            .flatten()
+        {
             separate(text);
-            json_into(text, &if name.kind() == ValueKind::String { name } else { name.to_string().into() })?;
+            json_into(
+                text,
+                &if name.kind() == ValueKind::String {
+                    name
+                } else {
+                    name.to_string().into()
+                },
+            )?;
             text.push(b':');
             write_json(&field, text, depth + 1)?;
         }
@@ -129,13 +159,19 @@ fn write_json(value: &Value, text: &mut Vec<u8>, depth: usize) -> Result<(), Err
 impl Call {
     fn make(self, state: &mut State) -> Result<(), Error> {
         let Self(name, first, mut keywords) = self;
-        let function = FUNCTIONS.contains(&name.as_str()).then(|| state.lookup(&name)).flatten();
+        let function = FUNCTIONS
+            .contains(&name.as_str())
+            .then(|| state.lookup(&name))
+            .flatten();
         let function = function.ok_or_else(|| Cause::usage(format!("a translation cannot call `{name}`")))?;
 
         let mut arguments = match name.as_str() {
             "on_failure" if first.is_none() => Vec::new(),
             "on_failure" => {
-                let body = first.try_iter()?.map(|call| Call::from_call(&call)).collect::<Result<_, _>>()?;
+                let body = first
+                    .try_iter()?
+                    .map(|call| Call::from_call(&call))
+                    .collect::<Result<_, _>>()?;
                 return fallback::set_aside(|| make_calls(state, body));
             }
             "status" => vec![state.lookup("item").unwrap_or_default(), first],
@@ -150,7 +186,9 @@ impl Call {
 
     fn from_call(call: &Value) -> Result<Self, Error> {
         let keywords = call.get_item_by_index(2)?;
-        let pairs = keywords.try_iter()?.map(|name| Ok((name.to_string(), keywords.get_item(&name)?)));
+        let pairs = keywords
+            .try_iter()?
+            .map(|name| Ok((name.to_string(), keywords.get_item(&name)?)));
         Ok(Self(
             call.get_item_by_index(0)?.to_string(),
             call.get_item_by_index(1)?,

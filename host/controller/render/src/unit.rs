@@ -86,13 +86,20 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         return Ok(Arc::clone(unit));
     }
     if let Some(object) = &input.object {
-        [&object.namespace, &object.name].into_iter().for_each(strings::remember);
+        [&object.namespace, &object.name]
+            .into_iter()
+            .for_each(strings::remember);
     }
     let meter = with(|session| session.memo.meter.clone())?;
     if meter.as_ref().is_some_and(|meter| !meter.start(input.object.as_ref())) {
         return Err(Cause::system(FindingCode::TemplateFailed, "the render was interrupted").into());
     }
-    let mut attempts = Attempts { input, values: ValueUse::default(), reads: Vec::new(), depends_on_quarantine: false };
+    let mut attempts = Attempts {
+        input,
+        values: ValueUse::default(),
+        reads: Vec::new(),
+        depends_on_quarantine: false,
+    };
     let output = match attempts.render(state, &input.item, input.fingerprint)? {
         Ok(output) => output,
         Err(excluded) if on_failure == UnitFailure::KeepLast => attempts.keep_last(state, *excluded)?,
@@ -101,7 +108,12 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
     if let Some(meter) = meter {
         meter.finish(input.object.as_ref());
     }
-    let Attempts { reads, values, depends_on_quarantine, .. } = attempts;
+    let Attempts {
+        reads,
+        values,
+        depends_on_quarantine,
+        ..
+    } = attempts;
     with(|session| {
         if on_failure != UnitFailure::KeepLast {
             // The version that an earlier configuration left would never be updated.
@@ -109,10 +121,21 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         }
         let values = values.into_unit(&output, &mut session.memo.values);
         // Parts that equal the previous output keep their pointers.
-        let output = Arc::new(if let Some(earlier) = &cached { output.share_with(&earlier.output) } else { output });
+        let output = Arc::new(if let Some(earlier) = &cached {
+            output.share_with(&earlier.output)
+        } else {
+            output
+        });
         let item = input.item.clone();
         let fingerprint = input.fingerprint;
-        session.memo.remember(Unit { output, item, fingerprint, reads: reads.into(), values, depends_on_quarantine })
+        session.memo.remember(Unit {
+            output,
+            item,
+            fingerprint,
+            reads: reads.into(),
+            values,
+            depends_on_quarantine,
+        })
     })
 }
 
@@ -120,7 +143,11 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
 
 impl Unit {
     pub(crate) fn key(&self) -> &Arc<str> {
-        self.output.origin.unit.as_ref().expect("the origin of a unit has its key")
+        self.output
+            .origin
+            .unit
+            .as_ref()
+            .expect("the origin of a unit has its key")
     }
 
     pub(crate) fn access(&self) -> Option<AccessId> {
@@ -140,32 +167,57 @@ impl Attempts<'_> {
     ) -> Result<Result<UnitOutput, Box<UnitOutput>>, Error> {
         let input = self.input;
         let (rendered, frame) = self.run(state, &input.snippet, item)?;
-        let Frame { records, failed, fallback_snippet: snippet, .. } = frame;
+        let Frame {
+            records,
+            failed,
+            fallback_snippet: snippet,
+            ..
+        } = frame;
         let text = match rendered {
             Ok(text) => text,
             Err(error) => {
                 let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
                 let failed = !failure::is_quarantine(&error);
                 let declared = records.declared.shared();
-                let exclusion = Exclusion { finding, failed, declared, entries: records.fallback, snippet };
+                let exclusion = Exclusion {
+                    finding,
+                    failed,
+                    declared,
+                    entries: records.fallback,
+                    snippet,
+                };
                 return Ok(Err(Box::new(self.exclude(state, item, exclusion)?)));
             }
         };
         let precedence = Precedence::from_item(item, input.object.as_ref());
-        let output = UnitOutput { failed, ..UnitOutput::finish(text, input.origin(), precedence, records) };
+        let output = UnitOutput {
+            failed,
+            ..UnitOutput::finish(text, input.origin(), precedence, records)
+        };
         let rejection = with(|session| {
             let rejection = self.rejection(&session.inputs.quarantined, &output);
             if rejection.is_none() && session.unit_failure == UnitFailure::KeepLast {
-                let good = GoodItem { value: item.clone(), fingerprint };
+                let good = GoodItem {
+                    value: item.clone(),
+                    fingerprint,
+                };
                 session.memo.history.record_unit(&input.key, good, output.clone());
             }
             rejection
         })?;
-        let Some(finding) = rejection else { return Ok(Ok(output)) };
+        let Some(finding) = rejection else {
+            return Ok(Ok(output));
+        };
         self.depends_on_quarantine = true;
         let declared = output.declared;
         let entries = output.fallback.to_vec();
-        let exclusion = Exclusion { finding, failed: false, declared, entries, snippet };
+        let exclusion = Exclusion {
+            finding,
+            failed: false,
+            declared,
+            entries,
+            snippet,
+        };
         Ok(Err(Box::new(self.exclude(state, item, exclusion)?)))
     }
 
@@ -173,7 +225,10 @@ impl Attempts<'_> {
     fn run(&mut self, state: &State, snippet: &str, item: &Value) -> Result<(Result<String, Error>, Frame), Error> {
         with(|session| session.push(Frame::for_unit(self.input.object.clone())))?;
         let root = Value::from_object(UnitRoot { item: item.clone() });
-        let rendered = state.env().get_template(snippet).and_then(|template| template.render(root));
+        let rendered = state
+            .env()
+            .get_template(snippet)
+            .and_then(|template| template.render(root));
         let rendered = rendered.and_then(|text| match sink::config_lines(&text) {
             Ok(()) => Ok(text),
             Err(message) => Err(Cause::unsafe_value(message).into()),
@@ -197,7 +252,13 @@ impl Attempts<'_> {
     /// Returns the output of an excluded unit, with what its `on_failure` snippet declares. If that fails too, the
     /// entries of its own `on_failure` blocks hold.
     fn exclude(&mut self, state: &State, item: &Value, exclusion: Exclusion) -> Result<UnitOutput, Error> {
-        let Exclusion { finding, failed, mut declared, mut entries, snippet } = exclusion;
+        let Exclusion {
+            finding,
+            failed,
+            mut declared,
+            mut entries,
+            snippet,
+        } = exclusion;
         let mut findings = vec![finding.clone()];
         let mut emissions = Vec::new();
         if let Some(snippet) = snippet {
@@ -213,8 +274,17 @@ impl Attempts<'_> {
         }
         let precedence = Precedence::from_item(item, self.input.object.as_ref());
         let excluded = UnitOutput::excluded(self.input.origin(), precedence, declared.as_deref(), finding);
-        let emissions = if emissions.is_empty() { Arc::default() } else { emissions.into() };
-        Ok(UnitOutput { failed, findings: Arc::new(findings), emissions, ..excluded.falling_back_to(&entries) })
+        let emissions = if emissions.is_empty() {
+            Arc::default()
+        } else {
+            emissions.into()
+        };
+        Ok(UnitOutput {
+            failed,
+            findings: Arc::new(findings),
+            emissions,
+            ..excluded.falling_back_to(&entries)
+        })
     }
 
     /// Replaces an excluded output. An earlier version of the object is rendered again if possible, so that its endpoints
@@ -244,11 +314,21 @@ impl Attempts<'_> {
             let Some(kept) = reuse.or(usable) else { continue };
             with(|session| session.memo.history.select(&input.key, &item))?;
             let mut findings = excluded.findings.to_vec();
-            let notice =
-                Finding::warning(FindingCode::TemplateWarning, "the last valid version of this object stays active");
+            let notice = Finding::warning(
+                FindingCode::TemplateWarning,
+                "the last valid version of this object stays active",
+            );
             findings.push(notice.about(input.object.clone()).hint(hint));
-            let declared = excluded.declared.as_ref().map(|failed| failed.with_objects_from(kept.declared.as_deref()));
-            return Ok(UnitOutput { findings: Arc::new(findings), declared, failed: excluded.failed, ..kept });
+            let declared = excluded
+                .declared
+                .as_ref()
+                .map(|failed| failed.with_objects_from(kept.declared.as_deref()));
+            return Ok(UnitOutput {
+                findings: Arc::new(findings),
+                declared,
+                failed: excluded.failed,
+                ..kept
+            });
         }
         Ok(excluded)
     }
@@ -276,19 +356,39 @@ impl UnitInput {
         let snippet = Arc::clone(snippet);
         if let Some(object) = Object::from_value(&item) {
             let reference = object.reference();
-            let key = format!("{snippet}/{}/{}/{}", reference.kind, reference.namespace, reference.name).into();
+            let key = format!(
+                "{snippet}/{}/{}/{}",
+                reference.kind, reference.namespace, reference.name
+            )
+            .into();
             let fingerprint = object.serial();
             let object = Some(reference.clone());
-            return Ok(Self { key, snippet, item, object, fingerprint });
+            return Ok(Self {
+                key,
+                snippet,
+                item,
+                object,
+                fingerprint,
+            });
         }
         let json = serde_json::to_string(&item)
             .map_err(|error| Cause::usage(format!("an item of `render_each` cannot be converted to JSON: {error}")))?;
         let digest = Digest::compute(json.as_bytes());
         let mut first = [0; 8];
         first.copy_from_slice(&digest.as_bytes()[..8]);
-        let name = if item.downcast_object_ref::<Key>().is_some() { json } else { digest.short() };
+        let name = if item.downcast_object_ref::<Key>().is_some() {
+            json
+        } else {
+            digest.short()
+        };
         let key = format!("{snippet}/{name}").into();
-        Ok(Self { key, snippet, item, object: None, fingerprint: u64::from_be_bytes(first) })
+        Ok(Self {
+            key,
+            snippet,
+            item,
+            object: None,
+            fingerprint: u64::from_be_bytes(first),
+        })
     }
 
     fn origin(&self) -> Arc<Origin> {

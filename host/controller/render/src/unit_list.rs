@@ -116,15 +116,30 @@ impl UnitList {
 
     fn evaluate(&self, state: &mut State, changes: Vec<Change>) -> Option<Vec<Edit>> {
         let mut edits = Vec::new();
-        for Change { position, removes, item } in changes {
+        for Change {
+            position,
+            removes,
+            item,
+        } in changes
+        {
             let Some(item) = item else {
-                edits.push(Edit { position, removes, unit: None });
+                edits.push(Edit {
+                    position,
+                    removes,
+                    unit: None,
+                });
                 continue;
             };
             let unit = unit::evaluate(state, &UnitInput::new(&self.snippet, item).ok()?).ok()?;
-            with(|session| session.extend_replay(unit.access())).ok()?.then_some(())?;
+            with(|session| session.extend_replay(unit.access()))
+                .ok()?
+                .then_some(())?;
             if !(removes && Arc::ptr_eq(&unit, self.unit(position))) {
-                edits.push(Edit { position, removes, unit: Some(unit) });
+                edits.push(Edit {
+                    position,
+                    removes,
+                    unit: Some(unit),
+                });
             }
         }
         Some(edits)
@@ -133,15 +148,31 @@ impl UnitList {
     /// Applies edits, which are in list order, and makes the list part of the render. Returns false if a unit is
     /// already part of it.
     fn apply(&mut self, session: &mut Session, edits: &[Edit]) -> bool {
-        let removed = edits.iter().filter(|edit| edit.removes).map(|edit| self.order[edit.position]);
-        let removed: Vec<_> = removed.collect::<Vec<_>>().into_iter().map(|slot| self.remove(slot)).collect();
+        let removed = edits
+            .iter()
+            .filter(|edit| edit.removes)
+            .map(|edit| self.order[edit.position]);
+        let removed: Vec<_> = removed
+            .collect::<Vec<_>>()
+            .into_iter()
+            .map(|slot| self.remove(slot))
+            .collect();
         for unit in &removed {
             session.memo.release(unit.key());
         }
-        for Edit { position, removes, unit } in edits.iter().rev() {
+        for Edit {
+            position,
+            removes,
+            unit,
+        } in edits.iter().rev()
+        {
             let slot = unit.as_ref().map(|unit| self.add(Arc::clone(unit)));
             self.order.splice(*position..*position + usize::from(*removes), slot);
-            if unit.as_ref().zip(slot).is_some_and(|(unit, slot)| !session.memo.register(unit.key(), self.id, slot)) {
+            if unit
+                .as_ref()
+                .zip(slot)
+                .is_some_and(|(unit, slot)| !session.memo.register(unit.key(), self.id, slot))
+            {
                 return false;
             }
             match unit.as_ref().map(|unit| Arc::clone(&unit.output)) {
@@ -153,9 +184,14 @@ impl UnitList {
         for unit in &removed {
             session.memo.withdraw_if_released(unit.key());
         }
-        edits.iter().filter_map(|edit| edit.unit.as_ref()).for_each(|unit| session.memo.values.update(unit));
+        edits
+            .iter()
+            .filter_map(|edit| edit.unit.as_ref())
+            .for_each(|unit| session.memo.values.update(unit));
         session.memo.count_present(self.id);
-        self.accesses.iter().for_each(|(access, units)| session.count_values(*access, *units));
+        self.accesses
+            .iter()
+            .for_each(|(access, units)| session.count_values(*access, *units));
         true
     }
 
@@ -171,12 +207,16 @@ impl UnitList {
         match slots.as_slice() {
             [] => Vec::new(),
             [slot] => self.position(*slot).into_iter().collect(),
-            _ => (0..self.order.len()).filter(|position| slots.binary_search(&self.order[*position]).is_ok()).collect(),
+            _ => (0..self.order.len())
+                .filter(|position| slots.binary_search(&self.order[*position]).is_ok())
+                .collect(),
         }
     }
 
     pub(crate) fn unit(&self, position: usize) -> &Arc<Unit> {
-        self.slots[self.order[position] as usize].as_ref().expect("`order` lists only slots in use")
+        self.slots[self.order[position] as usize]
+            .as_ref()
+            .expect("`order` lists only slots in use")
     }
 
     /// Replaces a unit with another version, which keeps the slot.
@@ -199,7 +239,10 @@ impl UnitList {
 
     /// Returns the text of the units, each between markers with its index. `first` is the index of the first unit.
     fn text(&self, first: usize) -> String {
-        let printing = (first..).zip(&self.outputs).filter(|(_, output)| output.prints()).take(self.printing);
+        let printing = (first..)
+            .zip(&self.outputs)
+            .filter(|(_, output)| output.prints())
+            .take(self.printing);
         printing
             .map(|(index, output)| format!("{MARK}{index}{MARK}{}{MARK}{MARK}", output.text))
             .collect::<Vec<_>>()
@@ -222,7 +265,9 @@ impl UnitList {
     }
 
     fn remove(&mut self, slot: u32) -> Arc<Unit> {
-        let unit = self.slots[slot as usize].take().expect("`order` lists only slots in use");
+        let unit = self.slots[slot as usize]
+            .take()
+            .expect("`order` lists only slots in use");
         self.free.push(slot);
         self.readers.remove(slot, &unit);
         self.printing -= usize::from(unit.output.prints());

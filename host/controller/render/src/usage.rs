@@ -7,8 +7,9 @@ use crate::tags::{Tag, TokenKind, tags};
 /// The variable that holds all settings.
 const ALL_SETTINGS: &str = "extraContext";
 
-const KEYWORDS: [&str; 15] =
-    ["and", "as", "else", "false", "if", "import", "in", "is", "item", "loop", "none", "not", "or", "true", "with"];
+const KEYWORDS: [&str; 15] = [
+    "and", "as", "else", "false", "if", "import", "in", "is", "item", "loop", "none", "not", "or", "true", "with",
+];
 
 #[derive(Default)]
 pub struct Usage<'a> {
@@ -74,7 +75,9 @@ impl<'a> Usage<'a> {
                 TokenKind::Name if is_bound(tag, index) => bound.push(name),
                 TokenKind::Name if is_variable(tag, index) => {
                     // The condition of a loop sees the loop's variables, but its sequence does not.
-                    let own = bound.iter().filter(|_| tag.keyword == "for" && index > tag.position("if"));
+                    let own = bound
+                        .iter()
+                        .filter(|_| tag.keyword == "for" && index > tag.position("if"));
                     if !scopes.iter().flatten().chain(own).any(|known| *known == name) {
                         self.add_read(tag, index);
                     }
@@ -112,7 +115,9 @@ impl<'a> Usage<'a> {
         if let Some(name) = start.filter(|_| !matches!(tag.code(index + 1), "~" | "+" | "|" | "%" | "." | "if")) {
             return Ok(name);
         }
-        let start = start.filter(|_| matches!(tag.code(index + 1), "~" | "+")).unwrap_or_default();
+        let start = start
+            .filter(|_| matches!(tag.code(index + 1), "~" | "+"))
+            .unwrap_or_default();
         self.computed_names.insert(start);
         Err(start)
     }
@@ -140,7 +145,12 @@ fn is_bound(tag: &Tag<'_>, index: usize) -> bool {
     let after = tag.code(index + 1);
     let depth = tag.tokens[index].depth;
     let is_parameter = |opening: usize| {
-        let is_inside = tag.tokens.iter().take(index + 1).skip(opening + 1).all(|token| token.depth > 0);
+        let is_inside = tag
+            .tokens
+            .iter()
+            .take(index + 1)
+            .skip(opening + 1)
+            .all(|token| token.depth > 0);
         tag.code(opening) == "(" && is_inside && depth == 1 && matches!(before, "(" | ",")
     };
     match tag.keyword {
@@ -172,18 +182,37 @@ mod tests {
     #[test]
     fn finds_only_reads_of_globals() {
         for (source, expected) in [
-            ("a {{ b.c | d(e, f=g) }} {# {{ h }} #} {{ 'i }}' is j }} {% raw %}{{ k }}{% endraw %}", "b e g"),
+            (
+                "a {{ b.c | d(e, f=g) }} {# {{ h }} #} {{ 'i }}' is j }} {% raw %}{{ k }}{% endraw %}",
+                "b e g",
+            ),
             ("{%- set a = a ~ b -%}{% set c = 1 %}{{ c }}{% set d.e = 1 %}", "a b d"),
-            ("{% for a in b if a == c %}{{ a }}{% endfor %}{% for d in d %}{% endfor %}", "b c d"),
-            ("{% if a %}{% set b = 1 %}{% endif %}{{ b }}{{ {'c': {'d': e}} }}", "a b e"),
-            ("{% macro m(a, b=c) %}{{ a }}{{ b }}{{ d }}{% endmacro %}{% call(e) m(f) %}{{ e }}{% endcall %}", "c d f"),
-            ("{{ extraContext.a }}{{ extraContext['b'] }}{{ extraContext | dig('c', 'd') }}é{{ \"é\\", "a b c"),
+            (
+                "{% for a in b if a == c %}{{ a }}{% endfor %}{% for d in d %}{% endfor %}",
+                "b c d",
+            ),
+            (
+                "{% if a %}{% set b = 1 %}{% endif %}{{ b }}{{ {'c': {'d': e}} }}",
+                "a b e",
+            ),
+            (
+                "{% macro m(a, b=c) %}{{ a }}{{ b }}{{ d }}{% endmacro %}{% call(e) m(f) %}{{ e }}{% endcall %}",
+                "c d f",
+            ),
+            (
+                "{{ extraContext.a }}{{ extraContext['b'] }}{{ extraContext | dig('c', 'd') }}é{{ \"é\\",
+                "a b c",
+            ),
         ] {
             let usage = Usage::scan(source);
             assert_eq!(Vec::from_iter(usage.settings).join(" "), expected, "{source}");
             assert!(!usage.reads_any_setting, "{source}");
         }
-        for source in ["{{ extraContext[name] }}", "{{ extraContext.items() }}", "{{ extraContext | tojson }}"] {
+        for source in [
+            "{{ extraContext[name] }}",
+            "{{ extraContext.items() }}",
+            "{{ extraContext | tojson }}",
+        ] {
             assert!(Usage::scan(source).reads("anything"), "{source}");
         }
     }

@@ -38,8 +38,16 @@ use tracking::CollectionView;
 
 /// Adds a value to a collection.
 pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error> {
-    let key = if kwargs.has("key") { key::parts(&[kwargs.get("key")?])? } else { Box::default() };
-    let value = if kwargs.has("value") { kwargs.get("value")? } else { Value::from(true) };
+    let key = if kwargs.has("key") {
+        key::parts(&[kwargs.get("key")?])?
+    } else {
+        Box::default()
+    };
+    let value = if kwargs.has("value") {
+        kwargs.get("value")?
+    } else {
+        Value::from(true)
+    };
     kwargs.assert_all_used()?;
     let data = EmittedValue::copy(&value)?;
     try_with(|session| {
@@ -51,7 +59,11 @@ pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error>
         let collection = Arc::clone(&session.memo.values.get(id).name);
         let frame = session.frame();
         frame.values.write(id, tentative);
-        frame.records.emissions.push(Emission { collection, key: Arc::new(Key(key)), data });
+        frame.records.emissions.push(Emission {
+            collection,
+            key: Arc::new(Key(key)),
+            data,
+        });
         Ok(())
     })?;
     Ok(safe(""))
@@ -77,22 +89,32 @@ fn read(name: &Arc<str>, view: CollectionView, prefix: &[Value]) -> Result<Value
     try_with(|session| {
         let id = session.memo.values.id(name);
         if session.frame().values.is_tentative(id) {
-            return Err(Cause::usage(format!("collection `{name}` is read by the unit or part that emits into it"))
-                .hint("read it in a later `render_each`, or after the `try_part`"));
+            return Err(Cause::usage(format!(
+                "collection `{name}` is read by the unit or part that emits into it"
+            ))
+            .hint("read it in a later `render_each`, or after the `try_part`"));
         }
         session.open_for_reading(id)?;
         let collection = session.memo.values.get_mut(id);
-        let read = ValueRead { collection: id, view, prefix: PrefixHash::from_parts(&prefix.0) };
+        let read = ValueRead {
+            collection: id,
+            view,
+            prefix: PrefixHash::from_parts(&prefix.0),
+        };
         let value = match view {
-            CollectionView::Values => {
-                Value::from_object(CollectedValues::new(collection.values.clone(), prefix, collection.length(&read)))
-            }
+            CollectionView::Values => Value::from_object(CollectedValues::new(
+                collection.values.clone(),
+                prefix,
+                collection.length(&read),
+            )),
             CollectionView::Keys => {
                 Value::from_object(CollectedKeys::new(collection, prefix, collection.length(&read)))
             }
-            CollectionView::Contested => {
-                Value::from_object(CollectedValues::new(collection.contested(), prefix, collection.length(&read)))
-            }
+            CollectionView::Contested => Value::from_object(CollectedValues::new(
+                collection.contested(),
+                prefix,
+                collection.length(&read),
+            )),
         };
         let version = collection.version(&read);
         session.frame().values.read(read, version);
@@ -101,6 +123,8 @@ fn read(name: &Arc<str>, view: CollectionView, prefix: &[Value]) -> Result<Value
 }
 
 fn emitted_after_read(collection: &str) -> Cause {
-    Cause::usage(format!("cannot emit into collection `{collection}`, because this render has already read it"))
-        .hint("render every unit and snippet that emits into it before the first one that reads it")
+    Cause::usage(format!(
+        "cannot emit into collection `{collection}`, because this render has already read it"
+    ))
+    .hint("render every unit and snippet that emits into it before the first one that reads it")
 }

@@ -68,7 +68,11 @@ impl WriteAccess {
         for kind in &mut self.statuses {
             for shared in &mut kind.shared_lists {
                 let Some(setting) = &shared.setting else { continue };
-                match extra_context.get(setting).and_then(Value::as_str).filter(|value| !value.is_empty()) {
+                match extra_context
+                    .get(setting)
+                    .and_then(Value::as_str)
+                    .filter(|value| !value.is_empty())
+                {
                     Some(value) => value.clone_into(&mut shared.value),
                     None => {
                         let message = format!(
@@ -88,7 +92,12 @@ impl WriteAccess {
 
 impl Default for Installation {
     fn default() -> Self {
-        Self { namespace: "default".into(), standalone: false, upgraded: false, ingress_status: Value::Null }
+        Self {
+            namespace: "default".into(),
+            standalone: false,
+            upgraded: false,
+            ingress_status: Value::Null,
+        }
     }
 }
 

@@ -17,7 +17,10 @@ const MAX_BYTES: usize = 6_500;
 
 /// Two units per route, which read, emit and declare about as much as those of an Ingress.
 const SNIPPETS: [(&str, &str); 4] = [
-    ("units/1", "{{ render_each('route', resources.routes.select('spec.class', ['haptic'])) }}"),
+    (
+        "units/1",
+        "{{ render_each('route', resources.routes.select('spec.class', ['haptic'])) }}",
+    ),
     ("units/2", "{{ render_each('sharing', resources.routes.list()) }}"),
     (
         "route",
@@ -31,7 +34,10 @@ const SNIPPETS: [(&str, &str); 4] = [
          {{ map_entry('routes.map', key=item.spec.host, value=policy, backends=[namespace ~ '_' ~ name]) }}\
          {{ emit('paths', key=item.spec.host.split('.'), value={'namespace': namespace, 'name': name, 'paths': [['/']]}) }}",
     ),
-    ("sharing", "{% if collected('paths', item.spec.host.split('.')) | length > 1 %}{{ warn('shared') }}{% endif %}"),
+    (
+        "sharing",
+        "{% if collected('paths', item.spec.host.split('.')) | length > 1 %}{{ warn('shared') }}{% endif %}",
+    ),
 ];
 
 #[test]
@@ -47,16 +53,31 @@ fn a_route_takes_a_few_kilobytes() {
         let mut store = Store::new(vec![WatchedResource::new("routes", &resource, &[]).unwrap()]);
         for number in 0..routes {
             let namespace = format!("team-{}", number % 100);
-            let source = SourceLocation { file: "".into(), line: 0, column: 0 };
+            let source = SourceLocation {
+                file: "".into(),
+                line: 0,
+                column: 0,
+            };
             let object = RawObject::new(&route(&namespace, number), &namespace, source).unwrap();
             store.sync(&[RawChange::Upsert(Arc::new(object))]);
         }
         let snapshot = store.snapshot();
         let haproxy = MinorVersion::new(3, 4);
         let mut memo = Memo::default();
-        let output =
-            renderer.render(&Inputs { snapshot, quarantined: Quarantined::default(), haproxy }, &mut memo).unwrap();
-        assert_eq!((output.plan.backends.len(), output.units, &*output.findings), (routes, 2 * routes, &[][..]));
+        let output = renderer
+            .render(
+                &Inputs {
+                    snapshot,
+                    quarantined: Quarantined::default(),
+                    haproxy,
+                },
+                &mut memo,
+            )
+            .unwrap();
+        assert_eq!(
+            (output.plan.backends.len(), output.units, &*output.findings),
+            (routes, 2 * routes, &[][..])
+        );
         (store, memo, output)
     };
     let _warm = render(100);
@@ -67,10 +88,16 @@ fn a_route_takes_a_few_kilobytes() {
 }
 
 fn renderer() -> Renderer {
-    let template = |name: &str, source: &str| Template { name: name.into(), source: source.into() };
+    let template = |name: &str, source: &str| Template {
+        name: name.into(),
+        source: source.into(),
+    };
     let set = TemplateSet {
         config: template("main", "global\n{{ hook('units') }}"),
-        snippets: SNIPPETS.into_iter().map(|(name, source)| (name.to_owned(), template(name, source))).collect(),
+        snippets: SNIPPETS
+            .into_iter()
+            .map(|(name, source)| (name.to_owned(), template(name, source)))
+            .collect(),
         maps: BTreeMap::new(),
         files: BTreeMap::new(),
         certificates: BTreeMap::new(),

@@ -62,7 +62,11 @@ impl EventBus {
 
     /// Creates a bus that records its metrics in `totals`, which the buses of a process share.
     pub fn with_totals(totals: &BusTotals) -> Arc<Self> {
-        let inner = Inner { phase: Phase::Buffering(Queue::default()), mailboxes: Vec::new(), scopes: BTreeSet::new() };
+        let inner = Inner {
+            phase: Phase::Buffering(Queue::default()),
+            mailboxes: Vec::new(),
+            scopes: BTreeSet::new(),
+        };
         let shared = BusState {
             inner: Mutex::new(inner),
             correlations: AtomicU64::new(1),
@@ -83,7 +87,10 @@ impl EventBus {
         if !matches!(inner.phase, Phase::Closed) {
             inner.scopes.insert(scope);
         }
-        Arc::new(Self { shared: self.shared.clone(), scope: Some(scope) })
+        Arc::new(Self {
+            shared: self.shared.clone(),
+            scope: Some(scope),
+        })
     }
 
     pub fn correlate(&self) -> Correlation {
@@ -124,7 +131,9 @@ impl EventBus {
     /// Delivers the buffered events in order and switches to immediate delivery.
     pub fn start(&self) {
         let mut inner = self.shared.inner.lock();
-        let Phase::Buffering(mut queue) = std::mem::replace(&mut inner.phase, Phase::Started) else { return };
+        let Phase::Buffering(mut queue) = std::mem::replace(&mut inner.phase, Phase::Started) else {
+            return;
+        };
         while let Some(event) = queue.pop() {
             self.shared.deliver(&inner.mailboxes, &event);
         }
@@ -141,7 +150,10 @@ impl EventBus {
             }
             Some(scope) => {
                 inner.scopes.remove(&scope);
-                inner.mailboxes.extract_if(.., |mailbox| mailbox.scope == Some(scope)).collect()
+                inner
+                    .mailboxes
+                    .extract_if(.., |mailbox| mailbox.scope == Some(scope))
+                    .collect()
             }
         };
         for mailbox in closed {
@@ -204,7 +216,10 @@ impl BusState {
             match &mut state.backlog {
                 Backlog::Coalesced(queue) => {
                     if queue.push(event.clone()).is_err() {
-                        let failure = BusFailure { subscriber: mailbox.subscriber, kind };
+                        let failure = BusFailure {
+                            subscriber: mailbox.subscriber,
+                            kind,
+                        };
                         self.totals.dropped_critical();
                         self.failure.send_if_modified(|current| {
                             let first = current.is_none();
@@ -333,7 +348,11 @@ impl Backlog {
 impl Queue {
     fn push(&mut self, mut event: Event) -> Result<(), Event> {
         let slot = (event.kind(), event.key());
-        if let Some(older) = self.positions.remove(&slot).and_then(|position| self.events.remove(&position)) {
+        if let Some(older) = self
+            .positions
+            .remove(&slot)
+            .and_then(|position| self.events.remove(&position))
+        {
             event.absorb(older);
         } else if self.events.len() == MAILBOX_KEYS {
             return Err(event);

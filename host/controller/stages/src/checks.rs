@@ -26,12 +26,16 @@ pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules
         return modules.clone();
     }
     let plugins =
-        check_files(files).filter_map(|file| match serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind {
-            CheckKind::Plugin(plugin) => Some(plugin),
-            _ => None,
-        });
+        check_files(files).filter_map(
+            |file| match serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind {
+                CheckKind::Plugin(plugin) => Some(plugin),
+                _ => None,
+            },
+        );
     let find = |digest: &str| {
-        modules.get_key_value(&digest.parse::<Digest>().ok()?).map(|(key, module)| (*key, module.clone()))
+        modules
+            .get_key_value(&digest.parse::<Digest>().ok()?)
+            .map(|(key, module)| (*key, module.clone()))
     };
     let mut used = BTreeMap::new();
     for plugin in plugins {
@@ -62,7 +66,10 @@ pub async fn apply(
             ApplyResponse::Conflict(conflict) if conflict.reason == ConflictReason::Loading => {}
             ApplyResponse::Conflict(conflict) if !conflict.missing_modules.is_empty() && rounds < MAX_UPLOAD_ROUNDS => {
                 rounds += 1;
-                for (digest, module) in modules.iter().filter(|(digest, _)| conflict.missing_modules.contains(digest)) {
+                for (digest, module) in modules
+                    .iter()
+                    .filter(|(digest, _)| conflict.missing_modules.contains(digest))
+                {
                     agent.put_module(*digest, module.clone()).await?;
                 }
             }
@@ -73,18 +80,31 @@ pub async fn apply(
 
 /// Describes a failed check to the owner of its object.
 pub(crate) fn finding(check: &FailedCheck) -> Finding {
-    let object = check.owner.split_once('/').map(|(kind, name)| ObjectRef::new(kind, &check.tenant, name));
+    let object = check
+        .owner
+        .split_once('/')
+        .map(|(kind, name)| ObjectRef::new(kind, &check.tenant, name));
     if check.lacks_keys {
-        let message = format!("a check has no keys of its identity provider, so requests get 503: {}", check.error);
+        let message = format!(
+            "a check has no keys of its identity provider, so requests get 503: {}",
+            check.error
+        );
         let hint = "check the provider and its URL; the fetch is retried";
-        return Finding::error(FindingCode::FetchFailed, message).about(object).hint(hint);
+        return Finding::error(FindingCode::FetchFailed, message)
+            .about(object)
+            .hint(hint);
     }
-    Finding::error(FindingCode::PluginFailed, format!("check {} is not deployed: {}", check.id, check.error))
-        .about(object)
-        .hint("read the log of the HAProxy pods; the check is tried again automatically")
+    Finding::error(
+        FindingCode::PluginFailed,
+        format!("check {} is not deployed: {}", check.id, check.error),
+    )
+    .about(object)
+    .hint("read the log of the HAProxy pods; the check is tried again automatically")
 }
 
 fn check_files(files: &FileSet) -> impl Iterator<Item = &File> {
     let following = files.range::<_, str>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
-    following.map(|(_, file)| file).take_while(|file| file.path.as_str().starts_with(CHECKS_DIRECTORY))
+    following
+        .map(|(_, file)| file)
+        .take_while(|file| file.path.as_str().starts_with(CHECKS_DIRECTORY))
 }

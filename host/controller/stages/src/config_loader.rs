@@ -83,14 +83,29 @@ pub async fn validate(
 
     let result = match set {
         Ok(plugins) => {
-            scatter::scatter(&ConfigValidationRequest::new(gate, candidate.clone(), plugins, cancelled), bus).await
+            scatter::scatter(
+                &ConfigValidationRequest::new(gate, candidate.clone(), plugins, cancelled),
+                bus,
+            )
+            .await
         }
-        Err(findings) => Err(Rejection { findings, may_pass_later: false }),
+        Err(findings) => Err(Rejection {
+            findings,
+            may_pass_later: false,
+        }),
     };
     match result {
-        Ok(validated) => Ok(LoadedConfig { candidate, validated, warnings, awaits_modules }),
+        Ok(validated) => Ok(LoadedConfig {
+            candidate,
+            validated,
+            warnings,
+            awaits_modules,
+        }),
         // A filter may be unknown because its plugin was skipped, so the warnings are reported too.
-        Err(Rejection { findings, may_pass_later }) => Err(GateError::Rejected(Rejection {
+        Err(Rejection {
+            findings,
+            may_pass_later,
+        }) => Err(GateError::Rejected(Rejection {
             findings: findings.into_iter().chain(warnings).collect(),
             may_pass_later: may_pass_later || awaits_modules,
         })),
@@ -107,7 +122,12 @@ pub async fn check_against_objects(
     active: Option<ActiveState>,
     cancelled: Cancellation,
 ) -> Result<AcceptedConfig, GateError> {
-    let LoadedConfig { candidate, validated, warnings, awaits_modules } = config;
+    let LoadedConfig {
+        candidate,
+        validated,
+        warnings,
+        awaits_modules,
+    } = config;
     let request = ConfigValidationRequest::new(gate, candidate, validated.plugins.clone(), cancelled);
     let result = spawn_blocking(move || {
         let store = build_store(&validated);
@@ -129,7 +149,10 @@ pub async fn check_against_objects(
 
 impl From<Vec<Finding>> for GateError {
     fn from(findings: Vec<Finding>) -> Self {
-        Self::Rejected(Rejection { findings, may_pass_later: false })
+        Self::Rejected(Rejection {
+            findings,
+            may_pass_later: false,
+        })
     }
 }
 

@@ -132,7 +132,9 @@ impl Coordinator {
                 Some(Event::ReconciliationTriggered { correlation, trigger }) => {
                     self.deferred = Some((correlation, trigger));
                 }
-                Some(Event::DeploymentCompleted { correlation, render, .. }) => self.complete(correlation, render),
+                Some(Event::DeploymentCompleted {
+                    correlation, render, ..
+                }) => self.complete(correlation, render),
                 Some(_) => {}
             }
         }
@@ -143,13 +145,21 @@ impl Coordinator {
         if !self.preparing.is_empty() {
             return;
         }
-        let Some(preparation) = self.deferrals.lock().next_preparation() else { return };
+        let Some(preparation) = self.deferrals.lock().next_preparation() else {
+            return;
+        };
         let quarantine = self.quarantine.clone();
         let haproxy = self.haproxy;
         let stopped = stopped.clone();
         let is_cancelled = move || stopped.is_cancelled();
-        self.when_prepared = Some(Trigger::new(Cause::Prepared { namespace: preparation.namespace.clone() }, since));
-        self.preparing.spawn_blocking(move || preparation.run(&quarantine, haproxy, is_cancelled));
+        self.when_prepared = Some(Trigger::new(
+            Cause::Prepared {
+                namespace: preparation.namespace.clone(),
+            },
+            since,
+        ));
+        self.preparing
+            .spawn_blocking(move || preparation.run(&quarantine, haproxy, is_cancelled));
     }
 
     /// Triggers the run that includes the changes of a deferred namespace.
@@ -162,7 +172,10 @@ impl Coordinator {
             }
         }
         if let Some(trigger) = self.when_prepared.take() {
-            self.bus.publish(Event::ReconciliationTriggered { correlation: self.bus.correlate(), trigger });
+            self.bus.publish(Event::ReconciliationTriggered {
+                correlation: self.bus.correlate(),
+                trigger,
+            });
         }
     }
 
@@ -170,16 +183,26 @@ impl Coordinator {
         self.bus.publish(Event::ReconciliationStarted { correlation });
         self.seq += 1;
         let render = self.execute(correlation, trigger.clone());
-        match tokio::task::spawn_blocking(render).await.unwrap_or_else(|error| Err(panicked(&error))) {
+        match tokio::task::spawn_blocking(render)
+            .await
+            .unwrap_or_else(|error| Err(panicked(&error)))
+        {
             Ok(render) => {
                 if self.in_flight.len() == MAX_IN_FLIGHT {
                     self.in_flight.pop_front();
                 }
                 self.in_flight.push_back((render.seq, trigger.since));
-                self.bus.publish(Event::TemplateRendered { correlation, render: Arc::new(render) });
+                self.bus.publish(Event::TemplateRendered {
+                    correlation,
+                    render: Arc::new(render),
+                });
             }
             Err(error) => {
-                self.bus.publish(Event::ReconciliationFailed { correlation, error: Arc::new(error), trigger });
+                self.bus.publish(Event::ReconciliationFailed {
+                    correlation,
+                    error: Arc::new(error),
+                    trigger,
+                });
             }
         }
     }
@@ -192,7 +215,15 @@ impl Coordinator {
         let compiled = self.compiled.get();
         let quarantine = self.quarantine.clone();
         let clock = self.clock.clone();
-        let run = Run { compiled, quarantine, clock, seq: self.seq, haproxy: self.haproxy, correlation, trigger };
+        let run = Run {
+            compiled,
+            quarantine,
+            clock,
+            seq: self.seq,
+            haproxy: self.haproxy,
+            correlation,
+            trigger,
+        };
         let deferrals = self.deferrals.clone();
         move || run.execute(&mut deferrals.lock())
     }
@@ -214,7 +245,11 @@ impl Coordinator {
         }
         // `None` means a retry or a pod that joined later. That reconciliation has already completed.
         if let Some(since) = since {
-            self.bus.publish(Event::ReconciliationCompleted { correlation, duration: since.elapsed(), render });
+            self.bus.publish(Event::ReconciliationCompleted {
+                correlation,
+                duration: since.elapsed(),
+                render,
+            });
         }
     }
 }
@@ -229,7 +264,15 @@ pub fn render_once(
     correlation: Correlation,
     trigger: Trigger,
 ) -> impl FnOnce() -> Result<Render, PipelineError> + Send + use<> {
-    let run = Run { compiled, quarantine, clock, seq, haproxy, correlation, trigger };
+    let run = Run {
+        compiled,
+        quarantine,
+        clock,
+        seq,
+        haproxy,
+        correlation,
+        trigger,
+    };
     // A first render defers nothing.
     move || run.execute(&mut Deferrals::new(Duration::MAX))
 }
@@ -238,12 +281,23 @@ pub fn render_once(
 
 impl Run {
     fn execute(self, deferrals: &mut Deferrals) -> Result<Render, PipelineError> {
-        let Self { compiled, quarantine, clock, seq, haproxy, correlation, mut trigger } = self;
+        let Self {
+            compiled,
+            quarantine,
+            clock,
+            seq,
+            haproxy,
+            correlation,
+            mut trigger,
+        } = self;
         // The span attaches the correlation ID to the logs of templates and plugins.
         let _span = tracing::info_span!("render", %correlation).entered();
         let started = Instant::now();
         if let Some(lister) = &compiled.pipeline.routes
-            && trigger.causes.iter().any(|cause| matches!(cause, crate::events::Cause::Drift))
+            && trigger
+                .causes
+                .iter()
+                .any(|cause| matches!(cause, crate::events::Cause::Drift))
         {
             lister.mark_all_routes();
         }
@@ -253,7 +307,9 @@ impl Run {
             let (snapshot, result) = deferrals.render(&compiled, &mut memo, |snapshot, memo| {
                 let mut excluded = quarantine.still_excluded(snapshot);
                 excluded.findings.extend(compiled.store.lock().findings());
-                compiled.pipeline.execute(snapshot, haproxy, excluded, memo, clock.now())
+                compiled
+                    .pipeline
+                    .execute(snapshot, haproxy, excluded, memo, clock.now())
             });
             let new_urls = compiled.first_fetches.request(&compiled.store, &mut memo);
             // The fetcher copies the memo to validate the content.
@@ -267,18 +323,36 @@ impl Run {
         quarantine.release_changed(&snapshot);
         trigger.replace_deferred(|namespace| deferrals.contains(namespace));
         let located = |findings| compiled.sources.all_in_manifests(findings);
-        let mut output = result.map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
+        let mut output = result.map_err(|error| PipelineError {
+            findings: located(error.findings),
+            ..error
+        })?;
         output.findings = compiled.store.lock().locate(located(output.findings));
         let deferred = deferrals.namespaces();
         let pacing = compiled.settings.pacing;
-        Ok(Render { seq, correlation, trigger, output, started, snapshot, deferred, pacing })
+        Ok(Render {
+            seq,
+            correlation,
+            trigger,
+            output,
+            started,
+            snapshot,
+            deferred,
+            pacing,
+        })
     }
 }
 
 fn panicked(error: &JoinError) -> PipelineError {
-    let finding = Finding::error(FindingCode::TemplateFailed, format!("the render stopped unexpectedly: {error}"))
-        .hint("report this as a bug, and include the configuration that causes it");
-    PipelineError { phase: Phase::Render, findings: vec![finding] }
+    let finding = Finding::error(
+        FindingCode::TemplateFailed,
+        format!("the render stopped unexpectedly: {error}"),
+    )
+    .hint("report this as a bug, and include the configuration that causes it");
+    PipelineError {
+        phase: Phase::Render,
+        findings: vec![finding],
+    }
 }
 
 #[cfg(test)]

@@ -167,7 +167,10 @@ impl Deployer {
             }
             Event::RenderGateCompleted { outcome, render, .. } => {
                 for actor in self.actors.values().filter(|_| outcome.verdict == GateVerdict::Passed) {
-                    actor.inbox.validated(Validated { render: render.clone(), versions: outcome.passed_by.clone() });
+                    actor.inbox.validated(Validated {
+                        render: render.clone(),
+                        versions: outcome.passed_by.clone(),
+                    });
                 }
                 // This also replaces a rejected render that waits in an inbox or for a retry.
                 if let Some(fallback) = self.fallback.record_verdict(&render, &outcome) {
@@ -181,7 +184,9 @@ impl Deployer {
     /// Makes every actor verify its pod's state. The flag is set on the inbox because a newer render may replace the
     /// queued one.
     fn request_verification(&self) {
-        self.actors.values().for_each(|actor| actor.inbox.request_verification());
+        self.actors
+            .values()
+            .for_each(|actor| actor.inbox.request_verification());
     }
 
     /// Starts a drift comparison of each pod that has not received a render in this term.
@@ -190,7 +195,10 @@ impl Deployer {
         for pod in self.pods.iter().filter(|pod| !self.actors.contains_key(&pod.name)) {
             let name = pod.name.clone();
             let agent = (self.connect)(&pod.endpoint);
-            let token = Token { leader_epoch, render_seq: 0 };
+            let token = Token {
+                leader_epoch,
+                render_seq: 0,
+            };
             self.tasks.spawn(async move {
                 if let Err(error) = audit::repair_from_stored_plan(&name, &*agent, token).await {
                     tracing::warn!(pod = %name, %error, "failed to check the pod for drift");
@@ -207,19 +215,38 @@ impl Deployer {
         };
         let correlation = render.correlation;
         let plan = render.plan();
-        self.bus.publish(Event::DeploymentStarted { correlation, plan, pods: pods.len() });
+        self.bus.publish(Event::DeploymentStarted {
+            correlation,
+            plan,
+            pods: pods.len(),
+        });
         let id = self.next;
         self.next += 1;
         let pending_pods = pods.iter().map(|pod| pod.name.clone()).collect();
-        self.deployments
-            .insert(id, Deployment { render: render.clone(), pending_pods, reports: Vec::new(), due: None });
-        let token = Token { leader_epoch, render_seq: render.seq };
+        self.deployments.insert(
+            id,
+            Deployment {
+                render: render.clone(),
+                pending_pods,
+                reports: Vec::new(),
+                due: None,
+            },
+        );
+        let token = Token {
+            leader_epoch,
+            render_seq: render.seq,
+        };
         let concurrency = self.concurrency.get(render.pacing.max_parallel);
         for pod in pods {
             let inbox = self.inbox_for(pod);
             let render = render.clone();
             let concurrency = concurrency.clone();
-            let replaced = inbox.assign(Assignment { deployment: id, render, token, limit: concurrency });
+            let replaced = inbox.assign(Assignment {
+                deployment: id,
+                render,
+                token,
+                limit: concurrency,
+            });
             if let Some(replaced) = replaced {
                 self.superseded(replaced.deployment, &pod.name);
             }
@@ -248,13 +275,24 @@ impl Deployer {
         let left = CancellationToken::new();
         let run = left.clone().run_until_cancelled_owned(Box::pin(actor.run()));
         self.tasks.spawn(async move { run.await.unwrap_or(ActorExit::Retired) });
-        self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone(), left });
+        self.actors.insert(
+            pod.name.clone(),
+            Actor {
+                pod: pod.clone(),
+                inbox: inbox.clone(),
+                left,
+            },
+        );
         inbox
     }
 
     fn retire_all_but(&mut self, pods: &[Pod]) {
-        let gone: Vec<_> =
-            self.actors.keys().filter(|name| pods.iter().all(|pod| pod.name != **name)).cloned().collect();
+        let gone: Vec<_> = self
+            .actors
+            .keys()
+            .filter(|name| pods.iter().all(|pod| pod.name != **name))
+            .cloned()
+            .collect();
         for name in gone {
             self.retire(&name);
         }
@@ -296,17 +334,29 @@ impl Deployer {
     }
 
     fn deploy_to_all(&mut self, render: &Arc<Render>) {
-        self.deploy(render, &self.actors.values().map(|actor| actor.pod.clone()).collect::<Vec<_>>());
+        self.deploy(
+            render,
+            &self.actors.values().map(|actor| actor.pod.clone()).collect::<Vec<_>>(),
+        );
     }
 
     fn publish_result(&mut self, done: PodResult) {
-        let PodResult { deployment, render, report } = done;
+        let PodResult {
+            deployment,
+            render,
+            report,
+        } = done;
         if report.outcome == PodOutcome::Failed {
             let correlation = render.correlation;
-            self.bus.publish(Event::InstanceDeploymentFailed { correlation, report: Arc::new(report.clone()) });
+            self.bus.publish(Event::InstanceDeploymentFailed {
+                correlation,
+                report: Arc::new(report.clone()),
+            });
         }
-        let awaited =
-            self.deployments.get_mut(&deployment).filter(|in_progress| in_progress.pending_pods.contains(&report.pod));
+        let awaited = self
+            .deployments
+            .get_mut(&deployment)
+            .filter(|in_progress| in_progress.pending_pods.contains(&report.pod));
         if let Some(in_progress) = awaited {
             in_progress.pending_pods.remove(&report.pod);
             in_progress.reports.push(report);
@@ -315,7 +365,11 @@ impl Deployer {
         }
         // This is the result of a slow pod, a retry or a scheduled reload, so its deployment has already been reported.
         let correlation = render.correlation;
-        self.bus.publish(Event::DeploymentCompleted { correlation, render, reports: [report].into() });
+        self.bus.publish(Event::DeploymentCompleted {
+            correlation,
+            render,
+            reports: [report].into(),
+        });
     }
 
     fn complete_overdue(&mut self) {
@@ -333,10 +387,16 @@ impl Deployer {
     }
 
     fn complete_if_done(&mut self, id: u64) {
-        if self.deployments.get(&id).is_none_or(|in_progress| !in_progress.pending_pods.is_empty()) {
+        if self
+            .deployments
+            .get(&id)
+            .is_none_or(|in_progress| !in_progress.pending_pods.is_empty())
+        {
             return;
         }
-        let Some(mut done) = self.deployments.remove(&id) else { return };
+        let Some(mut done) = self.deployments.remove(&id) else {
+            return;
+        };
         // The render was superseded on every pod, and a later deployment reports in its place.
         if done.reports.is_empty() {
             return;
@@ -344,7 +404,11 @@ impl Deployer {
         done.reports.sort_by(|a, b| a.pod.cmp(&b.pod));
         let correlation = done.render.correlation;
         let render = done.render;
-        self.bus.publish(Event::DeploymentCompleted { correlation, render, reports: done.reports.into() });
+        self.bus.publish(Event::DeploymentCompleted {
+            correlation,
+            render,
+            reports: done.reports.into(),
+        });
     }
 }
 

@@ -226,9 +226,9 @@ impl Event {
                 name.clone()
             }
             Self::ConfigValidationRequest { correlation, .. } => correlation.to_string().into(),
-            Self::ConfigValidationResponse { correlation, validator, .. } => {
-                format!("{correlation} {}", validator.name()).into()
-            }
+            Self::ConfigValidationResponse {
+                correlation, validator, ..
+            } => format!("{correlation} {}", validator.name()).into(),
             Self::ResourceIndexUpdated { change, .. } => change.resource.clone(),
             Self::InstanceDeploymentFailed { report, .. } => report.pod.clone(),
             // A pass must never hide an earlier rejection, so each kind of verdict has its own key.
@@ -275,14 +275,22 @@ impl EventKind {
 
 impl ResourceChange {
     pub fn one(resource: Arc<str>, object: ChangedObject, since: Instant) -> Self {
-        Self { resource, initial_sync: false, objects: vec![object], total: 1, since }
+        Self {
+            resource,
+            initial_sync: false,
+            objects: vec![object],
+            total: 1,
+            since,
+        }
     }
 
     pub fn absorb(&mut self, mut older: Self) {
         self.initial_sync &= older.initial_sync;
         self.total += older.total;
         self.since = self.since.min(older.since);
-        older.objects.retain(|old| !self.objects.iter().any(|new| new.object == old.object));
+        older
+            .objects
+            .retain(|old| !self.objects.iter().any(|new| new.object == old.object));
         older.objects.append(&mut self.objects);
         let surplus = older.objects.len().saturating_sub(MAX_LISTED_OBJECTS);
         older.objects.drain(..surplus);
@@ -294,7 +302,11 @@ impl ResourceChange {
 
 impl Trigger {
     pub fn new(cause: Cause, since: Instant) -> Self {
-        Self { causes: vec![cause], unlisted: 0, since }
+        Self {
+            causes: vec![cause],
+            unlisted: 0,
+            since,
+        }
     }
 
     /// Replaces the listed objects of deferred namespaces, so that no log reports them as deployed.
@@ -302,13 +314,17 @@ impl Trigger {
         let mut namespaces = BTreeSet::new();
         self.causes.retain_mut(|cause| {
             let Cause::Resource(change) = cause else { return true };
-            for changed in change.objects.extract_if(.., |changed| is_deferred(&changed.object.namespace)) {
+            for changed in change
+                .objects
+                .extract_if(.., |changed| is_deferred(&changed.object.namespace))
+            {
                 namespaces.insert(changed.object.namespace);
                 change.total = change.total.saturating_sub(1);
             }
             !change.objects.is_empty() || namespaces.is_empty()
         });
-        self.causes.extend(namespaces.into_iter().map(|namespace| Cause::Deferred { namespace }));
+        self.causes
+            .extend(namespaces.into_iter().map(|namespace| Cause::Deferred { namespace }));
     }
 
     fn absorb(&mut self, older: Self) {
@@ -377,7 +393,14 @@ impl fmt::Display for ResourceChange {
         if self.total == 1 || others.is_empty() {
             return write!(f, "{} {}", last.object, last.change);
         }
-        write!(f, "{} {} and {} more of {}", last.object, last.change, self.total - 1, self.resource)
+        write!(
+            f,
+            "{} {} and {} more of {}",
+            last.object,
+            last.change,
+            self.total - 1,
+            self.resource
+        )
     }
 }
 

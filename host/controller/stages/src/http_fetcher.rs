@@ -70,7 +70,11 @@ struct Work {
 impl HttpFetcher {
     pub fn new(bus: &Arc<EventBus>, inputs: HttpFetcherInputs) -> Self {
         let events = bus.subscribe("HTTPFetcher", &[EventKind::ConfigValidated, EventKind::BecameLeader]);
-        Self { bus: bus.clone(), events, inputs }
+        Self {
+            bus: bus.clone(),
+            events,
+            inputs,
+        }
     }
 
     /// Runs until the bus is closed.
@@ -126,7 +130,11 @@ impl HttpFetcher {
                 continue;
             }
             let is_outdated = entry.attempted < work.outdated_before;
-            match if is_outdated { Some(now) } else { compiled.http_sources.next_attempt(entry, now) } {
+            match if is_outdated {
+                Some(now)
+            } else {
+                compiled.http_sources.next_attempt(entry, now)
+            } {
                 None => {}
                 Some(due) if due > now => next = Some(next.map_or(due, |next| next.min(due))),
                 Some(_) if entry.content.is_none() && room == 0 => over_limit.push(Update::over_limit(entry.clone())),
@@ -159,8 +167,15 @@ impl HttpFetcher {
             let snapshot = compiled.store.lock().snapshot();
             let pipeline = &compiled.pipeline;
             let sources = &compiled.http_sources;
-            ContentReview { pipeline, sources, haproxy, checker: Some(&*checker), now, cancelled: &cancelled }
-                .review(snapshot, memo, &changed)
+            ContentReview {
+                pipeline,
+                sources,
+                haproxy,
+                checker: Some(&*checker),
+                now,
+                cancelled: &cancelled,
+            }
+            .review(snapshot, memo, &changed)
         });
     }
 
@@ -181,7 +196,9 @@ impl HttpFetcher {
         drop(store);
         if is_changed {
             compiled.first_fetches.notify_updated();
-            self.bus.publish(Event::HTTPResourceUpdated { correlation: self.bus.correlate() });
+            self.bus.publish(Event::HTTPResourceUpdated {
+                correlation: self.bus.correlate(),
+            });
         }
     }
 }
@@ -203,7 +220,9 @@ fn start_sweep(compiled: &Arc<CompiledConfig>, work: &mut Work) -> Option<Instan
 /// Removes the entries that the last render did not read. Returns whether there were any.
 fn drop_unread(compiled: &CompiledConfig) -> bool {
     let memo = compiled.memo.lock();
-    let Some((rendered, unread)) = memo.unread_http() else { return false };
+    let Some((rendered, unread)) = memo.unread_http() else {
+        return false;
+    };
     let mut store = compiled.store.lock();
     let mut contents = store.snapshot().http().clone();
     // Content that arrived since that render may make templates read other URLs.

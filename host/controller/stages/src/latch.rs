@@ -26,7 +26,11 @@ pub struct Latch {
 
 impl Latch {
     pub fn closed() -> Self {
-        Self { closed: true, newest: None, rejected: VecDeque::new() }
+        Self {
+            closed: true,
+            newest: None,
+            rejected: VecDeque::new(),
+        }
     }
 
     /// Records a new render and returns whether it may be deployed before its verdict.

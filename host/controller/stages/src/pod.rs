@@ -98,7 +98,9 @@ impl fmt::Display for Endpoint {
 impl PodReport {
     /// Returns HAProxy's output if it failed to load the render, unless a busy port was the cause.
     pub fn load_error(&self) -> Option<&str> {
-        self.error.as_deref().filter(|_| self.mode == Some(Mode::Rejected) && self.unbound.is_empty())
+        self.error
+            .as_deref()
+            .filter(|_| self.mode == Some(Mode::Rejected) && self.unbound.is_empty())
     }
 }
 

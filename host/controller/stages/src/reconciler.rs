@@ -39,7 +39,12 @@ impl Reconciler {
             ],
         );
         let backoff = BackoffState::new(Backoff::default(), Jitter::random());
-        Self { bus: bus.clone(), events, backoff, retry: None }
+        Self {
+            bus: bus.clone(),
+            events,
+            backoff,
+            retry: None,
+        }
     }
 
     /// Runs until the bus is closed.
@@ -61,7 +66,13 @@ impl Reconciler {
         match event {
             Event::ReconciliationFailed { error, trigger, .. } if error.is_transient() => {
                 let due = Instant::now() + self.backoff.next_delay(None);
-                self.retry = Some((due, Event::ReconciliationTriggered { correlation, trigger: trigger.clone() }));
+                self.retry = Some((
+                    due,
+                    Event::ReconciliationTriggered {
+                        correlation,
+                        trigger: trigger.clone(),
+                    },
+                ));
             }
             Event::ReconciliationFailed { .. } | Event::TemplateRendered { .. } => {
                 self.backoff.reset();
@@ -69,7 +80,8 @@ impl Reconciler {
             }
             _ => {
                 if let Some(trigger) = trigger_for(event) {
-                    self.bus.publish(Event::ReconciliationTriggered { correlation, trigger });
+                    self.bus
+                        .publish(Event::ReconciliationTriggered { correlation, trigger });
                 }
             }
         }
@@ -88,9 +100,12 @@ fn trigger_for(event: &Event) -> Option<Trigger> {
         Event::BecameLeader { epoch, .. } => Trigger::new(Cause::Leadership { epoch: *epoch }, now),
         Event::DriftPreventionTriggered { .. } => Trigger::new(Cause::Drift, now),
         Event::ConfigValidated { name, .. } => Trigger::new(Cause::Config { name: name.clone() }, now),
-        Event::RenderGateCompleted { outcome, .. } if outcome.quarantined > 0 => {
-            Trigger::new(Cause::Quarantined { units: outcome.quarantined }, now)
-        }
+        Event::RenderGateCompleted { outcome, .. } if outcome.quarantined > 0 => Trigger::new(
+            Cause::Quarantined {
+                units: outcome.quarantined,
+            },
+            now,
+        ),
         _ => return None,
     };
     Some(trigger)

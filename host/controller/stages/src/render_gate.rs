@@ -136,7 +136,11 @@ impl RenderGate {
                 }
                 self.versions = versions;
             }
-            Event::DeploymentCompleted { correlation, render, reports } => {
+            Event::DeploymentCompleted {
+                correlation,
+                render,
+                reports,
+            } => {
                 for report in reports.iter().filter(|report| report.load_error().is_some()) {
                     self.handle_failed_load(&render, report);
                 }
@@ -167,10 +171,17 @@ impl RenderGate {
             pause.end = Instant::now();
         }
         let results = BTreeMap::from([(self.fallback, result)]);
-        let checked = CheckedRender { render: render.clone(), results, duration: report.apply };
+        let checked = CheckedRender {
+            render: render.clone(),
+            results,
+            duration: report.apply,
+        };
         if report.plan == render.plan() && self.blames_unit(&checked) {
             // The rejection closes the latch, which only a verdict on the newest render opens.
-            self.needs_check = self.newest.as_ref().is_some_and(|newest| newest.plan() != render.plan());
+            self.needs_check = self
+                .newest
+                .as_ref()
+                .is_some_and(|newest| newest.plan() != render.plan());
             self.publish(checked);
         }
     }
@@ -189,7 +200,10 @@ impl RenderGate {
     /// Triggers a render directly. A busy port is not a verdict on the plan, so it neither closes the latch nor reverts
     /// a pod.
     fn render_again(&self, correlation: Correlation, cause: Cause) {
-        self.bus.publish(Event::ReconciliationTriggered { correlation, trigger: Trigger::new(cause, Instant::now()) });
+        self.bus.publish(Event::ReconciliationTriggered {
+            correlation,
+            trigger: Trigger::new(cause, Instant::now()),
+        });
     }
 
     fn due(&self) -> Option<Instant> {
@@ -198,7 +212,9 @@ impl RenderGate {
             return self.retry_at.or(unverified.map(|pause| pause.end));
         }
         let paced = self.last_check.filter(|_| !self.latch.is_closed());
-        Some(paced.map_or_else(Instant::now, |started| started + self.compiled.get().settings.gate_interval))
+        Some(paced.map_or_else(Instant::now, |started| {
+            started + self.compiled.get().settings.gate_interval
+        }))
     }
 
     async fn check_newest(&mut self) {
@@ -234,7 +250,10 @@ impl RenderGate {
     /// Runs a scoped check. Returns `None` if a full check is due, or if only a full check can decide.
     async fn check_change(&self, render: &Arc<Render>) -> Option<CheckedRender> {
         let compiled = self.compiled.get();
-        let pause = self.pause.as_ref().filter(|_| compiled.settings.gate_enabled && !self.latch.is_closed())?;
+        let pause = self
+            .pause
+            .as_ref()
+            .filter(|_| compiled.settings.gate_enabled && !self.latch.is_closed())?;
         let before = pause.baseline()?.clone();
         let after = render.clone();
         let started = Instant::now();
@@ -245,9 +264,15 @@ impl RenderGate {
                 scope::check_change(&before.output.rendered, &after.output.rendered, &renderer, check)
             });
             let scoped = scoped.await.ok()?.into_iter();
-            results = scoped.map(|(version, result)| Some((version, result?))).collect::<Option<_>>()?;
+            results = scoped
+                .map(|(version, result)| Some((version, result?)))
+                .collect::<Option<_>>()?;
         }
-        let checked = CheckedRender { render: render.clone(), results, duration: started.elapsed() };
+        let checked = CheckedRender {
+            render: render.clone(),
+            results,
+            duration: started.elapsed(),
+        };
         let correlation = render.correlation;
         let duration = checked.duration;
         let rejected = checked.is_rejected();
@@ -262,12 +287,22 @@ impl RenderGate {
         let started = Instant::now();
         let mut results = BTreeMap::new();
         if self.compiled.get().settings.gate_enabled {
-            results = self.run_checks(move |check| check(&files)).await.unwrap_or_else(|error| {
-                let reason = Reason::new(ReasonCode::Note, format!("the render check stopped unexpectedly: {error}"));
-                BTreeMap::from([(self.fallback, ConfigCheckResult::Unfinished { reason })])
-            });
+            results = self
+                .run_checks(move |check| check(&files))
+                .await
+                .unwrap_or_else(|error| {
+                    let reason = Reason::new(
+                        ReasonCode::Note,
+                        format!("the render check stopped unexpectedly: {error}"),
+                    );
+                    BTreeMap::from([(self.fallback, ConfigCheckResult::Unfinished { reason })])
+                });
         }
-        CheckedRender { render, results, duration: started.elapsed() }
+        CheckedRender {
+            render,
+            results,
+            duration: started.elapsed(),
+        }
     }
 
     /// Calls `run` on a blocking thread with the `haproxy -c` of each version in the fleet.
@@ -301,7 +336,11 @@ impl RenderGate {
         if self.cancelled.is_cancelled() {
             return;
         }
-        let CheckedRender { render, results, duration } = checked;
+        let CheckedRender {
+            render,
+            results,
+            duration,
+        } = checked;
         let combined = CombinedVerdict::from_results(&results, &render, &self.compiled.get());
         let is_unfinished = matches!(combined.verdict, GateVerdict::Unfinished { .. });
         self.pause = match self.pause.take() {
@@ -312,9 +351,9 @@ impl RenderGate {
         self.needs_check |= is_unfinished && self.pause.is_some();
         self.retry_at = (is_unfinished && self.pause.is_none()).then(|| Instant::now() + RETRY_DELAY);
         let quarantined = match &combined.rejection {
-            Some(rejection) => {
-                self.quarantine.add(rejection.units.iter().cloned(), |object| fingerprint(&render.snapshot, object))
-            }
+            Some(rejection) => self.quarantine.add(rejection.units.iter().cloned(), |object| {
+                fingerprint(&render.snapshot, object)
+            }),
             None => 0,
         };
         let outcome = Arc::new(GateOutcome {
@@ -327,7 +366,11 @@ impl RenderGate {
             quarantined,
         });
         let correlation = render.correlation;
-        self.bus.publish(Event::RenderGateCompleted { correlation, outcome: outcome.clone(), render });
+        self.bus.publish(Event::RenderGateCompleted {
+            correlation,
+            outcome: outcome.clone(),
+            render,
+        });
         // Renders published during the check reached the scheduler before this verdict. Handle them first, so that both
         // latches see the same order.
         while let Some(event) = self.events.try_next() {
@@ -346,7 +389,9 @@ struct CheckedRender {
 
 impl CheckedRender {
     fn is_rejected(&self) -> bool {
-        self.results.values().any(|result| matches!(result, ConfigCheckResult::Rejected { .. }))
+        self.results
+            .values()
+            .any(|result| matches!(result, ConfigCheckResult::Rejected { .. }))
     }
 }
 
@@ -366,11 +411,18 @@ impl CombinedVerdict {
         render: &Render,
         compiled: &CompiledConfig,
     ) -> Self {
-        let mut combined =
-            Self { verdict: GateVerdict::Passed, rejection: None, passed_by: BTreeSet::new(), checked_by: Vec::new() };
-        let mut unknown = results
-            .is_empty()
-            .then(|| Reason::new(ReasonCode::Note, "the haproxy -c check is disabled (renderGate.enabled is false)"));
+        let mut combined = Self {
+            verdict: GateVerdict::Passed,
+            rejection: None,
+            passed_by: BTreeSet::new(),
+            checked_by: Vec::new(),
+        };
+        let mut unknown = results.is_empty().then(|| {
+            Reason::new(
+                ReasonCode::Note,
+                "the haproxy -c check is disabled (renderGate.enabled is false)",
+            )
+        });
         let mut unfinished = None;
         for (version, result) in results {
             match result {
@@ -394,7 +446,9 @@ impl CombinedVerdict {
             }
         }
         combined.verdict = match (&combined.rejection, unfinished, unknown) {
-            (Some(rejection), ..) => GateVerdict::Rejected { findings: distinct(&rejection.findings) },
+            (Some(rejection), ..) => GateVerdict::Rejected {
+                findings: distinct(&rejection.findings),
+            },
             (None, Some(reason), _) => GateVerdict::Unfinished { reason },
             (None, None, Some(reason)) => GateVerdict::Unknown { reason },
             (None, None, None) => GateVerdict::Passed,

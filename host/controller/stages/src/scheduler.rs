@@ -112,7 +112,8 @@ impl DeploymentScheduler {
     }
 
     fn handle_pods(&mut self, pods: Arc<[Pod]>) {
-        self.configured.retain(|name, uid| pods.iter().any(|pod| (&pod.name, &pod.uid) == (name, uid)));
+        self.configured
+            .retain(|name, uid| pods.iter().any(|pod| (&pod.name, &pod.uid) == (name, uid)));
         self.pods = Some(pods);
         let plan_passed = self.passed.as_ref().map(|passed| passed.plan());
         let is_deployable = |admitted: &Arc<Render>| !self.latch.is_closed() || plan_passed == Some(admitted.plan());
@@ -127,27 +128,45 @@ impl DeploymentScheduler {
             if self.configured.contains_key(&report.pod) {
                 continue;
             }
-            let pod = self.pods.iter().flat_map(|pods| pods.iter()).find(|pod| pod.name == report.pod);
-            self.configured.extend(pod.map(|pod| (pod.name.clone(), pod.uid.clone())));
+            let pod = self
+                .pods
+                .iter()
+                .flat_map(|pods| pods.iter())
+                .find(|pod| pod.name == report.pod);
+            self.configured
+                .extend(pod.map(|pod| (pod.name.clone(), pod.uid.clone())));
         }
     }
 
     fn schedule(&mut self, render: Arc<Render>) {
         self.admitted = Some(render.clone());
         if let Some(pods) = self.pods.clone() {
-            self.bus.publish(Event::DeploymentScheduled { correlation: render.correlation, render, pods });
+            self.bus.publish(Event::DeploymentScheduled {
+                correlation: render.correlation,
+                render,
+                pods,
+            });
         }
     }
 
     /// Deploys the last passed render to pods without a configuration while renders are held. They would otherwise
     /// handle no traffic until the error is fixed. Other pods already run that render or a newer one.
     fn deploy_to_new_pods(&self) {
-        let (Some(render), Some(pods)) = (self.passed.clone(), &self.pods) else { return };
-        let new_pods: Arc<[Pod]> =
-            pods.iter().filter(|pod| !self.configured.contains_key(&pod.name)).cloned().collect();
+        let (Some(render), Some(pods)) = (self.passed.clone(), &self.pods) else {
+            return;
+        };
+        let new_pods: Arc<[Pod]> = pods
+            .iter()
+            .filter(|pod| !self.configured.contains_key(&pod.name))
+            .cloned()
+            .collect();
         if !new_pods.is_empty() {
             let correlation = render.correlation;
-            self.bus.publish(Event::DeploymentScheduled { correlation, render, pods: new_pods });
+            self.bus.publish(Event::DeploymentScheduled {
+                correlation,
+                render,
+                pods: new_pods,
+            });
         }
     }
 }

@@ -77,6 +77,8 @@ impl Supervisor {
             }
             Ok(())
         };
-        tokio::time::timeout(STOP_TIMEOUT, all).await.unwrap_or(Err(IterationError::StopTimeout))
+        tokio::time::timeout(STOP_TIMEOUT, all)
+            .await
+            .unwrap_or(Err(IterationError::StopTimeout))
     }
 }

@@ -57,12 +57,19 @@ pub fn trigger() -> Trigger {
 }
 
 pub fn rejected_verdict() -> GateVerdict {
-    GateVerdict::Rejected { findings: vec![Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword `bogus`")] }
+    GateVerdict::Rejected {
+        findings: vec![Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword `bogus`")],
+    }
 }
 
 pub fn pod(name: &str) -> Pod {
     let endpoint = Endpoint::Unix(format!("/{name}").into());
-    Pod { name: name.into(), uid: "".into(), endpoint, haproxy: Some(MinorVersion::new(3, 2)) }
+    Pod {
+        name: name.into(),
+        uid: "".into(),
+        endpoint,
+        haproxy: Some(MinorVersion::new(3, 2)),
+    }
 }
 
 /// Builds a minimal pod report, which tests extend as needed.
@@ -89,12 +96,18 @@ pub fn pod_report(pod: &str, plan: PlanId, outcome: PodOutcome) -> PodReport {
 }
 
 pub fn change(resource: &str, name: &str) -> ResourceChange {
-    let object = ChangedObject { object: ObjectRef::new("Service", "shop", name), change: Change::Changed };
+    let object = ChangedObject {
+        object: ObjectRef::new("Service", "shop", name),
+        change: Change::Changed,
+    };
     ResourceChange::one(resource.into(), object, Instant::now())
 }
 
 pub fn index_updated(correlation: u64, resource: &str, name: &str) -> Event {
-    Event::ResourceIndexUpdated { correlation: Correlation(correlation), change: change(resource, name) }
+    Event::ResourceIndexUpdated {
+        correlation: Correlation(correlation),
+        change: change(resource, name),
+    }
 }
 
 /// Returns the next event, with a timeout on Tokio's clock, which may be paused.

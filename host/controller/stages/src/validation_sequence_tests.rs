@@ -45,7 +45,10 @@ struct Recorder {
 impl Recorder {
     fn with_haproxy(version: MinorVersion) -> Self {
         let checker = ConfigChecker::new(tools::haproxy(version), ConfigCheckLimits::STANDARD);
-        Self { haproxy: ConfigCheckers::new([checker.unwrap()]), ..Self::default() }
+        Self {
+            haproxy: ConfigCheckers::new([checker.unwrap()]),
+            ..Self::default()
+        }
     }
 
     fn compiled(self: &Arc<Self>, template: &str) -> CompiledConfig {
@@ -61,7 +64,9 @@ impl Recorder {
         memo: &mut Memo,
     ) -> Result<Output, PipelineError> {
         let snapshot = compiled.store.lock().snapshot();
-        compiled.pipeline.execute_strict(&snapshot, version, self, Now(0), memo, &Cancellation::new())
+        compiled
+            .pipeline
+            .execute_strict(&snapshot, version, self, Now(0), memo, &Cancellation::new())
     }
 
     fn take_phases(&self) -> Vec<Phase> {
@@ -70,13 +75,21 @@ impl Recorder {
 
     fn validate(&self, phase: Phase, contract: Contract, files: &FileSet) -> Vec<PluginReport> {
         self.calls.lock().push((phase, files[CONFIG_PATH].digest));
-        let error = Diagnostic { path: CONFIG_PATH.to_owned(), line: 2, column: 0, message: "not allowed".to_owned() };
+        let error = Diagnostic {
+            path: CONFIG_PATH.to_owned(),
+            line: 2,
+            column: 0,
+            message: "not allowed".to_owned(),
+        };
         vec![PluginReport {
             plugin: "recorder".into(),
             contract,
             path: CONFIG_PATH.to_owned(),
             warnings: Vec::new(),
-            errors: (*self.rejects.lock() == Some(phase)).then_some(error).into_iter().collect(),
+            errors: (*self.rejects.lock() == Some(phase))
+                .then_some(error)
+                .into_iter()
+                .collect(),
             failure: None,
             failure_policy: FailurePolicy::Fail,
             elapsed: Duration::ZERO,
@@ -120,7 +133,11 @@ fn strict_path_calls_every_validator_in_order_even_for_repeats() {
 
         *recorder.rejects.lock() = Some(Phase::External);
         let error = recorder.strict(&compiled, version, &mut memo).unwrap_err();
-        assert_eq!(error.phase, Phase::External, "an earlier pass of the same output does not count");
+        assert_eq!(
+            error.phase,
+            Phase::External,
+            "an earlier pass of the same output does not count"
+        );
     }
 }
 
@@ -130,11 +147,19 @@ fn strict_path_skips_later_validators_after_rejection() {
     for version in VERSIONS {
         let recorder = Arc::new(Recorder::with_haproxy(version));
         let invalid = recorder.compiled(&format!("{VALID}  bogus keyword\n"));
-        assert_eq!(recorder.strict(&invalid, version, &mut Memo::default()).unwrap_err().phase, Phase::Semantic);
+        assert_eq!(
+            recorder
+                .strict(&invalid, version, &mut Memo::default())
+                .unwrap_err()
+                .phase,
+            Phase::Semantic
+        );
         assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::Semantic]);
 
         *recorder.rejects.lock() = Some(Phase::Auxiliary);
-        let error = recorder.strict(&recorder.compiled(VALID), version, &mut Memo::default()).unwrap_err();
+        let error = recorder
+            .strict(&recorder.compiled(VALID), version, &mut Memo::default())
+            .unwrap_err();
         assert_eq!(error.phase, Phase::Auxiliary);
         assert_eq!(recorder.take_phases(), [Phase::Auxiliary]);
     }
@@ -144,8 +169,13 @@ fn strict_path_skips_later_validators_after_rejection() {
 #[ignore = "make test"]
 fn cancellation_after_successful_haproxy_exit_prevents_result() {
     for version in VERSIONS {
-        let recorder = Arc::new(Recorder { cancels_after_exit: true, ..Recorder::with_haproxy(version) });
-        let error = recorder.strict(&recorder.compiled(VALID), version, &mut Memo::default()).unwrap_err();
+        let recorder = Arc::new(Recorder {
+            cancels_after_exit: true,
+            ..Recorder::with_haproxy(version)
+        });
+        let error = recorder
+            .strict(&recorder.compiled(VALID), version, &mut Memo::default())
+            .unwrap_err();
         assert_eq!(error.phase, Phase::Semantic);
         assert!(error.to_string().contains("cancelled"), "{error}");
         assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::Semantic]);
@@ -157,28 +187,60 @@ async fn reconcile_path_publishes_no_render_until_validator_passes() {
     let recorder = Arc::new(Recorder::default());
     let compiled = ActiveConfig::new(Arc::new(recorder.compiled(VALID)));
     let bus = EventBus::new();
-    let kinds = [EventKind::TemplateRendered, EventKind::ReconciliationFailed, EventKind::DeploymentScheduled];
+    let kinds = [
+        EventKind::TemplateRendered,
+        EventKind::ReconciliationFailed,
+        EventKind::DeploymentScheduled,
+    ];
     let mut events = bus.observe("test", &kinds);
-    tokio::spawn(Coordinator::new(&bus, compiled, Arc::default(), WallClock::fixed(0), MinorVersion::new(3, 2)).run());
+    tokio::spawn(
+        Coordinator::new(
+            &bus,
+            compiled,
+            Arc::default(),
+            WallClock::fixed(0),
+            MinorVersion::new(3, 2),
+        )
+        .run(),
+    );
     tokio::spawn(DeploymentScheduler::new(&bus).run());
-    bus.publish(Event::BecameLeader { correlation: bus.correlate(), epoch: 1 });
-    bus.publish(Event::HAProxyPodsDiscovered { correlation: bus.correlate(), pods: [pod("one")].into() });
+    bus.publish(Event::BecameLeader {
+        correlation: bus.correlate(),
+        epoch: 1,
+    });
+    bus.publish(Event::HAProxyPodsDiscovered {
+        correlation: bus.correlate(),
+        pods: [pod("one")].into(),
+    });
     bus.start();
     let reconcile = |rejects| {
         *recorder.rejects.lock() = rejects;
-        bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+        bus.publish(Event::ReconciliationTriggered {
+            correlation: bus.correlate(),
+            trigger: trigger(),
+        });
     };
 
     for (phase, calls) in [(Phase::Auxiliary, 1), (Phase::External, 2)] {
         reconcile(Some(phase));
-        let Event::ReconciliationFailed { error, .. } = next(&mut events).await else { panic!("{phase} passed") };
-        assert_eq!((error.phase, error.findings[0].code), (phase, FindingCode::RefusedByValidator));
-        assert!(error.to_string().contains("recorder") && error.to_string().contains("not allowed"), "{error}");
+        let Event::ReconciliationFailed { error, .. } = next(&mut events).await else {
+            panic!("{phase} passed")
+        };
+        assert_eq!(
+            (error.phase, error.findings[0].code),
+            (phase, FindingCode::RefusedByValidator)
+        );
+        assert!(
+            error.to_string().contains("recorder") && error.to_string().contains("not allowed"),
+            "{error}"
+        );
         assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::External][..calls]);
     }
 
     reconcile(None);
-    let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!("the render was rejected") };
+    let Event::TemplateRendered { render, .. } = next(&mut events).await else {
+        panic!("the render was rejected")
+    };
     assert_eq!(render.seq, 3, "the rejected runs published nothing");
     assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::External]);
 }

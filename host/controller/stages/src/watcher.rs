@@ -37,7 +37,11 @@ impl ResourceWatcher {
         for (resource, interval) in intervals {
             let window = match earlier.remove(&resource) {
                 Some(window) => Window { interval, ..window },
-                None => Window { interval, last: None, pending: None },
+                None => Window {
+                    interval,
+                    last: None,
+                    pending: None,
+                },
             };
             self.windows.insert(resource, window);
         }
@@ -62,7 +66,11 @@ impl ResourceWatcher {
 
     pub fn publish_due(&mut self, bus: &EventBus) {
         let now = Instant::now();
-        for window in self.windows.values_mut().filter(|window| window.due().is_some_and(|due| due <= now)) {
+        for window in self
+            .windows
+            .values_mut()
+            .filter(|window| window.due().is_some_and(|due| due <= now))
+        {
             if let Some(change) = window.pending.take() {
                 publish(bus, change);
             }
@@ -95,7 +103,10 @@ impl Window {
 }
 
 fn publish(bus: &EventBus, change: ResourceChange) {
-    bus.publish(Event::ResourceIndexUpdated { correlation: bus.correlate(), change });
+    bus.publish(Event::ResourceIndexUpdated {
+        correlation: bus.correlate(),
+        change,
+    });
 }
 
 #[cfg(test)]

@@ -51,16 +51,34 @@ pub struct Observers {
 
 /// Starts the stages from `ReconciliationTriggered` to `DeploymentCompleted`. They exit when `bus` is closed.
 pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, stages: LeaderStages) {
-    let LeaderStages { compiled, quarantine, checker, haproxy, connect, clock, last_served, stop } = stages;
+    let LeaderStages {
+        compiled,
+        quarantine,
+        checker,
+        haproxy,
+        connect,
+        clock,
+        last_served,
+        stop,
+    } = stages;
 
     // Triggers a reconciliation when nothing has been deployed for a while.
-    supervisor.spawn("DriftPreventionMonitor", DriftPreventionMonitor::new(bus, compiled.clone()).run());
+    supervisor.spawn(
+        "DriftPreventionMonitor",
+        DriftPreventionMonitor::new(bus, compiled.clone()).run(),
+    );
     // Renders the templates and runs the validator plugins.
-    supervisor.spawn("Coordinator", Coordinator::new(bus, compiled.clone(), quarantine.clone(), clock, haproxy).run());
+    supervisor.spawn(
+        "Coordinator",
+        Coordinator::new(bus, compiled.clone(), quarantine.clone(), clock, haproxy).run(),
+    );
     // Pairs the latest render with the discovered pods.
     supervisor.spawn("DeploymentScheduler", DeploymentScheduler::new(bus).run());
     // Runs `haproxy -c` on the latest render, in parallel with its deployment.
-    supervisor.spawn("RenderGate", RenderGate::new(bus, compiled, checker, quarantine, haproxy, stop).run());
+    supervisor.spawn(
+        "RenderGate",
+        RenderGate::new(bus, compiled, checker, quarantine, haproxy, stop).run(),
+    );
     // Passes the keys of identity providers between the pods.
     supervisor.spawn("KeyRelay", KeyRelay::new(bus, connect.clone()).run());
     // Records which routes the load gate must protect.
@@ -71,7 +89,12 @@ pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, sta
 
 /// Starts the observers of one iteration. They exit when `bus` is closed.
 pub fn spawn_observers(bus: &Arc<EventBus>, supervisor: &mut Supervisor, observers: &Observers, iteration: u64) {
-    let Observers { clock, history, metrics, traces } = observers.clone();
+    let Observers {
+        clock,
+        history,
+        metrics,
+        traces,
+    } = observers.clone();
     supervisor.spawn("Commentator", Commentator::new(bus, clock.clone(), history).run());
     supervisor.spawn("Metrics", MetricsObserver::new(bus, metrics, clock.clone()).run());
     if let Some(observer) = traces.observe(bus, iteration, clock) {

@@ -109,7 +109,10 @@ pub struct ClusterStatusApplier {
 
 impl Reporter {
     pub fn new(instance: &str) -> Self {
-        Self { controller: "haptic.rs/controller".into(), instance: instance.into() }
+        Self {
+            controller: "haptic.rs/controller".into(),
+            instance: instance.into(),
+        }
     }
 }
 
@@ -120,7 +123,12 @@ impl WriteSettings {
     pub fn new(jitter: Jitter) -> Self {
         let min_interval = Duration::from_secs(1);
         let grace = Duration::from_secs(2);
-        Self { min_interval, grace, backoff: Backoff::default(), jitter }
+        Self {
+            min_interval,
+            grace,
+            backoff: Backoff::default(),
+            jitter,
+        }
     }
 
     pub(crate) fn failures(&self) -> BackoffState {
@@ -131,7 +139,10 @@ impl WriteSettings {
 // === impl ClusterStatusApplier ===
 
 impl ClusterStatusApplier {
-    #[expect(clippy::too_many_arguments, reason = "it has one caller, and the arguments are unrelated")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "it has one caller, and the arguments are unrelated"
+    )]
     pub fn new(
         bus: &Arc<EventBus>,
         api: &Api,
@@ -204,10 +215,12 @@ impl ClusterStatusApplier {
             run_pass(self.plugin, subscribe(), min_interval, settings.failures()),
             run_pass(self.addresses, subscribe(), min_interval, settings.failures()),
             run_pass(self.event, subscribe(), min_interval, settings.failures()),
-            Driver::new(self.statuses, settings.clone())
-                .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.status_findings = findings)),
-            Driver::new(self.objects, settings.clone())
-                .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.object_findings = findings)),
+            Driver::new(self.statuses, settings.clone()).run(subscribe(), |findings| {
+                inputs.send_modify(|inputs| inputs.status_findings = findings)
+            }),
+            Driver::new(self.objects, settings.clone()).run(subscribe(), |findings| {
+                inputs.send_modify(|inputs| inputs.object_findings = findings)
+            }),
             report_abandoned(&self.access, &self.watches, subscribe(), |findings| {
                 inputs.send_modify(|inputs| inputs.abandoned_findings = findings);
             }),
@@ -283,7 +296,10 @@ pub async fn report_config_state(
             });
             let findings = config_state.borrow().certificates.clone();
             certificates.send_modify(|inputs| {
-                inputs.config_state = Arc::new(ConfigState { certificates: findings, ..ConfigState::default() });
+                inputs.config_state = Arc::new(ConfigState {
+                    certificates: findings,
+                    ..ConfigState::default()
+                });
             });
             tokio::select! {
                 changed = config_state.changed(), if config_state_open => config_state_open = changed.is_ok(),

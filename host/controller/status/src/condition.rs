@@ -35,16 +35,33 @@ impl ConditionDraft {
         let message = truncate(&message.into(), MAX_MESSAGE_BYTES);
         let kind = kind.to_string();
         let reason = reason.to_string();
-        Self { kind, status, reason, message, generation, tentative: false }
+        Self {
+            kind,
+            status,
+            reason,
+            message,
+            generation,
+            tentative: false,
+        }
     }
 
     /// Creates an `Unknown` placeholder condition.
     pub(crate) fn pending(kind: impl Display, reason: impl Display, message: &str, generation: Option<i64>) -> Self {
-        Self { tentative: true, ..Self::new(kind, ConditionStatus::Unknown, reason, message, generation) }
+        Self {
+            tentative: true,
+            ..Self::new(kind, ConditionStatus::Unknown, reason, message, generation)
+        }
     }
 
     fn to_condition(&self, since: Timestamp) -> Condition {
-        haptic_api::condition(&self.kind, self.status, &self.reason, self.message.clone(), since.0, self.generation)
+        haptic_api::condition(
+            &self.kind,
+            self.status,
+            &self.reason,
+            self.message.clone(),
+            since.0,
+            self.generation,
+        )
     }
 }
 

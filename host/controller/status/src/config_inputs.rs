@@ -35,6 +35,7 @@ impl ConfigInputs {
 
     /// Returns whether these inputs belong to an earlier configuration object of the same name.
     pub(crate) fn has_other_owner(&self, name: &str, uid: &str) -> bool {
-        self.find("HAProxyTemplateConfig", name).is_some_and(|config| config.uid != uid)
+        self.find("HAProxyTemplateConfig", name)
+            .is_some_and(|config| config.uid != uid)
     }
 }

@@ -59,15 +59,22 @@ pub struct RejectedGeneration {
 impl ConfigState {
     /// Returns the active generation, unless it is that of a deleted object with the same name.
     pub(crate) fn active_generation(&self) -> Option<i64> {
-        self.active.as_ref().filter(|active| !self.is_of_deleted_object(&active.inputs)).map(|active| active.generation)
+        self.active
+            .as_ref()
+            .filter(|active| !self.is_of_deleted_object(&active.inputs))
+            .map(|active| active.generation)
     }
 
     /// Returns the rejection, unless it is that of a deleted object with the same name.
     pub(crate) fn current_rejection(&self) -> Option<&RejectedGeneration> {
-        self.rejected.as_ref().filter(|rejected| !self.is_of_deleted_object(&rejected.inputs))
+        self.rejected
+            .as_ref()
+            .filter(|rejected| !self.is_of_deleted_object(&rejected.inputs))
     }
 
     fn is_of_deleted_object(&self, inputs: &ConfigInputs) -> bool {
-        self.owner.as_ref().is_some_and(|owner| inputs.has_other_owner(&owner.name, &owner.uid))
+        self.owner
+            .as_ref()
+            .is_some_and(|owner| inputs.has_other_owner(&owner.name, &owner.uid))
     }
 }

@@ -56,11 +56,19 @@ impl Warning<'_> {
 
 /// Builds the merge patch that records a recurrence of an existing Event.
 pub(crate) fn series_patch(count: u32, now: Timestamp) -> Event {
-    let series = EventSeries { count: i32::try_from(count).unwrap_or(i32::MAX), last_observed_time: micro_time(now) };
-    Event { series: Some(series), ..Event::default() }
+    let series = EventSeries {
+        count: i32::try_from(count).unwrap_or(i32::MAX),
+        last_observed_time: micro_time(now),
+    };
+    Event {
+        series: Some(series),
+        ..Event::default()
+    }
 }
 
 fn micro_time(at: Timestamp) -> MicroTime {
-    let time = i64::try_from(at.0).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+    let time = i64::try_from(at.0)
+        .ok()
+        .and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
     MicroTime(time.unwrap_or(jiff::Timestamp::MAX))
 }

@@ -66,7 +66,10 @@ impl Fleet {
             *wanted += 1;
             number = *wanted;
         });
-        ProbeRound { number, settled: self.settled.clone() }
+        ProbeRound {
+            number,
+            settled: self.settled.clone(),
+        }
     }
 }
 

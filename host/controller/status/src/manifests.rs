@@ -19,7 +19,10 @@ pub struct ManifestFindings {
 impl ManifestFindings {
     /// Creates findings for cluster mode, which has decoding errors but no manifests.
     pub fn from_decode_errors(own: Vec<Finding>) -> Self {
-        Self { manifests: Vec::new(), own }
+        Self {
+            manifests: Vec::new(),
+            own,
+        }
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Finding> {

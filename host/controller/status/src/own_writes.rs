@@ -45,14 +45,24 @@ impl OwnWrites {
         let written = self.0.lock();
         // Fast path: most objects are never written, and most controllers write few.
         !written.versions.is_empty()
-            && written.versions.get(&object.key()).is_some_and(|version| **version == *object.resource_version())
+            && written
+                .versions
+                .get(&object.key())
+                .is_some_and(|version| **version == *object.resource_version())
     }
 }
 
 /// Records this version of the object as haptic's own write.
 pub(crate) fn record(own_writes: &OwnWrites, object: &StatusObject<IgnoredAny>) {
-    let StatusObject { api_version, kind, metadata, .. } = object;
-    let Some(version) = &metadata.resource_version else { return };
+    let StatusObject {
+        api_version,
+        kind,
+        metadata,
+        ..
+    } = object;
+    let Some(version) = &metadata.resource_version else {
+        return;
+    };
     let key = RawKey {
         group: api_group(api_version).into(),
         kind: kind.as_str().into(),

@@ -25,10 +25,18 @@ pub fn owned_metadata(owner: &ConfigOwner, name: String) -> ObjectMeta {
 
 /// Returns the configuration as the object of a finding.
 pub fn config_reference(owner: &ConfigOwner) -> ObjectRef {
-    ObjectRef { kind: CONFIG.name.into(), namespace: owner.namespace.clone(), name: owner.name.clone() }
+    ObjectRef {
+        kind: CONFIG.name.into(),
+        namespace: owner.namespace.clone(),
+        name: owner.name.clone(),
+    }
 }
 
 /// Returns whether the object has an owner reference to the configuration.
 pub fn is_owned_by(metadata: &ObjectMeta, owner: &ConfigOwner) -> bool {
-    metadata.owner_references.iter().flatten().any(|reference| *reference.uid == *owner.uid)
+    metadata
+        .owner_references
+        .iter()
+        .flatten()
+        .any(|reference| *reference.uid == *owner.uid)
 }

@@ -57,7 +57,10 @@ impl PluginStatuses {
         let mut known = BTreeMap::new();
         let mut list = Vec::new();
         for state in states {
-            let mut status = HAProxyPluginStatus { observed_generation: state.generation, ..Default::default() };
+            let mut status = HAProxyPluginStatus {
+                observed_generation: state.generation,
+                ..Default::default()
+            };
             for found in state.conditions() {
                 let key = (state.namespace.clone(), state.name.clone(), found.kind);
                 let since = match self.known.get(&key) {
@@ -81,7 +84,12 @@ impl PluginStatuses {
         }
         let others = active.into_iter().flat_map(PluginSet::plugins);
         for plugin in others.filter(|plugin| states.iter().all(|state| state.name != *plugin.name())) {
-            list.push(PluginStatus::new(plugin.name(), None, HAProxyPluginStatus::default(), Some(plugin)));
+            list.push(PluginStatus::new(
+                plugin.name(),
+                None,
+                HAProxyPluginStatus::default(),
+                Some(plugin),
+            ));
         }
         self.known = known;
         list
@@ -104,10 +112,18 @@ impl PluginStatus {
             status.contracts = plugin.contracts().into_iter().filter_map(contract_name).collect();
             status.wit_generation = Some(plugin.generation().to_owned());
             status.sha256 = Some(plugin.digest().to_string());
-            status.mean_call_nanos = counter.nanos.checked_div(counter.calls).and_then(|mean| i64::try_from(mean).ok());
+            status.mean_call_nanos = counter
+                .nanos
+                .checked_div(counter.calls)
+                .and_then(|mean| i64::try_from(mean).ok());
         }
         let cost = active.map(|plugin| PluginCost::from_plugin(plugin));
-        Self { name: name.clone(), namespace: namespace.cloned(), status, cost }
+        Self {
+            name: name.clone(),
+            namespace: namespace.cloned(),
+            status,
+            cost,
+        }
     }
 }
 

@@ -94,10 +94,18 @@ impl PodStatus {
         }
         self.mode = report.mode;
         self.operations = report.ops_run;
-        self.reasons = report.reasons.iter().take(MAX_REASONS).map(ToString::to_string).collect();
+        self.reasons = report
+            .reasons
+            .iter()
+            .take(MAX_REASONS)
+            .map(ToString::to_string)
+            .collect();
         if report.mode == Some(Mode::Reload) {
             self.reloads += 1;
-            self.last_reload = Some(LastReload { at: now, reasons: self.reasons.clone() });
+            self.last_reload = Some(LastReload {
+                at: now,
+                reasons: self.reasons.clone(),
+            });
         }
     }
 
@@ -109,7 +117,13 @@ impl PodStatus {
         let message = report.error.clone().unwrap_or_default();
         match &mut self.last_error {
             Some(known) if known.message == message => known.last_seen = now,
-            _ => self.last_error = Some(PodError { message, first_seen: now, last_seen: now }),
+            _ => {
+                self.last_error = Some(PodError {
+                    message,
+                    first_seen: now,
+                    last_seen: now,
+                })
+            }
         }
     }
 

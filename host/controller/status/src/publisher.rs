@@ -76,10 +76,17 @@ struct DesiredState {
 impl PublisherSettings {
     /// Returns the defaults, overridden by the configuration.
     pub fn new(reporting: &Reporting, jitter: Jitter) -> Self {
-        let threshold =
-            reporting.compression_threshold.map_or(MIB, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        let threshold = reporting
+            .compression_threshold
+            .map_or(MIB, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         let min_interval = Duration::from_secs(1);
-        Self { compression_threshold: threshold, object_limit: MIB, min_interval, backoff: Backoff::default(), jitter }
+        Self {
+            compression_threshold: threshold,
+            object_limit: MIB,
+            min_interval,
+            backoff: Backoff::default(),
+            jitter,
+        }
     }
 
     /// Returns how long to wait after publishing a render of `bytes` lasted `took`. A small publication that took long
@@ -109,8 +116,11 @@ impl ConfigPublisher {
         clock: WallClock,
         settings: PublisherSettings,
     ) -> Self {
-        let kinds =
-            [EventKind::HAProxyPodsDiscovered, EventKind::DeploymentCompleted, EventKind::DriftPreventionTriggered];
+        let kinds = [
+            EventKind::HAProxyPodsDiscovered,
+            EventKind::DeploymentCompleted,
+            EventKind::DriftPreventionTriggered,
+        ];
         Self {
             events: bus.subscribe("ConfigPublisher", &kinds),
             api: api.clone(),
@@ -123,7 +133,14 @@ impl ConfigPublisher {
 
     /// Runs until the bus, or the scope it subscribed to, is closed.
     pub async fn run(self) {
-        let Self { mut events, api, mut config_state, mut rejected, clock, settings } = self;
+        let Self {
+            mut events,
+            api,
+            mut config_state,
+            mut rejected,
+            clock,
+            settings,
+        } = self;
         let desired = watch::Sender::new(DesiredState::default());
         let publisher = publish(api, desired.subscribe(), clock.clone(), settings);
         let collector = async {
@@ -165,8 +182,9 @@ impl DesiredState {
             Event::DeploymentCompleted { render, reports, .. } => {
                 self.rollout.completed(&render, &reports, now);
                 let plan = render.plan();
-                let is_running =
-                    reports.iter().any(|report| report.outcome == PodOutcome::Serving && report.plan == plan);
+                let is_running = reports
+                    .iter()
+                    .any(|report| report.outcome == PodOutcome::Serving && report.plan == plan);
                 if is_running && self.render.as_ref().is_none_or(|known| known.seq <= render.seq) {
                     self.render = Some(render);
                 }
@@ -191,7 +209,10 @@ async fn publish(
         match publish_once(&api, &mut cache, &newest, &settings, clock.timestamp()).await {
             Ok(()) => {
                 failures.reset();
-                let files = newest.render.iter().flat_map(|render| render.output.rendered.plan.files.values());
+                let files = newest
+                    .render
+                    .iter()
+                    .flat_map(|render| render.output.rendered.plan.files.values());
                 let bytes = files.map(|file| file.size).sum();
                 let publication = Publication::new(&newest);
                 // The render may be outdated long before the delay ends.

@@ -142,12 +142,16 @@ impl Rollout {
     }
 
     pub(crate) fn plan_state(&self, plan: PlanId) -> RolloutState {
-        let rejected = self
-            .rejected()
-            .map(|pod| OutOfSyncPod { pod: pod.name.clone(), reason: OutOfSyncReason::Rejected(pod.reason.clone()) });
-        let behind = self
-            .all()
-            .filter_map(|(name, record)| Some(OutOfSyncPod { pod: name.clone(), reason: record.out_of_sync(plan)? }));
+        let rejected = self.rejected().map(|pod| OutOfSyncPod {
+            pod: pod.name.clone(),
+            reason: OutOfSyncReason::Rejected(pod.reason.clone()),
+        });
+        let behind = self.all().filter_map(|(name, record)| {
+            Some(OutOfSyncPod {
+                pod: name.clone(),
+                reason: record.out_of_sync(plan)?,
+            })
+        });
         let out_of_sync: Vec<_> = rejected.chain(behind).collect();
         match (out_of_sync.is_empty(), self.all().count()) {
             (false, _) => RolloutState::OutOfSync(out_of_sync),
@@ -159,30 +163,55 @@ impl Rollout {
 
     pub(crate) fn failing_pods(&self) -> Vec<FailingPod> {
         let failing_pods = self.all().filter_map(|(name, record)| {
-            let status = record.status.as_ref().filter(|status| status.consecutive_errors >= FAILURE_THRESHOLD)?;
-            let error = status.last_error.as_ref().map(|error| error.message.clone()).unwrap_or_default();
-            Some(FailingPod { pod: name.clone(), has_responded: record.has_responded, error })
+            let status = record
+                .status
+                .as_ref()
+                .filter(|status| status.consecutive_errors >= FAILURE_THRESHOLD)?;
+            let error = status
+                .last_error
+                .as_ref()
+                .map(|error| error.message.clone())
+                .unwrap_or_default();
+            Some(FailingPod {
+                pod: name.clone(),
+                has_responded: record.has_responded,
+                error,
+            })
         });
         failing_pods.collect()
     }
 
     /// Returns the checks that the request hosts do not run, once for each pod.
     pub(crate) fn failed_checks(&self) -> impl Iterator<Item = &Finding> {
-        self.all().filter_map(|(_, record)| record.status.as_ref()).flat_map(|status| status.failed_checks.iter())
+        self.all()
+            .filter_map(|(_, record)| record.status.as_ref())
+            .flat_map(|status| status.failed_checks.iter())
     }
 
     /// Returns the published status of each pod. `before` holds the entries that a previous leader published.
     pub(crate) fn entries(&self, before: &BTreeMap<String, PodDeploymentStatus>) -> Vec<PodDeploymentStatus> {
-        let rejected = self.rejected().map(|pod| entry_of_rejected(pod, before.get(&*pod.name)));
-        self.all().map(|(name, record)| record.entry(name, before.get(&**name))).chain(rejected).collect()
+        let rejected = self
+            .rejected()
+            .map(|pod| entry_of_rejected(pod, before.get(&*pod.name)));
+        self.all()
+            .map(|(name, record)| record.entry(name, before.get(&**name)))
+            .chain(rejected)
+            .collect()
     }
 
     /// Returns each pod, and whether it takes changes.
     pub(crate) fn pod_health(&self) -> Vec<(Arc<str>, bool)> {
-        let is_healthy =
-            |record: &PodRecord| record.status.as_ref().is_some_and(|status| status.consecutive_errors == 0);
+        let is_healthy = |record: &PodRecord| {
+            record
+                .status
+                .as_ref()
+                .is_some_and(|status| status.consecutive_errors == 0)
+        };
         let rejected = self.rejected().map(|pod| (pod.name.clone(), false));
-        self.all().map(|(name, record)| (name.clone(), is_healthy(record))).chain(rejected).collect()
+        self.all()
+            .map(|(name, record)| (name.clone(), is_healthy(record)))
+            .chain(rejected)
+            .collect()
     }
 
     pub(crate) fn has_discovered(&self) -> bool {
@@ -199,7 +228,9 @@ impl Rollout {
 
     /// Returns the rejected pods, skipping any that has just been admitted but is still listed as rejected.
     fn rejected(&self) -> impl Iterator<Item = &RejectedPod> {
-        self.rejected.iter().filter(|pod| self.all().all(|(name, _)| *name != pod.name))
+        self.rejected
+            .iter()
+            .filter(|pod| self.all().all(|(name, _)| *name != pod.name))
     }
 
     fn record(&mut self, pod: &Arc<str>) -> &mut PodRecord {
@@ -220,11 +251,17 @@ impl Rollout {
 
 impl PodRecord {
     fn out_of_sync(&self, plan: PlanId) -> Option<OutOfSyncReason> {
-        let Some(status) = &self.status else { return Some(OutOfSyncReason::NoReport) };
+        let Some(status) = &self.status else {
+            return Some(OutOfSyncReason::NoReport);
+        };
         match status.outcome {
             // A failure also applies to later renders until the pod reports otherwise.
             PodOutcome::Failed => Some(OutOfSyncReason::Failed(
-                status.last_error.as_ref().map(|error| error.message.clone()).unwrap_or_default(),
+                status
+                    .last_error
+                    .as_ref()
+                    .map(|error| error.message.clone())
+                    .unwrap_or_default(),
             )),
             _ if self.plan != Some(plan) => Some(OutOfSyncReason::NoReport),
             PodOutcome::Scheduled => Some(OutOfSyncReason::Scheduled),
@@ -245,7 +282,11 @@ impl PodRecord {
             entry.running_plan = status.running_plan.map(|plan| plan.to_string());
         }
         if let Some(mode) = status.mode {
-            entry.mode = serde_json::to_value(mode).ok().as_ref().and_then(Value::as_str).map(str::to_owned);
+            entry.mode = serde_json::to_value(mode)
+                .ok()
+                .as_ref()
+                .and_then(Value::as_str)
+                .map(str::to_owned);
         }
         if let Some(reload) = &status.last_reload {
             entry.reload_reasons.clone_from(&reload.reasons);

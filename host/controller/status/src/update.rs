@@ -47,15 +47,33 @@ pub(crate) async fn update_status_with<S: Default + Serialize + DeserializeOwned
 ) -> Result<(), ApiError> {
     let mut attempt = 1;
     loop {
-        let Some(object) = objects.get(name).await? else { return Ok(()) };
+        let Some(object) = objects.get(name).await? else {
+            return Ok(());
+        };
         let object: StatusObject<S> = decode(&object)?;
         if uid.is_some() && object.metadata.uid.as_deref() != uid {
             return Ok(());
         }
-        let Some((status, writer)) = desired_status(&object) else { return Ok(()) };
-        let Some(patch) = StatusPatch::between(&object.status, &status) else { return Ok(()) };
-        let precondition = ObjectMeta { resource_version: object.metadata.resource_version, ..ObjectMeta::default() };
-        match writer.merge_status(name, &to_json(&StatusPatch { metadata: Some(precondition), ..patch })).await {
+        let Some((status, writer)) = desired_status(&object) else {
+            return Ok(());
+        };
+        let Some(patch) = StatusPatch::between(&object.status, &status) else {
+            return Ok(());
+        };
+        let precondition = ObjectMeta {
+            resource_version: object.metadata.resource_version,
+            ..ObjectMeta::default()
+        };
+        match writer
+            .merge_status(
+                name,
+                &to_json(&StatusPatch {
+                    metadata: Some(precondition),
+                    ..patch
+                }),
+            )
+            .await
+        {
             Ok(written) => return decode(&written).map(|written| record(own_writes, &written)),
             Err(error) if error.is_not_found() => return Ok(()),
             Err(error) if error.is_conflict() && attempt < MAX_ATTEMPTS => attempt += 1,

@@ -35,7 +35,9 @@ fn findings(states: &States, config_state: &ConfigState) -> Arc<[Finding]> {
     let config = config_state.owner.as_ref().map(config_reference);
     let findings = states.iter().filter_map(|(name, state)| {
         // After a 404, API discovery decides, because the resource may be optional.
-        let error = state.api_error().filter(|error| error.needs_operator_action() && !error.is_not_found())?;
+        let error = state
+            .api_error()
+            .filter(|error| error.needs_operator_action() && !error.is_not_found())?;
         let message = if state.is_synced() {
             format!("watchedResources.{name} is stale because its watch is failing: {error}")
         } else {
@@ -53,7 +55,11 @@ fn findings(states: &States, config_state: &ConfigState) -> Arc<[Finding]> {
     let retained = states.iter().filter_map(|(name, state)| {
         let message = format!("watchedResources.{name}: {}", state.retained()?);
         let hint = "install the CRD and create the objects again, or delete that Secret to stop using them";
-        Some(Finding::warning(FindingCode::ReadFailed, message).about(config.clone()).hint(hint))
+        Some(
+            Finding::warning(FindingCode::ReadFailed, message)
+                .about(config.clone())
+                .hint(hint),
+        )
     });
     findings.chain(retained).collect()
 }

@@ -51,7 +51,11 @@ struct Lru {
 impl BodyCache {
     pub(crate) fn new(reader: Arc<dyn BodyReader>, resources: impl Iterator<Item = WatchedResource>) -> Self {
         let specs = resources.map(|spec| (Arc::clone(&spec.name), spec)).collect();
-        Self { reader, specs, cache: Mutex::default() }
+        Self {
+            reader,
+            specs,
+            cache: Mutex::default(),
+        }
     }
 
     /// Returns the complete object for a metadata-only entry. The result may be newer than the entry. In that case a
@@ -64,7 +68,9 @@ impl BodyCache {
             .specs
             .get(resource)
             .ok_or_else(|| UnreadableBody("the object does not belong to a watched resource".to_owned()))?;
-        let Some(mut value) = self.reader.read(spec, metadata.reference())? else { return Ok(None) };
+        let Some(mut value) = self.reader.read(spec, metadata.reference())? else {
+            return Ok(None);
+        };
         let version = value.pointer("/metadata/resourceVersion").and_then(Value::as_str);
         let is_same_version = version == metadata.partial_version();
         spec.prune(&mut value);
@@ -72,7 +78,12 @@ impl BodyCache {
             return Err(UnreadableBody("the response is not a JSON object".to_owned()));
         }
         let fields = Interner::default().pack(&value);
-        let object = Arc::new(Object::new(metadata.reference().clone(), metadata.serial(), None, fields));
+        let object = Arc::new(Object::new(
+            metadata.reference().clone(),
+            metadata.serial(),
+            None,
+            fields,
+        ));
         if is_same_version {
             self.cache.lock().put(metadata.serial(), Arc::clone(&object));
         }
@@ -92,7 +103,11 @@ impl Lru {
 
     fn put(&mut self, serial: u64, object: Arc<Object>) {
         if self.objects.len() >= CAPACITY
-            && let Some(oldest) = self.objects.iter().min_by_key(|(_, (used, _))| *used).map(|(serial, _)| *serial)
+            && let Some(oldest) = self
+                .objects
+                .iter()
+                .min_by_key(|(_, (used, _))| *used)
+                .map(|(serial, _)| *serial)
         {
             self.objects.remove(&oldest);
         }

@@ -120,7 +120,9 @@ pub fn parse_manifest(name: &str, text: &str) -> Vec<RawObject> {
 /// Returns the decoded text of the manifest that a finding names, for an excerpt.
 pub fn manifest_text(file: &str) -> Option<String> {
     let path = Path::new(file);
-    let is_snippet = path.extension().is_some_and(|extension| extension == library::SNIPPET_EXTENSION);
+    let is_snippet = path
+        .extension()
+        .is_some_and(|extension| extension == library::SNIPPET_EXTENSION);
     match (tree::is_manifest(path) || is_snippet || streams::content(path).is_some()).then(|| tree::read(path))? {
         Read::Text { text, .. } => Some(text),
         Read::Gone | Read::Failed { .. } => None,
@@ -138,17 +140,28 @@ impl DirectorySource {
         let mut real: Vec<PathBuf> = Vec::new();
         for path in paths {
             let path: PathBuf = path.into();
-            let failed = |source| OpenDirectoryError { path: path.clone(), source };
+            let failed = |source| OpenDirectoryError {
+                path: path.clone(),
+                source,
+            };
             if let Some(name) = streams::capture(&path).map_err(failed)? {
                 roots.extend((!roots.contains(&name)).then_some(name));
                 continue;
             }
             let canonical = path.canonicalize().map_err(failed)?;
             let is_file = canonical.is_file();
-            if is_file { File::open(&canonical).map(drop) } else { canonical.read_dir().map(drop) }.map_err(failed)?;
+            if is_file {
+                File::open(&canonical).map(drop)
+            } else {
+                canonical.read_dir().map(drop)
+            }
+            .map_err(failed)?;
             // A directory does not cover a file that its walk would skip.
             let is_walked = !is_file || (tree::is_manifest(&path) && !path.file_name().is_some_and(tree::is_skipped));
-            if !real.iter().any(|known| canonical == *known || (is_walked && canonical.starts_with(known))) {
+            if !real
+                .iter()
+                .any(|known| canonical == *known || (is_walked && canonical.starts_with(known)))
+            {
                 real.push(canonical);
                 roots.push(path);
             }
@@ -168,7 +181,10 @@ impl DirectorySource {
     /// Saves the last valid objects of every file in `directory`. The first scan restores them from there.
     #[must_use]
     pub fn with_last_good(self, directory: PathBuf) -> Self {
-        Self { last_good: Some(LastGood::new(directory)), ..self }
+        Self {
+            last_good: Some(LastGood::new(directory)),
+            ..self
+        }
     }
 
     /// Checks every file for changes.
@@ -178,14 +194,23 @@ impl DirectorySource {
             self.restore(&mut touched);
         }
         for (root, path) in self.roots.clone().into_iter().enumerate() {
-            self.scan_path(&FileId { root, path: path.into() }, ReadPolicy::IfStampChanged, &mut touched);
+            self.scan_path(
+                &FileId {
+                    root,
+                    path: path.into(),
+                },
+                ReadPolicy::IfStampChanged,
+                &mut touched,
+            );
         }
         self.resolve_touched(touched)
     }
 
     /// Checks only the notified paths for changes.
     pub fn rescan(&mut self, notified: &Notified) -> Scan {
-        let Notified::Paths(paths) = notified else { return self.scan() };
+        let Notified::Paths(paths) = notified else {
+            return self.scan();
+        };
         let mut locations = Vec::new();
         let mut outside = Vec::new();
         for path in paths {
@@ -211,7 +236,11 @@ impl DirectorySource {
             self.scan_path(location, ReadPolicy::Always, &mut touched);
         }
         for root in (0..self.roots.len()).filter(|_| !outside.is_empty()) {
-            self.scan_path(&self.file_id(root, Path::new("")), ReadPolicy::IfNewOrLinkedTo(&outside), &mut touched);
+            self.scan_path(
+                &self.file_id(root, Path::new("")),
+                ReadPolicy::IfNewOrLinkedTo(&outside),
+                &mut touched,
+            );
         }
         self.resolve_touched(touched)
     }
@@ -220,7 +249,10 @@ impl DirectorySource {
     /// the root is not.
     fn locate<'a>(&self, path: &'a Path) -> Option<(usize, &'a Path)> {
         let below = |root: &PathBuf| path.strip_prefix(std::path::absolute(root).ok()?).ok();
-        self.roots.iter().enumerate().find_map(|(index, root)| Some((index, below(root)?)))
+        self.roots
+            .iter()
+            .enumerate()
+            .find_map(|(index, root)| Some((index, below(root)?)))
     }
 
     /// Returns the paths to scan after a change. The files of a library directory are all part of its manifest.
@@ -228,17 +260,29 @@ impl DirectorySource {
         let manifests =
             |directory: &Path| tree::LIBRARY_MANIFESTS.map(|name| self.file_id(root, &directory.join(name)));
         let is_library = |directory: &&Path| manifests(directory).iter().any(|manifest| manifest.path.exists());
-        let former = below.parent().filter(|_| tree::LIBRARY_MANIFESTS.iter().any(|name| below.ends_with(name)));
+        let former = below
+            .parent()
+            .filter(|_| tree::LIBRARY_MANIFESTS.iter().any(|name| below.ends_with(name)));
         match below.ancestors().filter(is_library).last().or(former) {
-            Some(directory) => manifests(directory).into_iter().chain([self.file_id(root, directory)]).collect(),
+            Some(directory) => manifests(directory)
+                .into_iter()
+                .chain([self.file_id(root, directory)])
+                .collect(),
             None => vec![self.file_id(root, below)],
         }
     }
 
     fn file_id(&self, root: usize, below: &Path) -> FileId {
         // Joining an empty path would append a slash, which the path of a file must not have.
-        let path = if below.as_os_str().is_empty() { self.roots[root].clone() } else { self.roots[root].join(below) };
-        FileId { root, path: path.into() }
+        let path = if below.as_os_str().is_empty() {
+            self.roots[root].clone()
+        } else {
+            self.roots[root].join(below)
+        };
+        FileId {
+            root,
+            path: path.into(),
+        }
     }
 
     /// Starts watching the directories. Scan once afterwards, so that no change is missed.
@@ -246,12 +290,17 @@ impl DirectorySource {
         let targets = self.files.keys().filter_map(|file| {
             let target = file.path.canonicalize().ok()?;
             let parent = target.parent()?.to_owned();
-            (!self.roots.iter().any(|root| root.canonicalize().is_ok_and(|root| parent.starts_with(root))))
-                .then_some(parent)
+            (!self
+                .roots
+                .iter()
+                .any(|root| root.canonicalize().is_ok_and(|root| parent.starts_with(root))))
+            .then_some(parent)
         });
         // Editors replace a file by renaming another, which only the watch of its directory sees.
         let files = self.roots.iter().filter(|root| root.is_file());
-        let both = files.flat_map(|file| [std::path::absolute(file), file.canonicalize()]).flatten();
+        let both = files
+            .flat_map(|file| [std::path::absolute(file), file.canonicalize()])
+            .flatten();
         let parents = both.filter_map(|file| file.parent().map(Path::to_owned));
         let directories: Vec<_> = self.roots.iter().filter(|root| root.is_dir()).cloned().collect();
         // A second watch would replace the recursive one.
@@ -259,7 +308,10 @@ impl DirectorySource {
             let inside = |root: &PathBuf| Some(parent.canonicalize().ok()?.starts_with(root.canonicalize().ok()?));
             directories.iter().any(|root| inside(root) == Some(true))
         };
-        Watcher::start(&directories, &targets.chain(parents.filter(|parent| !is_watched(parent))).collect())
+        Watcher::start(
+            &directories,
+            &targets.chain(parents.filter(|parent| !is_watched(parent))).collect(),
+        )
     }
 
     /// Scans a file, or a directory recursively.
@@ -267,8 +319,13 @@ impl DirectorySource {
         let below = |id: &FileId| id.root == location.root && id.path.starts_with(&location.path);
         let is_root = *self.roots[location.root] == *location.path;
         let walk = tree::walk(&self.roots[location.root], &location.path);
-        let mut known: BTreeSet<FileId> =
-            self.files.range(location.clone()..).map(|(id, _)| id).take_while(|id| below(id)).cloned().collect();
+        let mut known: BTreeSet<FileId> = self
+            .files
+            .range(location.clone()..)
+            .map(|(id, _)| id)
+            .take_while(|id| below(id))
+            .cloned()
+            .collect();
         let stale: Vec<FileId> = self
             .walk_findings
             .range(location.clone()..)
@@ -280,15 +337,24 @@ impl DirectorySource {
             self.walk_findings.remove(&id);
         }
         for (path, mut problem) in walk.problems {
-            let id = FileId { root: location.root, path: path.into() };
+            let id = FileId {
+                root: location.root,
+                path: path.into(),
+            };
             if problem.keeps_last_good || (is_root && id.path == location.path) {
                 let kept = known.extract_if(.., |file| file.path.starts_with(&id.path));
-                note_kept(&mut problem.finding, kept.map(|file| self.files[&file].objects.len()).sum());
+                note_kept(
+                    &mut problem.finding,
+                    kept.map(|file| self.files[&file].objects.len()).sum(),
+                );
             }
             self.walk_findings.insert(id, problem.finding);
         }
         for (path, stamp) in walk.files {
-            let id = FileId { root: location.root, path: path.into() };
+            let id = FileId {
+                root: location.root,
+                path: path.into(),
+            };
             known.remove(&id);
             let previous = self.files.get(&id).and_then(|file| file.stamp);
             let is_due = match (policy, previous) {
@@ -312,28 +378,46 @@ impl DirectorySource {
         let records = self.last_good.as_ref().map(|last_good| last_good.restore(&self.roots));
         for (id, objects) in records.unwrap_or_default() {
             self.claim(&id, &objects, touched);
-            self.files.insert(id, FileState { objects, is_saved: true, ..FileState::default() });
+            self.files.insert(
+                id,
+                FileState {
+                    objects,
+                    is_saved: true,
+                    ..FileState::default()
+                },
+            );
         }
     }
 
     fn read(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         let display_path: Arc<str> = id.path.to_string_lossy().into();
         let (stamp, parsed) = match tree::read(&id.path) {
-            Read::Text { stamp, text } if tree::is_library_manifest(&id.path) => {
-                (Some(stamp), library::pack(&id.path, manifest::parse(&display_path, &text)))
-            }
+            Read::Text { stamp, text } if tree::is_library_manifest(&id.path) => (
+                Some(stamp),
+                library::pack(&id.path, manifest::parse(&display_path, &text)),
+            ),
             Read::Text { stamp, text } => (Some(stamp), manifest::parse(&display_path, &text)),
             Read::Gone => return self.forget(id, touched),
-            Read::Failed { stamp, message, hint, line } => {
+            Read::Failed {
+                stamp,
+                message,
+                hint,
+                line,
+            } => {
                 let finding =
                     Finding::error(FindingCode::InvalidManifest, message).at(Arc::clone(&display_path), line, 0);
                 (stamp, Parsed::unreadable(finding.hint(hint)))
             }
         };
         let previous = self.files.remove(id).unwrap_or_default();
-        let mut state = FileState { stamp, ..previous.updated(parsed) };
-        if let Some(last_good) =
-            self.last_good.as_ref().filter(|_| !state.is_saved && streams::content(&id.path).is_none())
+        let mut state = FileState {
+            stamp,
+            ..previous.updated(parsed)
+        };
+        if let Some(last_good) = self
+            .last_good
+            .as_ref()
+            .filter(|_| !state.is_saved && streams::content(&id.path).is_none())
         {
             match last_good.save(&id.path, &state.objects) {
                 Ok(()) => state.is_saved = true,
@@ -363,9 +447,15 @@ impl DirectorySource {
     fn claim(&mut self, id: &FileId, objects: &[Arc<RawObject>], touched: &mut BTreeSet<RawKey>) {
         for (position, object) in objects.iter().enumerate() {
             let key = object.key();
-            let location = Location { file: id.clone(), position };
+            let location = Location {
+                file: id.clone(),
+                position,
+            };
             let locations = self.claims.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
-            locations.insert(locations.partition_point(|(other, _)| *other < location), (location, Arc::clone(object)));
+            locations.insert(
+                locations.partition_point(|(other, _)| *other < location),
+                (location, Arc::clone(object)),
+            );
             touched.insert(key);
         }
     }
@@ -390,7 +480,10 @@ impl DirectorySource {
             } else {
                 self.contested.remove(&key);
             }
-            match locations.and_then(|locations| locations.first()).map(|(_, object)| object) {
+            match locations
+                .and_then(|locations| locations.first())
+                .map(|(_, object)| object)
+            {
                 Some(winner) => {
                     if self.objects.get(&key).is_none_or(|object| !Arc::ptr_eq(object, winner)) {
                         changes.push(RawChange::Upsert(Arc::clone(winner)));
@@ -405,7 +498,11 @@ impl DirectorySource {
                 }
             }
         }
-        Scan { objects: self.objects.clone(), changes, findings: self.findings() }
+        Scan {
+            objects: self.objects.clone(),
+            changes,
+            findings: self.findings(),
+        }
     }
 
     fn findings(&self) -> Vec<Finding> {
@@ -415,8 +512,10 @@ impl DirectorySource {
             let mut locations = self.claims[key].iter().map(|(_, object)| object);
             let Some(winner) = locations.next() else { continue };
             for loser in locations {
-                let message =
-                    format!("this declaration is ignored because the object is also declared in {}", winner.source);
+                let message = format!(
+                    "this declaration is ignored because the object is also declared in {}",
+                    winner.source
+                );
                 let source = &loser.source;
                 findings.push(
                     Finding::warning(FindingCode::DuplicateObject, message)
@@ -436,7 +535,12 @@ impl DirectorySource {
 impl FileState {
     /// Returns the state after reparsing the file. Objects that are now broken keep their last valid version.
     fn updated(&self, parsed: Parsed) -> Self {
-        let Parsed { objects, mut findings, rejected, has_unidentified } = parsed;
+        let Parsed {
+            objects,
+            mut findings,
+            rejected,
+            has_unidentified,
+        } = parsed;
         // Iterate in reverse, because the first of two declarations wins.
         let previous: HashMap<RawKey, &Arc<RawObject>> =
             self.objects.iter().rev().map(|old| (old.key(), old)).collect();
@@ -455,8 +559,16 @@ impl FileState {
             note_kept(error, objects.len() - valid);
         }
         let is_unchanged = objects.len() == self.objects.len()
-            && objects.iter().zip(&self.objects).all(|(new, old)| new.json() == old.json() && new.source == old.source);
-        Self { stamp: self.stamp, objects, findings, is_saved: self.is_saved && is_unchanged }
+            && objects
+                .iter()
+                .zip(&self.objects)
+                .all(|(new, old)| new.json() == old.json() && new.source == old.source);
+        Self {
+            stamp: self.stamp,
+            objects,
+            findings,
+            is_saved: self.is_saved && is_unchanged,
+        }
     }
 }
 
@@ -465,7 +577,9 @@ fn note_kept(error: &mut Finding, count: usize) {
     match count {
         0 => {}
         1 => error.message.push_str("; 1 object keeps its last valid version"),
-        _ => error.message.push_str(&format!("; {count} objects keep their last valid version")),
+        _ => error
+            .message
+            .push_str(&format!("; {count} objects keep their last valid version")),
     }
 }
 

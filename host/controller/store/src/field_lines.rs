@@ -25,7 +25,10 @@ const ROOT: u32 = 0;
 
 impl FieldLines {
     pub(crate) fn from_document(document: &Document, lines_before: u32) -> Self {
-        let root = FieldLine { hash: ROOT, line: document.start().line + lines_before };
+        let root = FieldLine {
+            hash: ROOT,
+            line: document.start().line + lines_before,
+        };
         let mut entries = Vec::new();
 
         document.walk(&root, &mut |parent: &FieldLine, name: &str, position: Position| {
@@ -34,7 +37,10 @@ impl FieldLines {
                 return None;
             }
 
-            let field = FieldLine { hash: child_hash(parent.hash, name), line: position.line + lines_before };
+            let field = FieldLine {
+                hash: child_hash(parent.hash, name),
+                line: position.line + lines_before,
+            };
             if field.line != parent.line {
                 entries.push(field);
             }
@@ -59,7 +65,10 @@ impl FieldLines {
     }
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "a collision only selects another line of the same object")]
+#[allow(
+    clippy::cast_possible_truncation,
+    reason = "a collision only selects another line of the same object"
+)]
 fn child_hash(parent: u32, name: &str) -> u32 {
     let mut hasher = DefaultHasher::new();
     (parent, name).hash(&mut hasher);

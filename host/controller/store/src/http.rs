@@ -81,7 +81,11 @@ impl HttpRequest {
         for (name, value) in &headers {
             framer.field(name).field(value);
         }
-        Self { key: framer.finish().to_string().into(), url, headers }
+        Self {
+            key: framer.finish().to_string().into(),
+            url,
+            headers,
+        }
     }
 
     /// Returns the identity of the request. It covers the headers, so other credentials never reuse a response.
@@ -99,7 +103,10 @@ impl HttpRequest {
 
     /// Returns the read that depends on this request's entry.
     pub fn read(&self) -> Read {
-        Read::Fetch { resource: RESOURCE.into(), keys: [Arc::clone(&self.key)].into() }
+        Read::Fetch {
+            resource: RESOURCE.into(),
+            keys: [Arc::clone(&self.key)].into(),
+        }
     }
 }
 
@@ -125,7 +132,13 @@ impl fmt::Debug for HttpRequest {
 impl HttpEntry {
     /// Creates the entry of a request that has not been attempted.
     pub fn pending(request: Arc<HttpRequest>) -> Self {
-        Self { request, content: None, error: None, attempted: None, failures: 0 }
+        Self {
+            request,
+            content: None,
+            error: None,
+            attempted: None,
+            failures: 0,
+        }
     }
 
     pub fn is_pending(&self) -> bool {
@@ -141,7 +154,11 @@ impl HttpEntry {
 
 impl HttpContents {
     pub fn new(access: HttpAccess) -> Self {
-        Self { access, entries: Arc::default(), revision: next() }
+        Self {
+            access,
+            entries: Arc::default(),
+            revision: next(),
+        }
     }
 
     pub fn access(&self) -> &HttpAccess {
@@ -187,7 +204,10 @@ impl HttpContents {
     /// Returns the keys of the entries that differ, or `None` if there are too many to track.
     pub(crate) fn keys_changed_since(&self, earlier: &Self) -> Option<Vec<Key>> {
         let added = self.entries.keys().filter(|key| earlier.serial(key).is_none());
-        let changed = earlier.entries.keys().filter(|key| earlier.serial(key) != self.serial(key));
+        let changed = earlier
+            .entries
+            .keys()
+            .filter(|key| earlier.serial(key) != self.serial(key));
         let key = |key: &Arc<str>| Key::new([Arc::clone(key)], "".into(), "".into());
         let mut keys: Vec<_> = added.chain(changed).take(MAX_CHANGED_KEYS + 1).map(key).collect();
         keys.sort();
@@ -197,7 +217,9 @@ impl HttpContents {
 
 impl fmt::Debug for HttpContents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.entries().map(|entry| &entry.request)).finish()
+        f.debug_list()
+            .entries(self.entries().map(|entry| &entry.request))
+            .finish()
     }
 }
 

@@ -80,9 +80,15 @@ impl FromStr for JsonPath {
     type Err = InvalidJsonPath;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |reason| InvalidJsonPath { path: text.to_owned(), reason };
+        let invalid = |reason| InvalidJsonPath {
+            path: text.to_owned(),
+            reason,
+        };
         let inner = match text.trim().strip_prefix('{') {
-            Some(rest) => rest.strip_suffix('}').ok_or_else(|| invalid("the closing brace is missing"))?.trim(),
+            Some(rest) => rest
+                .strip_suffix('}')
+                .ok_or_else(|| invalid("the closing brace is missing"))?
+                .trim(),
             None => text.trim(),
         };
         let mut rest = inner.strip_prefix('$').unwrap_or(inner);
@@ -109,7 +115,10 @@ impl FromStr for JsonPath {
         if steps.is_empty() {
             return Err(invalid("the path names no field"));
         }
-        Ok(Self { text: text.to_owned(), steps })
+        Ok(Self {
+            text: text.to_owned(),
+            steps,
+        })
     }
 }
 
@@ -125,9 +134,10 @@ impl Step {
     fn apply<'v>(&self, value: &'v Value) -> Vec<&'v Value> {
         match (self, value) {
             (Self::Field(name), Value::Object(fields)) => fields.get(name).into_iter().collect(),
-            (Self::Item(index), Value::Array(items)) => {
-                position(*index, items.len()).and_then(|index| items.get(index)).into_iter().collect()
-            }
+            (Self::Item(index), Value::Array(items)) => position(*index, items.len())
+                .and_then(|index| items.get(index))
+                .into_iter()
+                .collect(),
             (Self::Wildcard, Value::Array(items)) => items.iter().collect(),
             (Self::Wildcard, Value::Object(fields)) => fields.values().collect(),
             _ => Vec::new(),
@@ -136,7 +146,9 @@ impl Step {
 }
 
 fn remove(steps: &[Step], value: &mut Value) {
-    let Some((step, rest)) = steps.split_first() else { return };
+    let Some((step, rest)) = steps.split_first() else {
+        return;
+    };
     match (step, value) {
         (Step::Field(name), Value::Object(fields)) => {
             if rest.is_empty() {

@@ -35,7 +35,13 @@ impl PartialEq for Object {
 
 impl Object {
     pub(crate) fn new(reference: ObjectRef, serial: u64, source: Option<SourceLocation>, fields: Arc<Packed>) -> Self {
-        Self { reference, serial, source: RwLock::new(source.map(Box::new)), fields, partial: None }
+        Self {
+            reference,
+            serial,
+            source: RwLock::new(source.map(Box::new)),
+            fields,
+            partial: None,
+        }
     }
 
     /// Creates an object that is in no store, such as an earlier version of one that is.
@@ -45,7 +51,10 @@ impl Object {
 
     /// Creates a metadata-only object.
     pub(crate) fn partial(reference: ObjectRef, serial: u64, version: &str, fields: Arc<Packed>) -> Self {
-        Self { partial: Some(version.into()), ..Self::new(reference, serial, None, fields) }
+        Self {
+            partial: Some(version.into()),
+            ..Self::new(reference, serial, None, fields)
+        }
     }
 
     /// Returns true if only the metadata is stored, as with `store: on-demand`.

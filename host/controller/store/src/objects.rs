@@ -38,12 +38,22 @@ impl Objects {
         let differences = earlier.0.diff(&self.0).map(|difference| match difference {
             DiffItem::Add(key, object) => {
                 let after = earlier.0.get_prev(key).map(|(_, object)| Arc::clone(object));
-                Difference::Added { item: Arc::clone(object), after }
+                Difference::Added {
+                    item: Arc::clone(object),
+                    after,
+                }
             }
-            DiffItem::Update { old: (_, before), new: (_, now) } => {
-                Difference::Replaced { before: Arc::clone(before), now: Some(Arc::clone(now)) }
-            }
-            DiffItem::Remove(_, before) => Difference::Replaced { before: Arc::clone(before), now: None },
+            DiffItem::Update {
+                old: (_, before),
+                new: (_, now),
+            } => Difference::Replaced {
+                before: Arc::clone(before),
+                now: Some(Arc::clone(now)),
+            },
+            DiffItem::Remove(_, before) => Difference::Replaced {
+                before: Arc::clone(before),
+                now: None,
+            },
         });
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }

@@ -75,21 +75,34 @@ impl Packed {
 
     /// Returns the value at a path of field names.
     pub(crate) fn at(self: &Arc<Self>, path: &[&str]) -> Option<Value> {
-        let range = path.iter().try_fold(0..self.bytes.len(), |range, name| self.field(self.table(range)?, name))?;
+        let range = path
+            .iter()
+            .try_fold(0..self.bytes.len(), |range, name| self.field(self.table(range)?, name))?;
         Some(self.value_in(range))
     }
 
     /// Returns the outermost list or map.
     pub(crate) fn root(self: &Arc<Self>) -> Option<Node> {
-        Some(Node { packed: Arc::clone(self), table: self.table(0..self.bytes.len())? })
+        Some(Node {
+            packed: Arc::clone(self),
+            table: self.table(0..self.bytes.len())?,
+        })
     }
 
     fn value_in(self: &Arc<Self>, range: Range<usize>) -> Value {
         if let Some(table) = self.table(range.clone()) {
-            return Value::from_object(Node { packed: Arc::clone(self), table });
+            return Value::from_object(Node {
+                packed: Arc::clone(self),
+                table,
+            });
         }
         let (tag, content) = self.bytes[range].split_last().expect("a node ends with its tag");
-        let number = || content.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
+        let number = || {
+            content
+                .iter()
+                .rev()
+                .fold(0, |number, byte| number << 8 | u64::from(*byte))
+        };
         match *tag {
             FALSE | TRUE => Value::from(*tag == TRUE),
             POSITIVE => i64::try_from(number()).map_or_else(|_| Value::from(number()), Value::from),
@@ -103,12 +116,20 @@ impl Packed {
 
     /// Returns `None` unless the node is a list or a map.
     fn table(&self, range: Range<usize>) -> Option<Table> {
-        let [rest @ .., width, tag @ (LIST | MAP)] = &self.bytes[range.clone()] else { return None };
+        let [rest @ .., width, tag @ (LIST | MAP)] = &self.bytes[range.clone()] else {
+            return None;
+        };
         let width = usize::from(*width);
         let is_map = *tag == MAP;
         let count = index(&rest[rest.len() - width..]);
         let ends = range.start + rest.len() - width - count * width * if is_map { 2 } else { 1 };
-        Some(Table { start: range.start, ends, count, width, is_map })
+        Some(Table {
+            start: range.start,
+            ends,
+            count,
+            width,
+            is_map,
+        })
     }
 
     fn number(&self, table: Table, position: usize) -> usize {
@@ -148,7 +169,10 @@ impl fmt::Debug for Packed {
 
 /// Reads a little-endian number.
 fn index(bytes: &[u8]) -> usize {
-    bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
+    bytes
+        .iter()
+        .rev()
+        .fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 
 // === impl Node ===
@@ -163,14 +187,21 @@ impl Node {
         let packed = Arc::clone(&self.packed);
         let table = self.table;
         (0..table.count).map(move |position| {
-            (Value::from(Arc::clone(packed.name(table, position))), packed.value_in(packed.child(table, position)))
+            (
+                Value::from(Arc::clone(packed.name(table, position))),
+                packed.value_in(packed.child(table, position)),
+            )
         })
     }
 }
 
 impl Object for Node {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
-        if self.table.is_map { ObjectRepr::Map } else { ObjectRepr::Seq }
+        if self.table.is_map {
+            ObjectRepr::Map
+        } else {
+            ObjectRepr::Seq
+        }
     }
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
@@ -216,10 +247,29 @@ mod tests {
 
     #[test]
     fn templates_read_what_was_packed() {
-        let wide = |count: usize| (0..count).map(|number| (format!("f{number}"), json!(number))).collect::<Json>();
+        let wide = |count: usize| {
+            (0..count)
+                .map(|number| (format!("f{number}"), json!(number)))
+                .collect::<Json>()
+        };
         let values = [
             json!(null),
-            json!([true, false, null, 0, 255, 256, -1, i64::MIN, i64::MAX, u64::MAX, 1.5, "", "ä", "\u{1}\u{9}"]),
+            json!([
+                true,
+                false,
+                null,
+                0,
+                255,
+                256,
+                -1,
+                i64::MIN,
+                i64::MAX,
+                u64::MAX,
+                1.5,
+                "",
+                "ä",
+                "\u{1}\u{9}"
+            ]),
             json!({ "b": {}, "a": [[], [{ "b": "x".repeat(255) }]], "": "y".repeat(70_000), "c": "z".repeat(257) }),
             json!([{ "z": 1 }, wide(300), { "z": 2 }]),
             wide(20_000),
@@ -234,7 +284,10 @@ mod tests {
         assert!(packed.get_attr("a").is_ok_and(|value| value.is_undefined()));
         assert!(packed.get_item_by_index(1).is_ok_and(|value| value.is_undefined()));
         let packed = pack(&wide(300));
-        assert_eq!([packed.at(&["f299"]), packed.at(&["f3", "f3"]), packed.at(&["g"])], [Some(299.into()), None, None]);
+        assert_eq!(
+            [packed.at(&["f299"]), packed.at(&["f3", "f3"]), packed.at(&["g"])],
+            [Some(299.into()), None, None]
+        );
     }
 
     #[test]

@@ -104,9 +104,21 @@ impl RawObject {
 
     /// Creates an object that does not come from a file.
     pub fn transcribed(transcript: Transcript) -> Self {
-        let Transcript { api_version, kind, namespace, name, resource_version, extent, json } = transcript;
+        let Transcript {
+            api_version,
+            kind,
+            namespace,
+            name,
+            resource_version,
+            extent,
+            json,
+        } = transcript;
         let serial = NEXT.fetch_add(1, Ordering::Relaxed);
-        let source = SourceLocation { file: Arc::clone(&NO_FILE), line: 0, column: 0 };
+        let source = SourceLocation {
+            file: Arc::clone(&NO_FILE),
+            line: 0,
+            column: 0,
+        };
         Self {
             api_version,
             kind,
@@ -216,7 +228,11 @@ impl RawObject {
     }
 
     pub fn reference(&self) -> ObjectRef {
-        ObjectRef { kind: Arc::clone(&self.kind), namespace: Arc::clone(&self.namespace), name: Arc::clone(&self.name) }
+        ObjectRef {
+            kind: Arc::clone(&self.kind),
+            namespace: Arc::clone(&self.namespace),
+            name: Arc::clone(&self.name),
+        }
     }
 
     /// Returns the API group, which is empty for the core group.
@@ -234,7 +250,10 @@ impl RawObject {
             Some(manifest) => haptic_api::decode(&value, manifest),
             None => haptic_api::decode(
                 &value,
-                &ManifestSource { line: self.source.line, ..ManifestSource::named(Arc::clone(&self.source.file)) },
+                &ManifestSource {
+                    line: self.source.line,
+                    ..ManifestSource::named(Arc::clone(&self.source.file))
+                },
             ),
         }
     }
@@ -243,7 +262,13 @@ impl RawObject {
 impl fmt::Debug for RawObject {
     // Omit the content, which may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RawObject({} {} from {})", self.api_version, self.reference(), self.source)
+        write!(
+            f,
+            "RawObject({} {} from {})",
+            self.api_version,
+            self.reference(),
+            self.source
+        )
     }
 }
 

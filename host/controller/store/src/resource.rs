@@ -45,7 +45,10 @@ impl WatchedResource {
     /// Validates a configured resource. `ignore_fields` applies to all resources. Returns one finding per error, each
     /// of which names the resource.
     pub fn new(name: &str, spec: &api::WatchedResource, ignore_fields: &[String]) -> Result<Self, Vec<Finding>> {
-        let mut errors = ErrorCollector { resource: name, findings: Vec::new() };
+        let mut errors = ErrorCollector {
+            resource: name,
+            findings: Vec::new(),
+        };
         let index_by: Vec<JsonPath> = errors.parse_all("indexBy", &spec.index_by);
         for path in index_by.iter().filter(|path| !path.is_single()) {
             errors.report(
@@ -75,7 +78,10 @@ impl WatchedResource {
         };
         if resource.on_demand_above.is_some() {
             if resource.retain_on_crd_deletion {
-                errors.report("retainOnCrdDeletion", "`onDemandAbove` does not keep large objects; remove it");
+                errors.report(
+                    "retainOnCrdDeletion",
+                    "`onDemandAbove` does not keep large objects; remove it",
+                );
             }
             let paths = resource.index_by.iter().chain(resource.field_selector.paths());
             for path in paths.filter(|path| !path.is_metadata() && !path.is_top_level()) {
@@ -89,7 +95,10 @@ impl WatchedResource {
         }
         if resource.store == api::StorePolicy::OnDemand {
             if resource.retain_on_crd_deletion {
-                errors.report("retainOnCrdDeletion", "`store: on-demand` keeps only metadata; use `store: full`");
+                errors.report(
+                    "retainOnCrdDeletion",
+                    "`store: on-demand` keeps only metadata; use `store: full`",
+                );
             }
             for path in resource.index_by.iter().filter(|path| !path.is_metadata()) {
                 errors.report(
@@ -107,7 +116,11 @@ impl WatchedResource {
         if resource.versions.is_empty() {
             errors.report("apiVersion", "the field is required");
         }
-        if errors.findings.is_empty() { Ok(resource) } else { Err(errors.findings) }
+        if errors.findings.is_empty() {
+            Ok(resource)
+        } else {
+            Err(errors.findings)
+        }
     }
 
     /// Returns true if some objects are fetched when a template reads them.
@@ -123,7 +136,11 @@ impl WatchedResource {
 
     /// Returns the number of components in the index key.
     pub fn arity(&self) -> usize {
-        if self.index_by.is_empty() { 2 } else { self.index_by.len() }
+        if self.index_by.is_empty() {
+            2
+        } else {
+            self.index_by.len()
+        }
     }
 
     /// Returns true if this resource watches the API version and kind.
@@ -177,7 +194,8 @@ impl WatchedResource {
     pub fn is_kind(&self, kind: &str) -> bool {
         // Every object is matched against every resource, and most kinds differ in their first letter.
         let has_plural = || {
-            self.resources.starts_with(|first: char| kind.starts_with([first, first.to_ascii_uppercase()]))
+            self.resources
+                .starts_with(|first: char| kind.starts_with([first, first.to_ascii_uppercase()]))
                 && pluralize(kind) == self.resources
         };
         self.kind.as_ref().map_or_else(has_plural, |expected| expected == kind)
@@ -236,7 +254,9 @@ pub(crate) fn pluralize(kind: &str) -> String {
     {
         return format!("{stem}ies");
     }
-    let sibilant = ["s", "x", "z", "ch", "sh"].into_iter().any(|end| singular.ends_with(end));
+    let sibilant = ["s", "x", "z", "ch", "sh"]
+        .into_iter()
+        .any(|end| singular.ends_with(end));
     singular + if sibilant { "es" } else { "s" }
 }
 
@@ -271,10 +291,15 @@ fn guess_kind(plural: &str) -> String {
         plural.strip_suffix("es").map(str::to_owned),
         plural.strip_suffix('s').map(str::to_owned),
     ];
-    let singular = singulars.into_iter().flatten().find(|singular| pluralize(singular) == plural);
+    let singular = singulars
+        .into_iter()
+        .flatten()
+        .find(|singular| pluralize(singular) == plural);
     let singular = singular.unwrap_or_else(|| plural.to_owned());
     let mut letters = singular.chars();
-    letters.next().map_or_else(String::new, |first| first.to_ascii_uppercase().to_string() + letters.as_str())
+    letters.next().map_or_else(String::new, |first| {
+        first.to_ascii_uppercase().to_string() + letters.as_str()
+    })
 }
 
 #[cfg(test)]

@@ -51,7 +51,9 @@ impl LabelSelector {
     pub fn matches(&self, object: &Value) -> bool {
         let labels = object.pointer("/metadata/labels");
         self.0.iter().all(|requirement| {
-            let label = labels.and_then(|labels| labels.get(&requirement.key)).and_then(Value::as_str);
+            let label = labels
+                .and_then(|labels| labels.get(&requirement.key))
+                .and_then(Value::as_str);
             match (&requirement.test, label) {
                 (Test::In(values), Some(label)) => values.iter().any(|value| value == label),
                 (Test::NotIn(values), Some(label)) => values.iter().all(|value| value != label),
@@ -84,7 +86,10 @@ impl FromStr for LabelSelector {
     type Err = InvalidSelector;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |reason: String| InvalidSelector { selector: text.to_owned(), reason };
+        let invalid = |reason: String| InvalidSelector {
+            selector: text.to_owned(),
+            reason,
+        };
         let requirements = split(text).map(|part| requirement(part.trim()).map_err(invalid));
         requirements.collect::<Result<_, _>>().map(Self)
     }
@@ -127,14 +132,19 @@ impl FromStr for FieldSelector {
     type Err = InvalidSelector;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |reason: String| InvalidSelector { selector: text.to_owned(), reason };
+        let invalid = |reason: String| InvalidSelector {
+            selector: text.to_owned(),
+            reason,
+        };
         let mut requirements = Vec::new();
         let mut rest = Some(text).filter(|text| !text.trim().is_empty());
         while let Some(part) = rest {
             // Split at the first operator, because the value may contain others.
             let missing = || invalid(format!("`{part}` is not `path=value` or `path!=value`"));
-            let (path, after) =
-                part.split_once('=').filter(|(path, _)| split(path).count() <= 1).ok_or_else(missing)?;
+            let (path, after) = part
+                .split_once('=')
+                .filter(|(path, _)| split(path).count() <= 1)
+                .ok_or_else(missing)?;
             let (path, after, negated) = match path.strip_suffix('!') {
                 Some(path) => (path, after, true),
                 None => (path, after.strip_prefix('=').unwrap_or(after), false),
@@ -145,7 +155,11 @@ impl FromStr for FieldSelector {
                 return Err(invalid(format!("the brackets in `{value}` are not balanced")));
             }
             let path: JsonPath = path.trim().parse().map_err(|error| invalid(format!("{error}")))?;
-            requirements.push(FieldRequirement { path, value: value.trim().to_owned(), negated });
+            requirements.push(FieldRequirement {
+                path,
+                value: value.trim().to_owned(),
+                negated,
+            });
             rest = after[value.len()..].strip_prefix(',');
         }
         Ok(Self(requirements))
@@ -168,17 +182,29 @@ fn split(text: &str) -> impl Iterator<Item = &str> {
 
 fn requirement(part: &str) -> Result<LabelRequirement, String> {
     if let Some(key) = part.strip_prefix('!') {
-        return Ok(LabelRequirement { key: label_key(key)?, test: Test::Missing });
+        return Ok(LabelRequirement {
+            key: label_key(key)?,
+            test: Test::Missing,
+        });
     }
     if let Some((key, value)) = part.split_once("!=") {
-        return Ok(LabelRequirement { key: label_key(key)?, test: Test::NotIn(vec![label_value(value)?]) });
+        return Ok(LabelRequirement {
+            key: label_key(key)?,
+            test: Test::NotIn(vec![label_value(value)?]),
+        });
     }
     if let Some((key, value)) = part.split_once('=') {
         let value = value.strip_prefix('=').unwrap_or(value);
-        return Ok(LabelRequirement { key: label_key(key)?, test: Test::In(vec![label_value(value)?]) });
+        return Ok(LabelRequirement {
+            key: label_key(key)?,
+            test: Test::In(vec![label_value(value)?]),
+        });
     }
     let Some((key, rest)) = part.split_once(char::is_whitespace) else {
-        return Ok(LabelRequirement { key: label_key(part)?, test: Test::Exists });
+        return Ok(LabelRequirement {
+            key: label_key(part)?,
+            test: Test::Exists,
+        });
     };
     let rest = rest.trim();
     let unknown = || format!("`{part}` has an unknown operator; use =, ==, !=, in, notin or !");
@@ -187,10 +213,17 @@ fn requirement(part: &str) -> Result<LabelRequirement, String> {
         (None, Some(set)) => (false, set),
         (None, None) => return Err(unknown()),
     };
-    let set = set.trim().strip_prefix('(').and_then(|set| set.strip_suffix(')')).ok_or_else(unknown)?;
+    let set = set
+        .trim()
+        .strip_prefix('(')
+        .and_then(|set| set.strip_suffix(')'))
+        .ok_or_else(unknown)?;
     let values = set.split(',').map(label_value).collect::<Result<Vec<_>, _>>()?;
     let test = if negated { Test::NotIn(values) } else { Test::In(values) };
-    Ok(LabelRequirement { key: label_key(key)?, test })
+    Ok(LabelRequirement {
+        key: label_key(key)?,
+        test,
+    })
 }
 
 fn label_key(text: &str) -> Result<String, String> {

@@ -70,13 +70,27 @@ pub enum ReadError {
     #[error("reading `{resource}` needs at least one key; use list() for all objects")]
     NoKeys { resource: String },
     #[error("reading `{resource}` with {given} keys, but its index has {arity}")]
-    TooManyKeys { resource: String, given: usize, arity: usize },
+    TooManyKeys {
+        resource: String,
+        given: usize,
+        arity: usize,
+    },
     #[error(
         "{count} objects of `{resource}` match {keys}, such as {first} and {second}; get_single() needs at most one"
     )]
-    SeveralMatches { resource: String, keys: String, count: usize, first: String, second: String },
+    SeveralMatches {
+        resource: String,
+        keys: String,
+        count: usize,
+        first: String,
+        second: String,
+    },
     #[error("failed to read {object} of `{resource}` (store: on-demand): {reason}")]
-    Unreadable { resource: String, object: String, reason: String },
+    Unreadable {
+        resource: String,
+        object: String,
+        reason: String,
+    },
 }
 
 /// The sort key of an object: its index values, then its namespace and name. Components are compared individually, so a
@@ -208,8 +222,14 @@ impl Snapshot {
     pub fn removed_since(&self, earlier: &Self) -> Vec<ObjectRef> {
         let mut removed = Vec::new();
         for (name, state) in &self.resources {
-            let before = earlier.resources.get(name).filter(|before| before.revision != state.revision);
-            for difference in before.into_iter().flat_map(|before| before.objects.diff(&state.objects)) {
+            let before = earlier
+                .resources
+                .get(name)
+                .filter(|before| before.revision != state.revision);
+            for difference in before
+                .into_iter()
+                .flat_map(|before| before.objects.diff(&state.objects))
+            {
                 if let DiffItem::Remove(_, object) = difference {
                     removed.push(object.reference().clone());
                 }
@@ -223,8 +243,14 @@ impl Snapshot {
     pub fn changed_namespaces(&self, earlier: &Self) -> BTreeSet<Arc<str>> {
         let mut namespaces = BTreeSet::new();
         for (name, state) in &self.resources {
-            let before = earlier.resources.get(name).filter(|before| before.revision != state.revision);
-            for difference in before.into_iter().flat_map(|before| before.objects.diff(&state.objects)) {
+            let before = earlier
+                .resources
+                .get(name)
+                .filter(|before| before.revision != state.revision);
+            for difference in before
+                .into_iter()
+                .flat_map(|before| before.objects.diff(&state.objects))
+            {
                 let (DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }) =
                     difference;
                 namespaces.insert(Arc::clone(key.namespace()));
@@ -238,7 +264,11 @@ impl Snapshot {
     pub fn with_namespaces_from(&self, other: &Self, is_wanted: impl Fn(&str) -> bool) -> Self {
         let mut mixed = self.clone();
         for (name, state) in &mut mixed.resources {
-            let Some(theirs) = other.resources.get(name).filter(|resource| resource.revision != state.revision) else {
+            let Some(theirs) = other
+                .resources
+                .get(name)
+                .filter(|resource| resource.revision != state.revision)
+            else {
                 continue;
             };
             let mut objects = state.objects.clone();
@@ -265,7 +295,12 @@ impl Snapshot {
             } else if has_theirs {
                 let arity = state.arity;
                 let on_demand = state.on_demand;
-                *state = Arc::new(ResourceState { arity, on_demand, revision: crate::store::next(), objects });
+                *state = Arc::new(ResourceState {
+                    arity,
+                    on_demand,
+                    revision: crate::store::next(),
+                    objects,
+                });
             }
         }
         mixed
@@ -276,10 +311,13 @@ impl Snapshot {
         let (Some(ours), Some(theirs)) = (self.resources.get(resource), other.resources.get(resource)) else {
             return self.objects_by_resource(resource).cloned().collect();
         };
-        let changed = theirs.objects.diff(&ours.objects).filter_map(|difference| match difference {
-            DiffItem::Add(_, object) | DiffItem::Update { new: (_, object), .. } => Some(Arc::clone(object)),
-            DiffItem::Remove(..) => None,
-        });
+        let changed = theirs
+            .objects
+            .diff(&ours.objects)
+            .filter_map(|difference| match difference {
+                DiffItem::Add(_, object) | DiffItem::Update { new: (_, object), .. } => Some(Arc::clone(object)),
+                DiffItem::Remove(..) => None,
+            });
         changed.collect()
     }
 
@@ -295,7 +333,9 @@ impl Snapshot {
 
     /// Returns the memory use of a resource's objects. See [`Object::bytes`].
     pub fn bytes(&self, resource: &str) -> usize {
-        self.resources.get(resource).map_or(0, |state| state.objects.values().map(|object| object.bytes()).sum())
+        self.resources
+            .get(resource)
+            .map_or(0, |state| state.objects.values().map(|object| object.bytes()).sum())
     }
 
     /// Returns the total number of objects.
@@ -312,12 +352,17 @@ impl Snapshot {
     pub fn objects_by_kind(&self, kind: &str) -> impl Iterator<Item = &Arc<Object>> {
         // All objects of a resource have the same kind, so the first mismatch ends the scan.
         let is_wanted = move |object: &&Arc<Object>| &*object.reference().kind == kind;
-        self.resources.values().flat_map(move |state| state.objects.values().take_while(is_wanted))
+        self.resources
+            .values()
+            .flat_map(move |state| state.objects.values().take_while(is_wanted))
     }
 
     /// Returns the objects of a resource as they are stored, without fetching any.
     pub fn objects_by_resource(&self, resource: &str) -> impl Iterator<Item = &Arc<Object>> {
-        self.resources.get(resource).into_iter().flat_map(|state| state.objects.values())
+        self.resources
+            .get(resource)
+            .into_iter()
+            .flat_map(|state| state.objects.values())
     }
 
     /// Returns all objects, sorted by index key, namespace and name.
@@ -383,14 +428,23 @@ impl Snapshot {
     pub fn fetch<K: AsRef<str>>(&self, resource: &str, keys: &[K]) -> Result<Vec<Arc<Object>>, ReadError> {
         let state = self.state(resource)?;
         if keys.is_empty() {
-            return Err(ReadError::NoKeys { resource: resource.to_owned() });
+            return Err(ReadError::NoKeys {
+                resource: resource.to_owned(),
+            });
         }
         if keys.len() > state.arity {
             let given = keys.len();
             let arity = state.arity;
-            return Err(ReadError::TooManyKeys { resource: resource.to_owned(), given, arity });
+            return Err(ReadError::TooManyKeys {
+                resource: resource.to_owned(),
+                given,
+                arity,
+            });
         }
-        state.find(keys).filter_map(|object| self.full_object(resource, object).transpose()).collect()
+        state
+            .find(keys)
+            .filter_map(|object| self.full_object(resource, object).transpose())
+            .collect()
     }
 
     /// Returns the only object whose index key starts with `keys`. Fails if there are several.
@@ -414,7 +468,9 @@ impl Snapshot {
             return Stamp(StampKind::Serials(self.http.serial(key).into_iter().collect()));
         }
         let (Read::List { resource } | Read::Fetch { resource, .. }) = read;
-        let Some(state) = self.resources.get(resource) else { return Stamp(StampKind::Unknown) };
+        let Some(state) = self.resources.get(resource) else {
+            return Stamp(StampKind::Unknown);
+        };
         Stamp(match read {
             Read::List { .. } => StampKind::Revision(state.revision),
             Read::Fetch { keys, .. } => StampKind::Serials(state.find(keys).map(|object| object.serial()).collect()),
@@ -432,9 +488,13 @@ impl Snapshot {
             object: object.reference().to_string(),
             reason,
         };
-        let bodies =
-            self.bodies.as_ref().ok_or_else(|| unreadable("on-demand reads are not available here".to_owned()))?;
-        bodies.load(resource, object).map_err(|error| unreadable(error.to_string()))
+        let bodies = self
+            .bodies
+            .as_ref()
+            .ok_or_else(|| unreadable("on-demand reads are not available here".to_owned()))?;
+        bodies
+            .load(resource, object)
+            .map_err(|error| unreadable(error.to_string()))
     }
 
     fn state(&self, resource: &str) -> Result<&ResourceState, ReadError> {
@@ -444,7 +504,10 @@ impl Snapshot {
     fn shared_state(&self, resource: &str) -> Result<&Arc<ResourceState>, ReadError> {
         self.resources.get(resource).ok_or_else(|| {
             let known: Vec<&str> = self.resources.keys().map(AsRef::as_ref).collect();
-            ReadError::UnknownResource { resource: resource.to_owned(), known: known.join(", ") }
+            ReadError::UnknownResource {
+                resource: resource.to_owned(),
+                known: known.join(", "),
+            }
         })
     }
 }
@@ -453,7 +516,12 @@ impl Snapshot {
 
 impl ResourceState {
     pub(crate) fn new(arity: usize, on_demand: bool, revision: u64) -> Self {
-        Self { arity, on_demand, revision, objects: OrdMap::new() }
+        Self {
+            arity,
+            on_demand,
+            revision,
+            objects: OrdMap::new(),
+        }
     }
 
     fn keys_changed_since(&self, before: &Self) -> Option<Vec<Key>> {
@@ -471,7 +539,10 @@ impl ResourceState {
 
     fn find<'s, K: AsRef<str>>(&'s self, keys: &'s [K]) -> impl Iterator<Item = &'s Arc<Object>> + 's {
         let from = Key(keys.iter().map(|key| key.as_ref().into()).collect());
-        self.objects.range(from..).take_while(move |(key, _)| key.starts_with(keys)).map(|(_, object)| object)
+        self.objects
+            .range(from..)
+            .take_while(move |(key, _)| key.starts_with(keys))
+            .map(|(_, object)| object)
     }
 }
 

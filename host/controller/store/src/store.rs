@@ -133,7 +133,11 @@ impl Store {
         let mut store = Self::new(resources);
         let mut findings = Vec::new();
         for (name, objects) in objects {
-            let Some(index) = store.resources.iter().position(|resource| *resource.spec.name == **name) else {
+            let Some(index) = store
+                .resources
+                .iter()
+                .position(|resource| *resource.spec.name == **name)
+            else {
                 let message = format!("the fixtures refer to `{name}`, which is not a watched resource");
                 findings.push(Finding::error(FindingCode::ConfigInvalid, message));
                 continue;
@@ -155,7 +159,10 @@ impl Store {
             }
         }
         findings.extend(store.findings());
-        store.publish(&Changed { resources: store.names(), ..Changed::default() });
+        store.publish(&Changed {
+            resources: store.names(),
+            ..Changed::default()
+        });
         (store.snapshot, findings)
     }
 
@@ -175,8 +182,11 @@ impl Store {
 
     /// Returns the sorted findings about all currently skipped objects.
     pub fn findings(&self) -> Vec<Finding> {
-        let mut findings: Vec<_> =
-            self.resources.iter().flat_map(|resource| resource.findings.values().cloned()).collect();
+        let mut findings: Vec<_> = self
+            .resources
+            .iter()
+            .flat_map(|resource| resource.findings.values().cloned())
+            .collect();
         findings.extend(self.wrong_versions.values().map(|wrong| wrong.finding.clone()));
         findings.extend(self.unmatched_resources().cloned());
         findings.sort();
@@ -193,13 +203,25 @@ impl Store {
     pub fn locate(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
         for finding in &mut findings {
             // These codes already have the exact position.
-            if matches!(finding.code, FindingCode::InvalidManifest | FindingCode::DuplicateObject) {
+            if matches!(
+                finding.code,
+                FindingCode::InvalidManifest | FindingCode::DuplicateObject
+            ) {
                 continue;
             }
-            let Some(entry) = finding.object.as_ref().and_then(|object| self.entry(object)) else { continue };
+            let Some(entry) = finding.object.as_ref().and_then(|object| self.entry(object)) else {
+                continue;
+            };
             let Some(source) = entry.object.source() else { continue };
-            let line = entry.field_lines.as_ref().and_then(|lines| lines.line(&finding.field_segments()));
-            let location = SourceLocation { line: line.unwrap_or(source.line), column: 0, ..source };
+            let line = entry
+                .field_lines
+                .as_ref()
+                .and_then(|lines| lines.line(&finding.field_segments()));
+            let location = SourceLocation {
+                line: line.unwrap_or(source.line),
+                column: 0,
+                ..source
+            };
             if let Some(template) = finding.location.replace(location) {
                 finding.message.push_str(&format!(" (template at {template})"));
             }
@@ -239,8 +261,14 @@ impl Store {
         let mut changed = Changed::default();
         let index = self.index(resource)?;
         let resource = &mut self.resources[index];
-        let kept: HashSet<NamespacedName> = objects.iter().map(|object| NamespacedName::from_object(object)).collect();
-        let removed: Vec<NamespacedName> = resource.existing().filter(|identity| !kept.contains(identity)).collect();
+        let kept: HashSet<NamespacedName> = objects
+            .iter()
+            .map(|object| NamespacedName::from_object(object))
+            .collect();
+        let removed: Vec<NamespacedName> = resource
+            .existing()
+            .filter(|identity| !kept.contains(identity))
+            .collect();
         for identity in removed {
             resource.remove(&identity, &mut changed);
         }
@@ -267,12 +295,21 @@ impl Store {
         }
         self.interner.sweep();
         findings.sort();
-        Ok(Overlay { snapshot: Arc::new(snapshot), findings })
+        Ok(Overlay {
+            snapshot: Arc::new(snapshot),
+            findings,
+        })
     }
 
     fn entry(&self, object: &ObjectRef) -> Option<&StoredEntry> {
-        let identity = NamespacedName { namespace: Arc::clone(&object.namespace), name: Arc::clone(&object.name) };
-        let mut entries = self.resources.iter().filter_map(|resource| resource.entries.get(&identity));
+        let identity = NamespacedName {
+            namespace: Arc::clone(&object.namespace),
+            name: Arc::clone(&object.name),
+        };
+        let mut entries = self
+            .resources
+            .iter()
+            .filter_map(|resource| resource.entries.get(&identity));
         entries.find(|entry| entry.object.reference() == object)
     }
 
@@ -282,9 +319,14 @@ impl Store {
         let (key, wrong) = match change {
             RawChange::Delete(key) => (key.clone(), None),
             RawChange::Upsert(object) => {
-                let is_watched = self.resources().any(|spec| spec.serves(&object.api_version, &object.kind));
+                let is_watched = self
+                    .resources()
+                    .any(|spec| spec.serves(&object.api_version, &object.kind));
                 let wrong = self.resources().filter(|_| !is_watched).find_map(|spec| {
-                    Some(WrongVersion { resource: Arc::clone(&spec.name), finding: versions::mismatch(spec, object)? })
+                    Some(WrongVersion {
+                        resource: Arc::clone(&spec.name),
+                        finding: versions::mismatch(spec, object)?,
+                    })
                 });
                 (object.key(), wrong)
             }
@@ -306,7 +348,10 @@ impl Store {
     }
 
     fn names(&self) -> BTreeSet<Arc<str>> {
-        self.resources.iter().map(|resource| Arc::clone(&resource.spec.name)).collect()
+        self.resources
+            .iter()
+            .map(|resource| Arc::clone(&resource.spec.name))
+            .collect()
     }
 
     fn publish(&mut self, changed: &Changed) {
@@ -315,7 +360,9 @@ impl Store {
             let name = &resource.spec.name;
             if changed.resources.contains(name) || !snapshot.resources.contains_key(name) {
                 resource.state.revision = next();
-                snapshot.resources.insert(Arc::clone(name), Arc::new(resource.state.clone()));
+                snapshot
+                    .resources
+                    .insert(Arc::clone(name), Arc::new(resource.state.clone()));
             }
         }
         self.snapshot = Arc::new(snapshot);
@@ -328,7 +375,12 @@ impl Store {
 impl Resource {
     fn new(spec: WatchedResource) -> Self {
         let state = ResourceState::new(spec.arity(), spec.has_on_demand_objects(), next());
-        Self { spec, entries: HashMap::new(), findings: BTreeMap::new(), state }
+        Self {
+            spec,
+            entries: HashMap::new(),
+            findings: BTreeMap::new(),
+            state,
+        }
     }
 
     fn existing(&self) -> impl Iterator<Item = NamespacedName> + '_ {
@@ -352,8 +404,15 @@ impl Resource {
     }
 
     fn upsert(&mut self, raw: &RawObject, interner: &mut Interner, changed: &mut Changed) {
-        let identity = NamespacedName { namespace: interner.name(&raw.namespace), name: Arc::clone(&raw.name) };
-        if self.entries.get(&identity).is_some_and(|entry| entry.raw == raw.serial()) {
+        let identity = NamespacedName {
+            namespace: interner.name(&raw.namespace),
+            name: Arc::clone(&raw.name),
+        };
+        if self
+            .entries
+            .get(&identity)
+            .is_some_and(|entry| entry.raw == raw.serial())
+        {
             return;
         }
         let (key, reference, source, fields) = match self.shape(raw, interner) {
@@ -367,7 +426,12 @@ impl Resource {
                 }
                 return;
             }
-            ShapeOutcome::Object { key, reference, source, fields } => (key, reference, source, fields),
+            ShapeOutcome::Object {
+                key,
+                reference,
+                source,
+                fields,
+            } => (key, reference, source, fields),
         };
         self.findings.remove(&identity);
         let version = (raw.extent() == Extent::Metadata).then(|| raw.resource_version());
@@ -415,11 +479,9 @@ impl Resource {
         let key = match self.key(&reference, &value) {
             Ok(key) => key,
             Err(message) => {
-                let finding = Finding::warning(FindingCode::InvalidValue, message).about(Some(reference)).at(
-                    Arc::clone(&raw.source.file),
-                    raw.source.line,
-                    raw.source.column,
-                );
+                let finding = Finding::warning(FindingCode::InvalidValue, message)
+                    .about(Some(reference))
+                    .at(Arc::clone(&raw.source.file), raw.source.line, raw.source.column);
                 return ShapeOutcome::Skipped(finding);
             }
         };
@@ -429,7 +491,12 @@ impl Resource {
         }
         let fields = interner.pack(&value);
         let source = Some(raw.source.clone()).filter(|source| !source.file.is_empty());
-        ShapeOutcome::Object { key, reference, source, fields }
+        ShapeOutcome::Object {
+            key,
+            reference,
+            source,
+            fields,
+        }
     }
 
     /// Returns `state` with the change applied, or `None` if the change has no effect.
@@ -456,7 +523,12 @@ impl Resource {
                 findings.push(finding);
                 None
             }
-            ShapeOutcome::Object { key, reference, source, fields } => {
+            ShapeOutcome::Object {
+                key,
+                reference,
+                source,
+                fields,
+            } => {
                 // A metadata-only entry cannot show that the body is unchanged.
                 let same = |existing: &StoredEntry| {
                     existing.object.partial_version().is_none() && existing.object.same_content(&fields)
@@ -470,7 +542,10 @@ impl Resource {
         if object.is_none() && existing.is_none() {
             return None;
         }
-        let mut proposed = ResourceState { revision: next(), ..state.clone() };
+        let mut proposed = ResourceState {
+            revision: next(),
+            ..state.clone()
+        };
         if let Some(existing) = existing {
             proposed.objects.remove(&existing.key);
         }
@@ -529,11 +604,25 @@ impl WatchedResource {
     fn complete(&self, object: &Value, fixtures: &str, position: usize) -> Option<RawObject> {
         let mut object = object.clone();
         let fields = object.as_object_mut()?;
-        fields.entry("apiVersion").or_insert_with(|| json!(self.versions.first()));
+        fields
+            .entry("apiVersion")
+            .or_insert_with(|| json!(self.versions.first()));
         fields.entry("kind").or_insert_with(|| json!(self.assumed_kind()));
-        let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let namespace = object
+            .pointer("/metadata/namespace")
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned();
         let file = format!("fixtures.{fixtures}[{position}]").into();
-        RawObject::new(&object, &namespace, SourceLocation { file, line: 0, column: 0 })
+        RawObject::new(
+            &object,
+            &namespace,
+            SourceLocation {
+                file,
+                line: 0,
+                column: 0,
+            },
+        )
     }
 }
 
@@ -554,11 +643,17 @@ impl Changed {
 
 impl NamespacedName {
     fn from_object(object: &RawObject) -> Self {
-        Self { namespace: Arc::clone(&object.namespace), name: Arc::clone(&object.name) }
+        Self {
+            namespace: Arc::clone(&object.namespace),
+            name: Arc::clone(&object.name),
+        }
     }
 
     fn named(key: &RawKey) -> Self {
-        Self { namespace: Arc::clone(&key.namespace), name: Arc::clone(&key.name) }
+        Self {
+            namespace: Arc::clone(&key.namespace),
+            name: Arc::clone(&key.name),
+        }
     }
 }
 

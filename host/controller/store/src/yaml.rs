@@ -18,5 +18,7 @@ pub fn parse_yaml(text: &str) -> Result<Value, InvalidDocument> {
     if documents.len() > 1 {
         return Err(InvalidDocument::Several);
     }
-    Ok(documents.pop().map_or(Value::Null, haptic_api::yaml::Document::into_value))
+    Ok(documents
+        .pop()
+        .map_or(Value::Null, haptic_api::yaml::Document::into_value))
 }

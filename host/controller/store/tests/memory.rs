@@ -22,7 +22,11 @@ fn object_takes_little_more_than_its_json() {
         // Deliver objects in batches, as a scan of files does.
         for numbers in (0..count).collect::<Vec<_>>().chunks(500) {
             let object = |number: &u32| {
-                let source = SourceLocation { file: Arc::clone(&file), line: *number, column: 1 };
+                let source = SourceLocation {
+                    file: Arc::clone(&file),
+                    line: *number,
+                    column: 1,
+                };
                 RawChange::Upsert(Arc::new(RawObject::new(&slice(*number), "shop", source).unwrap()))
             };
             store.sync(&numbers.iter().map(object).collect::<Vec<_>>());
@@ -30,23 +34,35 @@ fn object_takes_little_more_than_its_json() {
         store
     };
     let json = slice(OBJECTS).to_string().len();
-    assert!((1000..1300).contains(&json), "the object must be about as large as the measured ones: {json}");
+    assert!(
+        (1000..1300).contains(&json),
+        "the object must be about as large as the measured ones: {json}"
+    );
     let warm = build_store(100);
     let before = resident_bytes();
     let store = build_store(OBJECTS);
     let each = resident_bytes().saturating_sub(before) / u64::from(OBJECTS);
     assert_eq!(store.snapshot().len() + warm.snapshot().len(), OBJECTS as usize + 100);
-    assert!(each > 0 && each <= MAX_BYTES, "{each} bytes per object with {json} bytes of JSON");
+    assert!(
+        each > 0 && each <= MAX_BYTES,
+        "{each} bytes per object with {json} bytes of JSON"
+    );
     // The reported size excludes only the index and allocator overhead.
     let reported = store.snapshot().bytes("endpoints") as u64 / u64::from(OBJECTS);
-    assert!(reported * 2 > each && reported <= each, "{reported} bytes reported, {each} bytes used");
+    assert!(
+        reported * 2 > each && reported <= each,
+        "{reported} bytes reported, {each} bytes used"
+    );
 }
 
 fn resource() -> WatchedResource {
     let spec = api::WatchedResource {
         api_version: Some("discovery.k8s.io/v1".to_owned()),
         resources: "endpointslices".to_owned(),
-        index_by: vec!["metadata.namespace".to_owned(), "metadata.labels['kubernetes.io/service-name']".to_owned()],
+        index_by: vec![
+            "metadata.namespace".to_owned(),
+            "metadata.labels['kubernetes.io/service-name']".to_owned(),
+        ],
         ..api::WatchedResource::default()
     };
     WatchedResource::new("endpoints", &spec, &[]).unwrap()

@@ -25,11 +25,19 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
         ("deny", &mut options.deny_list, &mut replaced.deny_list),
     ];
     for (kind, list, original) in lists {
-        let Some(networks) = list.as_ref().filter(|networks| networks.len() > MAX_INLINE_NETWORKS) else { continue };
+        let Some(networks) = list.as_ref().filter(|networks| networks.len() > MAX_INLINE_NETWORKS) else {
+            continue;
+        };
         if networks.len() > MAX_NETWORKS {
-            let message =
-                format!("the {kind} lists have {} networks together, and the limit is {MAX_NETWORKS}", networks.len());
-            translation.warn(&Finding::error(Reason::LimitExceeded, message, "merge or remove some networks"));
+            let message = format!(
+                "the {kind} lists have {} networks together, and the limit is {MAX_NETWORKS}",
+                networks.len()
+            );
+            translation.warn(&Finding::error(
+                Reason::LimitExceeded,
+                message,
+                "merge or remove some networks",
+            ));
             return Ok(None);
         }
 
@@ -49,23 +57,35 @@ pub(crate) fn rules(options: &Options) -> Vec<(AddressAction, String)> {
         Some(list) if allowed.is_empty() => allowed.push(list.clone()),
         // The name of a ConfigMap that is not loaded makes the policy invalid, which closes its routes.
         Some(list) => denied.push(match ListReference::parse(list) {
-            Some(reference) => ListReference { is_inverted: true, ..reference }.to_string(),
+            Some(reference) => ListReference {
+                is_inverted: true,
+                ..reference
+            }
+            .to_string(),
             None => list.clone(),
         }),
         None => {}
     }
     let others = (!allowed.is_empty()).then(|| (AddressAction::Deny, "all".to_owned()));
     let denied = denied.into_iter().map(|list| (AddressAction::Deny, list));
-    denied.chain(allowed.into_iter().map(|list| (AddressAction::Allow, list))).chain(others).collect()
+    denied
+        .chain(allowed.into_iter().map(|list| (AddressAction::Allow, list)))
+        .chain(others)
+        .collect()
 }
 
 /// Returns one text for all inline networks of a list, and one for each reference. A list has both after several
 /// policies are merged.
 fn list_texts(list: &[String]) -> Vec<String> {
-    let (references, networks): (Vec<&str>, Vec<&str>) =
-        list.iter().map(String::as_str).partition(|item| ListReference::parse(item).is_some());
+    let (references, networks): (Vec<&str>, Vec<&str>) = list
+        .iter()
+        .map(String::as_str)
+        .partition(|item| ListReference::parse(item).is_some());
     let networks = (!networks.is_empty()).then(|| networks.join(","));
-    networks.into_iter().chain(references.into_iter().map(str::to_owned)).collect()
+    networks
+        .into_iter()
+        .chain(references.into_iter().map(str::to_owned))
+        .collect()
 }
 
 /// Declares the pages of a list, and returns its reference.

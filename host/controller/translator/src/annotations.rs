@@ -148,14 +148,22 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
     let mut controller = input.tables.iter().find(|table| !table.is_native());
     // The lowest rank comes last, so that its options win.
     for table in input.tables.iter().rev() {
-        let own: Vec<&Annotation<'_>> =
-            annotations.iter().filter(|annotation| table.reads(annotation.prefix, fallback)).collect();
+        let own: Vec<&Annotation<'_>> = annotations
+            .iter()
+            .filter(|annotation| table.reads(annotation.prefix, fallback))
+            .collect();
         if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
             progress.parsed.combine(options, table, &input.origin);
             controller = if table.is_native() { controller } else { Some(table) };
         }
     }
-    let ParseProgress { mut parsed, accepted, mut ignored, pending, is_extended } = progress;
+    let ParseProgress {
+        mut parsed,
+        accepted,
+        mut ignored,
+        pending,
+        is_extended,
+    } = progress;
     parsed.check_completeness(input);
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
@@ -165,7 +173,12 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
         parsed.findings.push(finding.at_annotation(&keys[0]));
     }
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
-        parsed.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
+        parsed.rejected = input
+            .annotations
+            .keys()
+            .filter(|key| !accepted.contains(key))
+            .cloned()
+            .collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
         parsed.summary.apply_defaults(input, controller, &mut parsed.findings)?;
         parsed.check_cors(input);
@@ -218,7 +231,9 @@ impl ParsedAnnotations {
             Origin::Policy => fields::option_path(option),
             _ => format!("{}{option}", fields::PREFIX),
         };
-        let Some((option, problem)) = checks::find_problem(&self.summary.own, &input.defaults, label) else { return };
+        let Some((option, problem)) = checks::find_problem(&self.summary.own, &input.defaults, label) else {
+            return;
+        };
         if !self.summary.closed && !matches!(input.origin, Origin::Service { .. }) {
             let hint = "`haptic docs authentication` lists the options of each check";
             let field = input.field(&format!("{}{option}", fields::PREFIX));
@@ -230,8 +245,16 @@ impl ParsedAnnotations {
     /// Warns about `haptic.rs/cors-*` annotations if the option `cors` is not set.
     fn check_cors(&mut self, input: &AnnotationInput) {
         let is_unset = input.origin == Origin::Ingress
-            && self.summary.options.as_ref().is_some_and(|options| options.cors.is_none());
-        if let Some(key) = input.annotations.keys().find(|key| is_unset && key.starts_with("haptic.rs/cors-")) {
+            && self
+                .summary
+                .options
+                .as_ref()
+                .is_some_and(|options| options.cors.is_none());
+        if let Some(key) = input
+            .annotations
+            .keys()
+            .find(|key| is_unset && key.starts_with("haptic.rs/cors-"))
+        {
             let message = format!("{key} has no effect, because CORS is off");
             self.findings.push(
                 Finding::warning(Reason::IgnoredAnnotation, message, "set haptic.rs/cors to true").at_annotation(key),
@@ -285,12 +308,16 @@ impl OptionSummary {
             defaults.default_checks = Some(true);
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
-        extend_list(defaults.auth_response_headers.as_ref(), &mut self.own.auth_response_headers);
+        extend_list(
+            defaults.auth_response_headers.as_ref(),
+            &mut self.own.auth_response_headers,
+        );
         let mut own = self.own.clone();
         // As in ingress-nginx, the snippets of the Ingress come before those of the defaults.
         let server = own.server_block.as_mut().zip(defaults.server_block.clone());
-        for (first, second) in
-            server.into_iter().chain(own.location_block.as_mut().zip(defaults.location_block.clone()))
+        for (first, second) in server
+            .into_iter()
+            .chain(own.location_block.as_mut().zip(defaults.location_block.clone()))
         {
             first.append(second);
         }
@@ -309,12 +336,16 @@ impl OptionSummary {
     }
 
     fn find_protection(&mut self, options: &Options) {
-        self.protection = self.own.only(|name| matches!(option_role(name), Some(Role::Restriction | Role::Switch)));
+        self.protection = self
+            .own
+            .only(|name| matches!(option_role(name), Some(Role::Restriction | Role::Switch)));
         if !self.protection.is_empty() {
             self.protection.satisfy = options.satisfy.or(Some(Satisfy::All));
         }
         if self.protection.client_ca_secret.is_some() {
-            self.protection.client_certificate.get_or_insert(CertificateMode::Required);
+            self.protection
+                .client_certificate
+                .get_or_insert(CertificateMode::Required);
         }
     }
 }

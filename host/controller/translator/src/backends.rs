@@ -181,14 +181,21 @@ pub(crate) struct Outage(&'static str, String);
 pub(crate) fn resolve(translation: &mut Translation, input: &mut BackendInput) -> Result<ResolvedBackend> {
     input.backend.apply_options()?;
     translation.option_fields.clone_from(&input.backend.secret_fields);
-    let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
+    let is_ipv6_first = input
+        .service
+        .as_ref()
+        .is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
     let rules = BackendRules::for_backend(backend, input.haproxy);
     let has_default_retries =
         !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();
-    let mut resolved =
-        ResolvedBackend { profile: backend.profile(), has_default_retries, rules, ..ResolvedBackend::default() };
+    let mut resolved = ResolvedBackend {
+        profile: backend.profile(),
+        has_default_retries,
+        rules,
+        ..ResolvedBackend::default()
+    };
     if backend.kind == BackendKind::Misdirected {
         return Ok(resolved);
     }
@@ -207,11 +214,19 @@ pub(crate) fn shortened(name: String) -> String {
     if name.len() <= MAX_NAME {
         return name;
     }
-    format!("{}_{}", name.chars().take(200).collect::<String>(), text::digest(&name, 32))
+    format!(
+        "{}_{}",
+        name.chars().take(200).collect::<String>(),
+        text::digest(&name, 32)
+    )
 }
 
 pub(crate) fn into_map(object: Value) -> OptionMap {
-    if let Value::Object(fields) = object { fields } else { OptionMap::new() }
+    if let Value::Object(fields) = object {
+        fields
+    } else {
+        OptionMap::new()
+    }
 }
 
 // === impl Backend ===
@@ -241,15 +256,26 @@ impl Backend {
     }
 
     fn profile(&self) -> Profile {
-        let (from, mode) = if self.kind == BackendKind::Tcp { ("haptic-tcp", "tcp") } else { ("haptic", "http") };
-        Profile { from, mode, balance: self.balance().to_owned(), hash_type: self.hashing().map(|_| "consistent") }
+        let (from, mode) = if self.kind == BackendKind::Tcp {
+            ("haptic-tcp", "tcp")
+        } else {
+            ("haptic", "http")
+        };
+        Profile {
+            from,
+            mode,
+            balance: self.balance().to_owned(),
+            hash_type: self.hashing().map(|_| "consistent"),
+        }
     }
 
     /// Validates the arguments of `declare_backend`.
     fn apply_options(&mut self) -> Result<()> {
         let Some(options) = self.options else { return Ok(()) };
-        if let Some(protocol) =
-            self.policy.get("protocol").filter(|protocol| parse::<Option<BackendProtocol>>(protocol).is_err())
+        if let Some(protocol) = self
+            .policy
+            .get("protocol")
+            .filter(|protocol| parse::<Option<BackendProtocol>>(protocol).is_err())
         {
             let message = format!("the protocol {} is unknown", to_text(protocol));
             return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
@@ -284,12 +310,20 @@ impl BackendInput {
             if let Some(outage) = external_names::check(translation, backend, &host)? {
                 return Ok(Some(outage));
             }
-            resolved.keywords.retain(|keyword, _| keyword != "check" && keyword != "observe");
+            resolved
+                .keywords
+                .retain(|keyword, _| keyword != "check" && keyword != "observe");
             resolved.servers = only_server("0.0.0.0");
             let is_address = host.split('.').count() == 4 && host.split('.').all(|part| part.parse::<u64>().is_ok());
-            resolved.external = Some(ExternalName { host, port: port.port, is_address });
-        } else if let Some(address) =
-            service.cluster_ip.as_deref().filter(|address| backend.is_upstream && !["", "None"].contains(address))
+            resolved.external = Some(ExternalName {
+                host,
+                port: port.port,
+                is_address,
+            });
+        } else if let Some(address) = service
+            .cluster_ip
+            .as_deref()
+            .filter(|address| backend.is_upstream && !["", "None"].contains(address))
         {
             resolved.servers = only_server(address);
         } else {
@@ -300,10 +334,18 @@ impl BackendInput {
 
     /// Returns the Service and the port to connect to.
     fn find_port(&self) -> std::result::Result<(&ServiceSpec, ServicePort), Finding> {
-        let Backend { port: wanted, by_target_port, kind, .. } = &self.backend;
+        let Backend {
+            port: wanted,
+            by_target_port,
+            kind,
+            ..
+        } = &self.backend;
         let Some(service) = &self.service else {
             let hint = "create the Service or fix the backend; until then clients get 503";
-            return Err(self.backend.unresolved("does not exist", hint).with_detail(Detail::NotFound));
+            return Err(self
+                .backend
+                .unresolved("does not exist", hint)
+                .with_detail(Detail::NotFound));
         };
         let ports = || {
             service.ports.iter().flatten().filter(|service_port| {
@@ -325,9 +367,10 @@ impl BackendInput {
             let finding = self.backend.unresolved(&format!("has no port {wanted} for TCP"), hint);
             Err(finding.with_port(&wanted).with_detail(Detail::PortNotFound))
         } else if is_external && *kind == BackendKind::Tcp {
-            Err(self
-                .backend
-                .unresolved("is an ExternalName, which works only for HTTP", "use a Service with endpoints"))
+            Err(self.backend.unresolved(
+                "is an ExternalName, which works only for HTTP",
+                "use a Service with endpoints",
+            ))
         } else {
             Ok((service, port))
         }

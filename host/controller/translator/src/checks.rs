@@ -95,7 +95,10 @@ fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[(&str,
     let finding = Finding::warning(Reason::UnresolvedReference, message, "");
     for (option, reference) in secrets {
         let (namespace, name) = reference.split_once('/').unwrap_or((tenant, reference.as_str()));
-        if translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"])).is_null() {
+        if translation
+            .value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]))
+            .is_null()
+        {
             let finding = finding.referring_to("Secret", &format!("{namespace}/{name}"));
             translation.warn_at_option(option, finding.with_detail(Detail::NotFound));
             return;
@@ -141,8 +144,20 @@ pub(crate) fn declare(
             let secrets = used_secrets(translation, &check, &pending.secrets)?;
             report_failure(translation, tenant, &secrets, message);
         }
-        let settings::PendingCheck { stage, limit, callback, cookie_domain, .. } = pending;
-        results.push(result.ok().map(|check| DeclaredCheck { check, stage, limit, callback, cookie_domain }));
+        let settings::PendingCheck {
+            stage,
+            limit,
+            callback,
+            cookie_domain,
+            ..
+        } = pending;
+        results.push(result.ok().map(|check| DeclaredCheck {
+            check,
+            stage,
+            limit,
+            callback,
+            cookie_domain,
+        }));
     }
     if let Some(application) = &options.firewall {
         results.push(firewall::resolve(translation, application)?);
@@ -183,7 +198,10 @@ impl CheckFamily {
             "plugins" => Some(Self::Plugins),
             "firewall" => Some(Self::Firewall),
             name if name.starts_with("shared-rate-limit") => Some(Self::Limit),
-            name if ["jwt-", "oidc-", "issuer-ca-", "issuer-token-"].iter().any(|start| name.starts_with(start)) => {
+            name if ["jwt-", "oidc-", "issuer-ca-", "issuer-token-"]
+                .iter()
+                .any(|start| name.starts_with(start)) =>
+            {
                 Some(Self::Login)
             }
             _ => None,
@@ -191,7 +209,11 @@ impl CheckFamily {
     }
 
     pub(crate) fn from_options(options: &Options) -> Vec<Self> {
-        options.names().iter().filter_map(|option| Self::for_option(option)).collect()
+        options
+            .names()
+            .iter()
+            .filter_map(|option| Self::for_option(option))
+            .collect()
     }
 
     /// Returns whether an option belongs to one of these families.

@@ -13,7 +13,11 @@ const MAX_PREFIX_BYTES: usize = 256;
 #[derive(Clone, Copy)]
 pub(crate) enum ClosedRequests<'a> {
     /// Those that a literal path of an Ingress matches.
-    Path { host: &'a str, matching: &'a Match, normalize_paths: bool },
+    Path {
+        host: &'a str,
+        matching: &'a Match,
+        normalize_paths: bool,
+    },
     /// Those for the default backend of an Ingress.
     DefaultBackend { host: &'a str },
     /// Those below the literal start of a path or a pattern.
@@ -25,7 +29,11 @@ pub(crate) enum ClosedRequests<'a> {
 impl<'a> ClosedRequests<'a> {
     /// Returns the requests of a Gateway's route. Without a single host, only the listener is known.
     pub(crate) fn on_listener(listener: &'a str, host: &'a str, path: &'a str) -> Self {
-        if host.is_empty() || host.starts_with('*') { Self::Listener(listener) } else { Self::Prefix { host, path } }
+        if host.is_empty() || host.starts_with('*') {
+            Self::Listener(listener)
+        } else {
+            Self::Prefix { host, path }
+        }
     }
 }
 
@@ -33,8 +41,16 @@ impl<'a> ClosedRequests<'a> {
 /// that an error cannot close another tenant's routes.
 pub(crate) fn close_route(translation: &mut Translation, namespace: &str, requests: ClosedRequests<'_>) {
     match requests {
-        ClosedRequests::Path { host, matching, normalize_paths } => {
-            let lookup = if normalize_paths { matching.lookup().normalized() } else { matching.lookup() };
+        ClosedRequests::Path {
+            host,
+            matching,
+            normalize_paths,
+        } => {
+            let lookup = if normalize_paths {
+                matching.lookup().normalized()
+            } else {
+                matching.lookup()
+            };
             for (map, key) in lookup.keys() {
                 translation.guard_entry(map, &[host, &key].concat(), CLOSED_BACKEND);
             }
@@ -59,7 +75,11 @@ pub(crate) fn closed_path_key(namespace: &str, scope: &str) -> String {
 
 pub(crate) fn host_scope(host: &str, path: &str) -> String {
     let literal = pattern::literal_prefix(path);
-    let prefix = if literal.starts_with('/') { text::word_prefix(&literal, "/_~-") } else { "/" };
+    let prefix = if literal.starts_with('/') {
+        text::word_prefix(&literal, "/_~-")
+    } else {
+        "/"
+    };
     [host, &prefix[..prefix.len().min(MAX_PREFIX_BYTES)]].concat()
 }
 
@@ -98,22 +118,39 @@ mod tests {
 
     #[test]
     fn a_known_path_gets_the_closed_backend() {
-        let matching = Match { kind: PathType::Exact, path: "/admin".to_owned(), ..Match::default() };
-        let closed = entries(ClosedRequests::Path { host: "a.test", matching: &matching, normalize_paths: true });
+        let matching = Match {
+            kind: PathType::Exact,
+            path: "/admin".to_owned(),
+            ..Match::default()
+        };
+        let closed = entries(ClosedRequests::Path {
+            host: "a.test",
+            matching: &matching,
+            normalize_paths: true,
+        });
         assert_eq!(closed, ["path-exact.map a.test/admin haptic-closed"]);
 
-        assert_eq!(entries(ClosedRequests::DefaultBackend { host: "" }), ["host-default.map * haptic-closed"]);
+        assert_eq!(
+            entries(ClosedRequests::DefaultBackend { host: "" }),
+            ["host-default.map * haptic-closed"]
+        );
     }
 
     #[test]
     fn an_unknown_path_closes_its_literal_start_within_the_namespace() {
         let long = format!("/{}", "a".repeat(1000));
-        for (path, prefix) in
-            [("/Admin/(a|b)", "/admin/"), ("/a|/b", "/"), ("", "/"), ("admin", "/"), (&long, &long[..256])]
-        {
+        for (path, prefix) in [
+            ("/Admin/(a|b)", "/admin/"),
+            ("/a|/b", "/"),
+            ("", "/"),
+            ("admin", "/"),
+            (&long, &long[..256]),
+        ] {
             let closed = entries(ClosedRequests::Prefix { host: "a.test", path });
-            let expected =
-                [format!("closed-paths.map shop|a.test{prefix} true"), "closed-namespaces.map shop true".to_owned()];
+            let expected = [
+                format!("closed-paths.map shop|a.test{prefix} true"),
+                "closed-namespaces.map shop true".to_owned(),
+            ];
             assert_eq!(closed, expected, "{path}");
         }
     }
@@ -121,6 +158,12 @@ mod tests {
     #[test]
     fn a_listener_is_closed_within_the_namespace() {
         let closed = entries(ClosedRequests::Listener("Edge/HTTP"));
-        assert_eq!(closed, ["closed-paths.map shop|edge/http| true", "closed-namespaces.map shop true"]);
+        assert_eq!(
+            closed,
+            [
+                "closed-paths.map shop|edge/http| true",
+                "closed-namespaces.map shop true"
+            ]
+        );
     }
 }

@@ -46,7 +46,10 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
     let route = input.route.get();
     let mut parsed = parse(route);
     if let Ok(parsed) = &mut parsed {
-        let checks = input.checks.into_iter().map(|check| encoder.declare_check(translation, &parsed.name, check));
+        let checks = input
+            .checks
+            .into_iter()
+            .map(|check| encoder.declare_check(translation, &parsed.name, check));
         parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
     }
 
@@ -87,7 +90,12 @@ fn requests(route: &str) -> Option<Route> {
 fn closed(mut route: Route) -> Route {
     route.hosts.retain(|host| host.is_empty() || text::is_host(host));
     route.matching.tests.clear();
-    Route { targets: vec![Target::new(CLOSED_BACKEND)], checks: Vec::new(), shared: false, ..route }
+    Route {
+        targets: vec![Target::new(CLOSED_BACKEND)],
+        checks: Vec::new(),
+        shared: false,
+        ..route
+    }
 }
 
 impl Encoder {
@@ -99,7 +107,10 @@ impl Encoder {
         } else {
             Support::Filters
         };
-        Ok(Self { normalize_paths: translation.setting("normalize_paths")?, support })
+        Ok(Self {
+            normalize_paths: translation.setting("normalize_paths")?,
+            support,
+        })
     }
 
     pub(crate) fn has_patterns(self) -> bool {
@@ -117,7 +128,10 @@ impl Encoder {
 
     /// Creates the encoder for an Ingress, which has options only if their library is loaded.
     pub(crate) fn for_ingress(normalize_paths: bool) -> Self {
-        Self { normalize_paths, support: Support::Policies }
+        Self {
+            normalize_paths,
+            support: Support::Policies,
+        }
     }
 
     /// Returns the entries of a route in JSON, or those that close it.
@@ -132,8 +146,10 @@ impl Encoder {
 
     pub(crate) fn groups(self, translation: &mut Translation, route: &mut Route) -> Result<Vec<EntryGroup>, String> {
         let entries = self.entries(route)?;
-        if let Some(listener) =
-            route.listener.as_ref().filter(|_| route.hosts.iter().any(|host| host.starts_with("*.")))
+        if let Some(listener) = route
+            .listener
+            .as_ref()
+            .filter(|_| route.hosts.iter().any(|host| host.starts_with("*.")))
         {
             WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
         }
@@ -170,9 +186,11 @@ impl Encoder {
             [kind, tenant, name] if !tenant.is_empty() => (kind, tenant, name),
             _ => return Ok(Err("the route has no name".to_owned())),
         };
-        for (field, default) in
-            [("owner", json!(format!("{kind}/{name}"))), ("settings", json!({})), ("on_failure", json!("deny"))]
-        {
+        for (field, default) in [
+            ("owner", json!(format!("{kind}/{name}"))),
+            ("settings", json!({})),
+            ("on_failure", json!("deny")),
+        ] {
             check.entry(field).or_insert(default);
         }
         check.insert("tenant".to_owned(), tenant.into());
@@ -192,6 +210,10 @@ impl Encoder {
             route.name.clear();
         }
         let lookup = route.matching.lookup();
-        route.entries(&if self.normalize_paths { lookup.normalized() } else { lookup })
+        route.entries(&if self.normalize_paths {
+            lookup.normalized()
+        } else {
+            lookup
+        })
     }
 }

@@ -111,18 +111,31 @@ impl Spec {
     }
 
     pub(crate) fn services(&self) -> impl Iterator<Item = ServiceRef> {
-        self.paths().map(|path| &path.backend).chain([&self.default_backend]).filter_map(ServiceRef::parse)
+        self.paths()
+            .map(|path| &path.backend)
+            .chain([&self.default_backend])
+            .filter_map(ServiceRef::parse)
     }
 
     /// Returns the distinct hosts that have rules or the default backend.
     fn served_hosts(&self) -> Vec<String> {
         let mut seen = BTreeSet::new();
-        let hosts: Vec<_> = self.hosts().filter(|host| seen.insert(*host)).map(str::to_owned).collect();
-        if hosts.is_empty() && self.has_default_backend() { vec![String::new()] } else { hosts }
+        let hosts: Vec<_> = self
+            .hosts()
+            .filter(|host| seen.insert(*host))
+            .map(str::to_owned)
+            .collect();
+        if hosts.is_empty() && self.has_default_backend() {
+            vec![String::new()]
+        } else {
+            hosts
+        }
     }
 
     fn has_default_backend(&self) -> bool {
-        self.default_backend.as_object().is_some_and(|fields| !fields.is_empty())
+        self.default_backend
+            .as_object()
+            .is_some_and(|fields| !fields.is_empty())
     }
 
     fn has_tls(&self) -> bool {
@@ -131,7 +144,8 @@ impl Spec {
 
     /// Returns each path with the host of its rule.
     fn host_paths(&self) -> impl Iterator<Item = (&str, &Path)> {
-        self.rules().flat_map(|rule| rule.paths().map(|path| (rule.host(), path)))
+        self.rules()
+            .flat_map(|rule| rule.paths().map(|path| (rule.host(), path)))
     }
 
     fn rules(&self) -> impl Iterator<Item = &Rule> {
@@ -151,7 +165,10 @@ impl Spec {
     /// Returns each entry of `tls` with its hosts, which are those of the rules unless it lists any.
     fn certificates(&self) -> impl Iterator<Item = (&Tls, Vec<&str>)> {
         let rule_hosts = || self.hosts().filter(|host| !host.is_empty()).collect();
-        self.tls.iter().flatten().map(move |tls| (tls, non_empty(tls.hosts().collect()).unwrap_or_else(rule_hosts)))
+        self.tls
+            .iter()
+            .flatten()
+            .map(move |tls| (tls, non_empty(tls.hosts().collect()).unwrap_or_else(rule_hosts)))
     }
 }
 
@@ -160,7 +177,11 @@ impl Spec {
 impl Rule {
     /// Returns the host. One that is not a string is an invalid name.
     fn host(&self) -> &str {
-        if self.host.is_null() { "" } else { self.host.as_str().unwrap_or("(not a string)") }
+        if self.host.is_null() {
+            ""
+        } else {
+            self.host.as_str().unwrap_or("(not a string)")
+        }
     }
 
     fn paths(&self) -> impl Iterator<Item = &Path> {
@@ -182,7 +203,9 @@ impl Path {
 
     /// Returns the path as it is written, or its default.
     fn text(&self) -> String {
-        self.written().filter(|text| !text.is_empty()).unwrap_or_else(|| "/".to_owned())
+        self.written()
+            .filter(|text| !text.is_empty())
+            .unwrap_or_else(|| "/".to_owned())
     }
 }
 
@@ -199,7 +222,10 @@ impl Tls {
 impl ServiceRef {
     pub(crate) fn parse(backend: &Value) -> Option<Self> {
         let service = &backend["service"];
-        Some(Self { name: service["name"].as_str()?.to_owned(), port: service["port"].clone() })
+        Some(Self {
+            name: service["name"].as_str()?.to_owned(),
+            port: service["port"].clone(),
+        })
     }
 
     /// Returns the port's name or number.

@@ -37,9 +37,15 @@ type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, Translation
 /// The functions behind the macros of the libraries.
 const FUNCTIONS: [(&str, Function); 4] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
-    ("haptic_backend", |input, host| run(backends::declaration::declare_for_template, input, host)),
-    ("haptic_service_servers", |input, host| run(backends::service_servers::list, input, host)),
-    ("haptic_ingress_certificate", |input, host| run(ingress::certificates::entries, input, host)),
+    ("haptic_backend", |input, host| {
+        run(backends::declaration::declare_for_template, input, host)
+    }),
+    ("haptic_service_servers", |input, host| {
+        run(backends::service_servers::list, input, host)
+    }),
+    ("haptic_ingress_certificate", |input, host| {
+        run(ingress::certificates::entries, input, host)
+    }),
 ];
 
 impl Translator for BundledTranslator {

@@ -110,8 +110,9 @@ pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
     // The native table adds the snippets where they have an effect.
     let is_snippet = |option: OptionName| option.as_str().ends_with("-snippet");
     let restricts = |option: OptionName| matches!(option.access().role(), Some(Role::Restriction | Role::Switch));
-    let options =
-        OptionName::ALL.iter().filter(move |&&option| restricts(option) && !is_check(option) && !is_snippet(option));
+    let options = OptionName::ALL
+        .iter()
+        .filter(move |&&option| restricts(option) && !is_check(option) && !is_snippet(option));
     options.map(|option| option.as_str().to_owned())
 }
 
@@ -156,7 +157,9 @@ fn add_if_unlike<'a, F: Field + Default + PartialEq>(
 impl Options {
     /// Returns the Secret that verifies clients, unless their certificates are off.
     pub(crate) fn client_ca(&self) -> Option<&str> {
-        self.client_ca_secret.as_deref().filter(|_| self.client_certificate != Some(CertificateMode::Off))
+        self.client_ca_secret
+            .as_deref()
+            .filter(|_| self.client_certificate != Some(CertificateMode::Off))
     }
 
     /// Returns whether any option can deny a client.
@@ -200,13 +203,15 @@ impl Options {
     pub(crate) fn accumulate(&mut self, option: &str, earlier: &Self) {
         let items = earlier.items(option).into_iter().chain(self.items(option));
         let texts = distinct(items.map(|item| to_text(&item)).collect());
-        self.set(option, &Value::from(texts)).expect("a cumulative option is a list of strings");
+        self.set(option, &Value::from(texts))
+            .expect("a cumulative option is a list of strings");
     }
 
     /// Makes the list of an option end with the items of `later`.
     pub(crate) fn append(&mut self, option: &str, later: &Self) {
         let items = [self.items(option), later.items(option)].concat();
-        self.set(option, &Value::Array(items)).expect("an appended option is a list");
+        self.set(option, &Value::Array(items))
+            .expect("an appended option is a list");
     }
 
     /// Sets an option to the value of a table's row. Null unsets it.
@@ -238,7 +243,10 @@ impl Options {
 
     /// Returns the options as templates see them.
     pub(crate) fn to_map(&self) -> OptionMap {
-        let fields = self.fields_unlike(None).into_iter().map(|(name, field)| (name, field.get()));
+        let fields = self
+            .fields_unlike(None)
+            .into_iter()
+            .map(|(name, field)| (name, field.get()));
         fields.chain(self.others.clone()).collect()
     }
 
@@ -276,7 +284,9 @@ impl Serialize for Options {
 impl<'de> Deserialize<'de> for Options {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut options = Self::default();
-        options.set_all(&OptionMap::deserialize(deserializer)?).map_err(D::Error::custom)?;
+        options
+            .set_all(&OptionMap::deserialize(deserializer)?)
+            .map_err(D::Error::custom)?;
         Ok(options)
     }
 }
@@ -301,6 +311,10 @@ impl From<Value> for HttpsRedirect {
 
 impl From<HttpsRedirect> for Value {
     fn from(redirect: HttpsRedirect) -> Self {
-        if redirect == HttpsRedirect::WithTls { "tls".into() } else { (redirect == HttpsRedirect::Always).into() }
+        if redirect == HttpsRedirect::WithTls {
+            "tls".into()
+        } else {
+            (redirect == HttpsRedirect::Always).into()
+        }
     }
 }

@@ -101,8 +101,16 @@ pub(crate) fn publish(translation: &mut Translation, mut policy: Value) -> Resul
     publish_targets(translation)?;
 
     let has_library = translation.count_vocabularies()? > 0;
-    let settings = if has_library { Some(AnnotationSettings::read(translation)?) } else { None };
-    let input = PolicyInput { metadata: parse(&policy["metadata"])?, spec: policy["spec"].take(), settings };
+    let settings = if has_library {
+        Some(AnnotationSettings::read(translation)?)
+    } else {
+        None
+    };
+    let input = PolicyInput {
+        metadata: parse(&policy["metadata"])?,
+        spec: policy["spec"].take(),
+        settings,
+    };
     translation.try_part(PartLabel::new("spec"), |translation| read(translation, input))?;
     Ok(())
 }
@@ -121,10 +129,23 @@ pub(crate) fn publish_targets(translation: &mut Translation) -> Result<()> {
     };
 
     for target in targets.iter().filter(|target| target.is_object()) {
-        let text = |field: &str| if target[field].is_null() { String::new() } else { to_text(&target[field]) };
+        let text = |field: &str| {
+            if target[field].is_null() {
+                String::new()
+            } else {
+                to_text(&target[field])
+            }
+        };
         let kind = text("kind").to_lowercase();
-        let attached = Attached { name: name.clone(), section: text("sectionName") };
-        TARGETS.emit(translation, (&namespace, &kind, text("name"), &attached.section), &attached);
+        let attached = Attached {
+            name: name.clone(),
+            section: text("sectionName"),
+        };
+        TARGETS.emit(
+            translation,
+            (&namespace, &kind, text("name"), &attached.section),
+            &attached,
+        );
         if kind == "ingress" {
             TARGETED_KINDS.insert(translation, (kind,));
         }
@@ -138,8 +159,13 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
     let (parsed, findings) = translation
         .with_findings(|translation| ParsedPolicy::parse(translation, namespace, &input.spec, input.settings));
     // A field still applies if a part of it has no effect.
-    let invalid = findings.iter().filter(|finding| finding.reason != Reason::IgnoredAnnotation);
-    let mut parsed = ParsedPolicy { invalid: invalid.map(Finding::message_with_hint).collect(), ..parsed? };
+    let invalid = findings
+        .iter()
+        .filter(|finding| finding.reason != Reason::IgnoredAnnotation);
+    let mut parsed = ParsedPolicy {
+        invalid: invalid.map(Finding::message_with_hint).collect(),
+        ..parsed?
+    };
     let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, name));
     parsed.resolved = resolved?;
     parsed.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
@@ -159,7 +185,11 @@ impl ParsedPolicy {
     fn find(translation: &mut Translation, namespace: &str, name: &str) -> Result<Self> {
         let found = POLICIES.first(translation, (namespace, name))?;
         let invalid = vec!["the policy cannot be read; see its Events".to_owned()];
-        Ok(found.unwrap_or(Self { is_closed: true, invalid, ..Self::default() }))
+        Ok(found.unwrap_or(Self {
+            is_closed: true,
+            invalid,
+            ..Self::default()
+        }))
     }
 
     fn parse(
@@ -171,7 +201,11 @@ impl ParsedPolicy {
         let Some(settings) = settings else {
             // The policy may be meant for another installation, so there is no finding here. Its status reports the
             // missing library once a route uses the policy.
-            return Ok(Self { is_closed: true, lacks_library: true, ..Self::default() });
+            return Ok(Self {
+                is_closed: true,
+                lacks_library: true,
+                ..Self::default()
+            });
         };
         let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();
         let targets = TargetRef::list(&without_nulls(given.remove("targetRefs").unwrap_or_default()));
@@ -180,23 +214,39 @@ impl ParsedPolicy {
                 &Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference").at("spec.targetRefs"),
             );
         }
-        let fields::ConvertedFields { annotations, tables, is_closed } = fields::convert(translation, &given)?;
+        let fields::ConvertedFields {
+            annotations,
+            tables,
+            is_closed,
+        } = fields::convert(translation, &given)?;
         let mut input = annotations::AnnotationInput::new(annotations, tables, namespace, settings);
         input.origin = Origin::Policy;
         let read = annotations::read(translation, &mut input)?;
         translation.option_fields.clone_from(&read.summary.fields);
         input.annotations.retain(|key, _| !read.rejected.contains(key));
-        let mut parsed = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
+        let mut parsed = Self {
+            annotations: input.annotations,
+            options: read.summary.own,
+            ..Self::default()
+        };
         parsed.is_closed = is_closed || read.summary.closed || (targets.is_err() && parsed.restricts());
         if parsed.is_closed {
             // An Ingress would report incomplete options as its own error.
-            parsed.annotations.retain(|key, _| CheckFamily::for_option(key).is_none() && !key.contains("/api-key-"));
+            parsed
+                .annotations
+                .retain(|key, _| CheckFamily::for_option(key).is_none() && !key.contains("/api-key-"));
         }
         lists::store(translation, namespace, &mut parsed)?;
         if json!(parsed.options).to_string().len() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
-            translation.warn(&Finding::invalid(message, "shorten the lists, for example by merging networks"));
-            return Ok(Self { is_closed: parsed.is_closed || parsed.restricts(), ..Self::default() });
+            translation.warn(&Finding::invalid(
+                message,
+                "shorten the lists, for example by merging networks",
+            ));
+            return Ok(Self {
+                is_closed: parsed.is_closed || parsed.restricts(),
+                ..Self::default()
+            });
         }
         Ok(parsed)
     }
@@ -229,8 +279,11 @@ impl ParsedPolicy {
             resolved.is_closed |= !references.has_client_ca(translation, secret)?;
         }
         if !self.is_closed {
-            let declared =
-                checks::declare(translation, CheckOwner::Object(namespace, "RoutePolicy", policy), &self.options)?;
+            let declared = checks::declare(
+                translation,
+                CheckOwner::Object(namespace, "RoutePolicy", policy),
+                &self.options,
+            )?;
             resolved.is_closed |= declared.is_none();
             resolved.checks = declared.unwrap_or_default();
         }
@@ -250,7 +303,13 @@ impl TargetRef {
         if all.len() > MAX_TARGETS {
             return Err(format!("a policy can have {MAX_TARGETS} targets"));
         }
-        for Self { group, kind, section_name, .. } in &all {
+        for Self {
+            group,
+            kind,
+            section_name,
+            ..
+        } in &all
+        {
             if !TARGET_KINDS.iter().any(|known| known[..2] == [group, kind]) {
                 return Err(format!("a policy cannot target the kind {kind} of the group {group}"));
             }

@@ -54,7 +54,11 @@ const NAMED_ROUTES: &[&str] = &["httproutes", "grpcroutes", "tlsroutes"];
 const SINGLE: &[&str] = &["all"];
 
 const fn stage(library: &'static str, snippet: &'static str, steps: &'static [Step]) -> Stage {
-    Stage { library, snippet, steps }
+    Stage {
+        library,
+        snippet,
+        steps,
+    }
 }
 
 #[rustfmt::skip]

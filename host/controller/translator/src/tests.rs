@@ -7,7 +7,10 @@ use serde_json::{Value, json};
 use crate::checks::CheckFamily;
 
 fn merged(mut input: Value, fields: Value) -> Value {
-    input.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    input
+        .as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
     input
 }
 
@@ -40,7 +43,11 @@ fn plan(options: Value, path: &str, world: Value) -> Translated {
         "first ingress-options shop web": { "options": options },
     });
 
-    let mut translated = translate(crate::ingress::declarations::declare, &ingress, &merged(settings, world));
+    let mut translated = translate(
+        crate::ingress::declarations::declare,
+        &ingress,
+        &merged(settings, world),
+    );
     translated.value = translated.calls("perform")[0].0["include"]["variables"]["outline"]["plan"].clone();
     assert!(translated.value.is_object(), "{:?}", translated.calls("fail"));
     translated
@@ -57,7 +64,11 @@ fn is_closed(plan: &Translated) -> bool {
 fn declare_route(target: &Value) -> Translated {
     let route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [target] });
     let input = json!({ "route": route, "checks": [], "on_error": "close" });
-    translate(crate::entries::declare, &input, &json!({ "setting normalize_paths": true }))
+    translate(
+        crate::entries::declare,
+        &input,
+        &json!({ "setting normalize_paths": true }),
+    )
 }
 
 #[test]
@@ -70,7 +81,10 @@ fn a_route_becomes_map_entries() {
 #[test]
 fn a_route_whose_policy_cannot_be_enforced_is_closed() {
     let declared = declare_route(&json!({ "backend": "web", "policy": { "addresses": [["deny", "::1"]] } }));
-    assert_eq!(declared.calls("map_entry").last().unwrap().1["backends"], json!(["haptic-closed"]));
+    assert_eq!(
+        declared.calls("map_entry").last().unwrap().1["backends"],
+        json!(["haptic-closed"])
+    );
     assert_eq!(declared.reasons(), ["RouteClosed"]);
 }
 
@@ -81,17 +95,57 @@ fn each_form_parses_its_values_and_rejects_others() {
         ("integer", "007", json!(7), &["-1", "+1", "2147483648"]),
         ("size", "8M", json!(8 << 20), &["8x", "999999999999999g"]),
         ("duration", "2m", json!(120_000), &["2", "1M"]),
-        ("networks", "10.0.0.0/8 ::A", json!(["10.0.0.0/8", "::a"]), &["010.0.0.1", "::1/129", "1.2.3.4/08", ","]),
+        (
+            "networks",
+            "10.0.0.0/8 ::A",
+            json!(["10.0.0.0/8", "::a"]),
+            &["010.0.0.1", "::1/129", "1.2.3.4/08", ","],
+        ),
         ("hosts", "A.b,a.b,*.c", json!(["a.b", "*.c"]), &["a..b", "-a", "a.*"]),
-        ("template", "$1$$${Host}$http_a", json!("$1$$${Host}$http_a"), &["$hosts", "${host", "$", "a\nb"]),
-        ("headers", "A: b:c\n\nD:", json!([["A", "b:c"], ["D", ""]]), &["A", "Connection: close"]),
-        ("rates", "10/1s, 9/2m burst 3", json!([[10, 1000, 9], [9, 120_000, 2]]), &["0/1s", "1/500ms", "1/s x"]),
+        (
+            "template",
+            "$1$$${Host}$http_a",
+            json!("$1$$${Host}$http_a"),
+            &["$hosts", "${host", "$", "a\nb"],
+        ),
+        (
+            "headers",
+            "A: b:c\n\nD:",
+            json!([["A", "b:c"], ["D", ""]]),
+            &["A", "Connection: close"],
+        ),
+        (
+            "rates",
+            "10/1s, 9/2m burst 3",
+            json!([[10, 1000, 9], [9, 120_000, 2]]),
+            &["0/1s", "1/500ms", "1/s x"],
+        ),
         ("secret", "users", json!("shop/users"), &["a/b/c", "../a"]),
-        ("haproxy-headers", "A \"$ %[req.hdr(X-B)]\"", json!([["A", "$$ ${http_x_b}"]]), &["A %[env(B)]"]),
-        ("haproxytech-rewrite", r"/a/(.*) /\1", json!([["/a/(.*)", "/$1"]]), &["a b c"]),
-        ("nginx-next-upstream", "timeout http_502", json!(["502", "conn-failure", "response-timeout"]), &["http_418"]),
+        (
+            "haproxy-headers",
+            "A \"$ %[req.hdr(X-B)]\"",
+            json!([["A", "$$ ${http_x_b}"]]),
+            &["A %[env(B)]"],
+        ),
+        (
+            "haproxytech-rewrite",
+            r"/a/(.*) /\1",
+            json!([["/a/(.*)", "/$1"]]),
+            &["a b c"],
+        ),
+        (
+            "nginx-next-upstream",
+            "timeout http_502",
+            json!(["502", "conn-failure", "response-timeout"]),
+            &["http_418"],
+        ),
     ] {
-        let parse = |text| read(json!({ "x": { "form": form } }), json!({ "annotations": { "a/x": text } }));
+        let parse = |text| {
+            read(
+                json!({ "x": { "form": form } }),
+                json!({ "annotations": { "a/x": text } }),
+            )
+        };
         assert_eq!(parse(text).value["options"]["x"], value, "{form}");
         for text in invalid {
             assert_eq!(parse(text).reasons(), ["InvalidValue"], "{form} {text}");
@@ -105,14 +159,25 @@ fn the_lowest_rank_wins_but_deny_lists_add_up() {
     let annotations = json!({
         "a/retries": "1", "b/retries": "2", "a/deny-list": "::1", "b/deny-list": "::2", "ingress.kubernetes.io/deny-list": "::3",
     });
-    let reading = read(keys.clone(), json!({ "annotations": annotations, "defaults": { "retries": 9, "cors": true } }));
-    assert_eq!(reading.value["options"], json!({ "retries": 1, "cors": true, "deny-list": ["::2", "::1"] }));
+    let reading = read(
+        keys.clone(),
+        json!({ "annotations": annotations, "defaults": { "retries": 9, "cors": true } }),
+    );
+    assert_eq!(
+        reading.value["options"],
+        json!({ "retries": 1, "cors": true, "deny-list": ["::2", "::1"] })
+    );
     assert_eq!(reading.reasons(), ["IgnoredAnnotation"]);
 
     let tables: Vec<crate::Table> = serde_json::from_value(tables(&keys)).unwrap();
     let resolved = crate::resolve_keys(annotations.as_object().unwrap().keys(), &tables);
-    let winners =
-        ["a/retries", "b/retries", "b/deny-list", "ingress.kubernetes.io/deny-list"].map(|key| &resolved[key].winner);
+    let winners = [
+        "a/retries",
+        "b/retries",
+        "b/deny-list",
+        "ingress.kubernetes.io/deny-list",
+    ]
+    .map(|key| &resolved[key].winner);
     assert_eq!(json!(winners), json!([null, "a/retries", null, "a/deny-list"]));
 }
 
@@ -126,7 +191,11 @@ fn a_restriction_that_cannot_be_enforced_closes_the_routes() {
         ("alow-list", "supported", "::1", true),
     ] {
         let keys = json!({ "x": { "option": option, "class": class, "form": "networks", "access": true } });
-        assert_eq!(read(keys, json!({ "annotations": { "a/x": text } })).value["closed"], is_closed, "{option} {text}");
+        assert_eq!(
+            read(keys, json!({ "annotations": { "a/x": text } })).value["closed"],
+            is_closed,
+            "{option} {text}"
+        );
     }
 }
 
@@ -142,16 +211,30 @@ fn only_a_challenge_path_skips_the_login_and_it_keeps_the_address_list() {
 
 #[test]
 fn the_redirect_to_a_trailing_slash_keeps_the_guard_and_takes_no_path_below() {
-    let planned = plan(json!({ "like-nginx": true, "deny-list": ["::1"] }), "/admin/", json!({})).value;
-    assert_eq!(planned["paths"][0]["route"]["match"], json!({ "type": "begin", "path": "/admin/" }));
+    let planned = plan(
+        json!({ "like-nginx": true, "deny-list": ["::1"] }),
+        "/admin/",
+        json!({}),
+    )
+    .value;
+    assert_eq!(
+        planned["paths"][0]["route"]["match"],
+        json!({ "type": "begin", "path": "/admin/" })
+    );
     let redirect = &planned["annotated"]["routes"][0];
     assert_eq!([&redirect["yields"], &redirect["targets"][0]["guard"]], [true, true]);
-    assert_eq!([&redirect["match"]["path"], &redirect["claimed"][0]], ["/admin", "path-prefix.map/admin/"]);
+    assert_eq!(
+        [&redirect["match"]["path"], &redirect["claimed"][0]],
+        ["/admin", "path-prefix.map/admin/"]
+    );
 }
 
 #[test]
 fn a_backend_with_rules_for_paths_never_gets_the_original_path() {
-    assert_eq!(target(json!({ "like-nginx": true }), "/")["filters"]["nginx"], json!([]));
+    assert_eq!(
+        target(json!({ "like-nginx": true }), "/")["filters"]["nginx"],
+        json!([])
+    );
     let options = json!({ "like-nginx": true, "backend-snippet": "http-request deny if { path_beg /a }" });
     assert_eq!(target(options, "/")["filters"]["nginx"], json!(["path"]));
 }
@@ -159,7 +242,10 @@ fn a_backend_with_rules_for_paths_never_gets_the_original_path() {
 #[test]
 fn fixed_headers_need_no_policy() {
     let filters = json!({ "request_remove": ["x-a", "x_a"], "request_add": [["x-a", "b"]] });
-    assert_eq!(target(json!({ "request-headers": [["X-A", "b"]] }), "/"), json!({ "backend": "", "filters": filters }));
+    assert_eq!(
+        target(json!({ "request-headers": [["X-A", "b"]] }), "/"),
+        json!({ "backend": "", "filters": filters })
+    );
     assert_eq!(
         target(json!({ "request-headers": [["X-A", "$uri"]] }), "/")["policy"]["request"],
         json!([["X-A", "$uri"]])
@@ -170,8 +256,17 @@ fn fixed_headers_need_no_policy() {
 fn every_name_inside_the_cluster_is_traced_to_its_namespace() {
     let world = json!({ "object services b a spec": { "ports": [{ "port": 80 }] } });
     let with_url = |host: &str| plan(json!({ "auth-url": format!("http://{host}/") }), "/", world.clone());
-    for host in ["a.b", "A.b.svc:81", "a.b.svc.cluster.local.", "pod-0.a.b.svc", "a.b.pod.cluster.local"] {
-        assert!(is_closed(&with_url(host)) && with_url(host).reasons().contains(&"ReferenceNotPermitted"), "{host}");
+    for host in [
+        "a.b",
+        "A.b.svc:81",
+        "a.b.svc.cluster.local.",
+        "pod-0.a.b.svc",
+        "a.b.pod.cluster.local",
+    ] {
+        assert!(
+            is_closed(&with_url(host)) && with_url(host).reasons().contains(&"ReferenceNotPermitted"),
+            "{host}"
+        );
     }
     for host in ["$host", "$arg_to", "user:secret@a", "a:0"] {
         assert!(
@@ -191,21 +286,35 @@ fn users_over_the_cost_limit_are_skipped() {
         "object secrets shop users stringData auth": lines.join("\r\n") + "\n# note\nplain::a:b",
     });
     let planned = plan(json!({ "basic-auth-secret": "shop/users" }), "/", world);
-    let (_, last) = planned.calls("map_entry").into_iter().filter(|(map, _)| *map == "credentials.map").nth(8).unwrap();
-    assert_eq!([&last["key"], &last["value"]], ["shop/users:htpasswd|plain", "%7BPLAIN%7Da%3Ab"]);
+    let (_, last) = planned
+        .calls("map_entry")
+        .into_iter()
+        .filter(|(map, _)| *map == "credentials.map")
+        .nth(8)
+        .unwrap();
+    assert_eq!(
+        [&last["key"], &last["value"]],
+        ["shop/users:htpasswd|plain", "%7BPLAIN%7Da%3Ab"]
+    );
     assert_eq!(planned.reasons(), ["UnresolvedReference"]);
 }
 
 #[test]
 fn a_missing_secret_closes_the_path() {
     for option in ["basic-auth-secret", "client-ca-secret"] {
-        assert!(is_closed(&plan(json!({ option: "shop/gone" }), "/", json!({}))), "{option}");
+        assert!(
+            is_closed(&plan(json!({ option: "shop/gone" }), "/", json!({}))),
+            "{option}"
+        );
     }
 }
 
 #[test]
 fn every_option_of_a_check_is_a_restriction() {
-    for option in OptionName::ALL.iter().filter(|option| CheckFamily::for_option(option.as_str()).is_some()) {
+    for option in OptionName::ALL
+        .iter()
+        .filter(|option| CheckFamily::for_option(option.as_str()).is_some())
+    {
         assert_eq!(option.access(), AccessProperty::Restriction, "{option:?}");
     }
 }
@@ -221,7 +330,11 @@ fn backend(fields: Value, conditions: &[Value]) -> Translated {
         "slices": [{ "addressType": "IPv4", "ports": [{ "port": 8080 }], "endpoints": endpoints.collect::<Vec<_>>() }],
         "topology_mode": null, "own_rules": "", "haproxy": [3, 4], "use_app_protocol": true,
     });
-    translate(|translation, mut input| crate::backends::resolve(translation, &mut input), &input, &json!({}))
+    translate(
+        |translation, mut input| crate::backends::resolve(translation, &mut input),
+        &input,
+        &json!({}),
+    )
 }
 
 #[test]
@@ -236,9 +349,15 @@ fn a_terminating_endpoint_is_disabled_only_beside_a_ready_one() {
 
 #[test]
 fn a_backend_without_its_port_or_its_client_certificate_has_no_servers() {
-    for fields in [json!({ "port": 8080 }), json!({ "policy": { "protocol": "https", "client": "missing" } })] {
+    for fields in [
+        json!({ "port": 8080 }),
+        json!({ "policy": { "protocol": "https", "client": "missing" } }),
+    ] {
         let resolved = backend(fields, &[json!({})]);
-        assert_eq!((resolved.reasons(), &resolved.value["servers"]), (vec!["UnresolvedReference"], &json!([])));
+        assert_eq!(
+            (resolved.reasons(), &resolved.value["servers"]),
+            (vec!["UnresolvedReference"], &json!([]))
+        );
     }
     assert!(backend(json!({ "port": 8080, "by_target_port": true }), &[json!({})]).value["servers"][0].is_array());
 }
@@ -256,9 +375,16 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
         translate(crate::ingress::certificates::entries, &input, &world).value
     };
     let names = ["own.wide.test", "other.wide.test", "other.test"];
-    assert_eq!(entries(&names, &["own.wide.test"])[0]["sni"], json!(["own.wide.test", "other.test"]));
+    assert_eq!(
+        entries(&names, &["own.wide.test"])[0]["sni"],
+        json!(["own.wide.test", "other.test"])
+    );
     assert_eq!(entries(&["other.wide.test"], &["own.test"]), json!([]));
-    assert_eq!(entries(&names, &[])[0]["sni"], json!(names), "only an Ingress of ingress-nginx has subjects");
+    assert_eq!(
+        entries(&names, &[])[0]["sni"],
+        json!(names),
+        "only an Ingress of ingress-nginx has subjects"
+    );
 }
 
 fn ingress_with(spec: Value) -> Translated {
@@ -268,7 +394,9 @@ fn ingress_with(spec: Value) -> Translated {
 
 #[test]
 fn tls_entries_without_hosts_pay_for_the_hosts_of_all_rules() {
-    let rules: Value = (0..2000).map(|index| json!({ "host": format!("h{index}.test") })).collect();
+    let rules: Value = (0..2000)
+        .map(|index| json!({ "host": format!("h{index}.test") }))
+        .collect();
     let with_entries =
         |count| ingress_with(json!({ "rules": rules, "tls": vec![json!({ "secretName": "a" }); count] }));
 
@@ -278,5 +406,8 @@ fn tls_entries_without_hosts_pay_for_the_hosts_of_all_rules() {
 
 #[test]
 fn a_size_at_the_end_of_the_number_range_is_invalid() {
-    assert_eq!(values::size("34028236692093846346337460743176821145.55e1", values::Multiples::Binary), None);
+    assert_eq!(
+        values::size("34028236692093846346337460743176821145.55e1", values::Multiples::Binary),
+        None
+    );
 }

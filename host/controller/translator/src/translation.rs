@@ -80,7 +80,10 @@ pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> std::result::Result<T
 pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, String> {
     serde_json::from_str(text).map_err(|error| {
         let message = error.to_string();
-        message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start).to_owned()
+        message
+            .rsplit_once(" at line ")
+            .map_or(&*message, |(start, _)| start)
+            .to_owned()
     })
 }
 
@@ -103,7 +106,12 @@ pub(crate) fn pair(first: &str, second: &str) -> [String; 2] {
 
 impl<'a> Translation<'a> {
     fn new(host: &'a mut dyn TranslationHost) -> Self {
-        Self { host, results: HashMap::new(), findings: Vec::new(), option_fields: BTreeMap::new() }
+        Self {
+            host,
+            results: HashMap::new(),
+            findings: Vec::new(),
+            option_fields: BTreeMap::new(),
+        }
     }
 
     /// Counts work against the unit's limit of 16 million steps. Call it before work that grows faster than the input,
@@ -131,7 +139,10 @@ impl Stop {
 
 impl From<String> for Stop {
     fn from(message: String) -> Self {
-        Self::invalid(message, "fix the object; `kubectl explain` lists the types of its fields")
+        Self::invalid(
+            message,
+            "fix the object; `kubectl explain` lists the types of its fields",
+        )
     }
 }
 

@@ -26,6 +26,9 @@ pub(crate) fn host_command(log_format: LogFormat) -> HostCommand {
         // The link leads to this binary even after an upgrade has replaced its file.
         program: "/proc/self/exe".into(),
         arguments: ["request-host", "--log-format", log_format].map(OsString::from).into(),
-        environment: INHERITED.into_iter().filter_map(|name| Some((name.into(), env::var_os(name)?))).collect(),
+        environment: INHERITED
+            .into_iter()
+            .filter_map(|name| Some((name.into(), env::var_os(name)?)))
+            .collect(),
     }
 }

@@ -47,7 +47,9 @@ pub(crate) fn run_as_child() -> anyhow::Result<ExitCode> {
                     let _ = kill_process(child, forwarded);
                 }
                 Received::ChildExited => {
-                    let Some(status) = reap(child).context("waiting for children")? else { continue };
+                    let Some(status) = reap(child).context("waiting for children")? else {
+                        continue;
+                    };
                     let status = ExitStatus::from_raw(status.as_raw());
                     crashes.push(Instant::now());
                     crashes.retain(|crash| crash.elapsed() < CRASH_WINDOW);
@@ -126,6 +128,8 @@ fn is_crash(status: ExitStatus, uptime: Duration) -> bool {
 }
 
 fn exit_code(status: ExitStatus) -> ExitCode {
-    let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or(0));
+    let code = status
+        .code()
+        .unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or(0));
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
 }

@@ -96,14 +96,27 @@ impl ListenOptions {
 
     /// Returns the TLS files. Fails if only some of the three are set.
     fn files(&self) -> anyhow::Result<Option<TlsFiles>> {
-        let given = [("--tls-cert", &self.tls_cert), ("--tls-key", &self.tls_key), ("--client-ca", &self.client_ca)];
-        let missing: Vec<_> = given.iter().filter(|(_, file)| file.is_none()).map(|(name, _)| *name).collect();
+        let given = [
+            ("--tls-cert", &self.tls_cert),
+            ("--tls-key", &self.tls_key),
+            ("--client-ca", &self.client_ca),
+        ];
+        let missing: Vec<_> = given
+            .iter()
+            .filter(|(_, file)| file.is_none())
+            .map(|(name, _)| *name)
+            .collect();
         match (&self.tls_cert, &self.tls_key, &self.client_ca) {
-            (Some(certificate), Some(key), Some(client_ca)) => {
-                Ok(Some(TlsFiles { certificate: certificate.clone(), key: key.clone(), client_ca: client_ca.clone() }))
-            }
+            (Some(certificate), Some(key), Some(client_ca)) => Ok(Some(TlsFiles {
+                certificate: certificate.clone(),
+                key: key.clone(),
+                client_ca: client_ca.clone(),
+            })),
             (None, None, None) => Ok(None),
-            _ => bail!("TLS needs all three certificate files; {} is missing", missing.join(" and ")),
+            _ => bail!(
+                "TLS needs all three certificate files; {} is missing",
+                missing.join(" and ")
+            ),
         }
     }
 }
@@ -153,7 +166,9 @@ impl Listeners {
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
-    let listener = haptic_util::listen(address).await.with_context(|| format!("listening on {option} {address}"));
+    let listener = haptic_util::listen(address)
+        .await
+        .with_context(|| format!("listening on {option} {address}"));
     let listener = ports::explain_address_in_use(listener, address, option)?;
     tracing::info!(option, address = %listener.local_addr()?, "listening");
     Ok(listener)

@@ -25,7 +25,12 @@ pub(crate) struct QueryOptions {
     #[arg(value_name = "SOCKET", conflicts_with = "socket")]
     path: Option<PathBuf>,
     /// Same as SOCKET
-    #[arg(long, value_name = "PATH", default_value = "/run/haptic/agent.sock", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "PATH",
+        default_value = "/run/haptic/agent.sock",
+        hide_default_value = true
+    )]
     socket: PathBuf,
     #[command(flatten)]
     output: OutputOption,
@@ -48,7 +53,13 @@ impl Query {
         } else {
             "not ready: HAProxy is draining or is not running the applied configuration; see `haptic agent state`\n"
         };
-        options.output.print(&json!({ "ready": is_ready }), || text.to_owned())?;
-        Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
+        options
+            .output
+            .print(&json!({ "ready": is_ready }), || text.to_owned())?;
+        Ok(if is_ready {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(exit::NEGATIVE_RESULT)
+        })
     }
 }

@@ -39,9 +39,14 @@ impl SpanExport {
     }
 
     fn spawn(&mut self, config: &mut AgentConfig) -> Result<(), SetupError> {
-        let Some(endpoint) = Endpoint::from_variables(|name| env::var(name).ok())? else { return Ok(()) };
+        let Some(endpoint) = Endpoint::from_variables(|name| env::var(name).ok())? else {
+            return Ok(());
+        };
         let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let service = Service { name: "haptic-haproxy", instance: host.trim() };
+        let service = Service {
+            name: "haptic-haproxy",
+            instance: host.trim(),
+        };
         let (queue, exporter) = Exporter::new(endpoint, service, QUEUE_CAPACITY, config.metrics.request_spans())?;
         config.spans = Some(queue);
         self.task.spawn(exporter.run(self.shutdown.clone()));

@@ -8,7 +8,10 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Check a change", &["validate", "render", "diff"]),
     ("Write templates and plugins", &["library", "functions", "plugin"]),
     ("Troubleshoot", &["explain", "show", "doctor"]),
-    ("Install in a cluster", &["preflight", "migrate", "crds", "rbac", "webhook-configuration"]),
+    (
+        "Install in a cluster",
+        &["preflight", "migrate", "crds", "rbac", "webhook-configuration"],
+    ),
     ("Try things out", &["echo", "demo-secret", "probe"]),
     ("Read the manual", &["docs"]),
     ("Other commands", &["completions", "version"]),
@@ -28,7 +31,12 @@ haproxy-VERSION, used when there is none in PATH.";
 pub(super) fn template(haptic: &Command) -> String {
     let header = haptic.get_styles().get_header();
     let literal = haptic.get_styles().get_literal();
-    let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or_default();
+    let width = GROUPS
+        .iter()
+        .flat_map(|(_, names)| *names)
+        .map(|name| name.len())
+        .max()
+        .unwrap_or_default();
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
     for (heading, names) in GROUPS {
         template += &format!("{header}{heading}:{header:#}\n");
@@ -52,8 +60,11 @@ mod tests {
     #[test]
     fn every_visible_command_is_in_exactly_one_group() {
         let haptic = Cli::command();
-        let mut visible: Vec<_> =
-            haptic.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name).collect();
+        let mut visible: Vec<_> = haptic
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+            .map(Command::get_name)
+            .collect();
         let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
         visible.sort_unstable();
         grouped.sort_unstable();

@@ -27,11 +27,18 @@ struct CodeEntry {
 }
 
 /// The pages whose tables have codes or reasons in their first column.
-const PAGES: [&str; 3] = ["docs/reference/findings.md", "docs/reference/conditions.md", "docs/plugins/README.md"];
+const PAGES: [&str; 3] = [
+    "docs/reference/findings.md",
+    "docs/reference/conditions.md",
+    "docs/plugins/README.md",
+];
 
 pub(super) fn all() -> BTreeSet<&'static str> {
     let pages = PAGES.iter().filter_map(|path| Page::at(path));
-    pages.flat_map(|page| markdown::rows(page.text)).flat_map(|row| row_codes(&row)).collect()
+    pages
+        .flat_map(|page| markdown::rows(page.text))
+        .flat_map(|row| row_codes(&row))
+        .collect()
 }
 
 // === impl Explanation ===
@@ -41,14 +48,20 @@ impl Explanation {
         let code = all().into_iter().find(|code| code.eq_ignore_ascii_case(name))?;
         let mut entries = Vec::new();
         for section in PAGES.into_iter().filter_map(Page::at).flat_map(Page::sections) {
-            let rows = markdown::rows(section.own_text).into_iter().filter(|row| row_codes(row).contains(&code));
+            let rows = markdown::rows(section.own_text)
+                .into_iter()
+                .filter(|row| row_codes(row).contains(&code));
             entries.extend(rows.map(|row| CodeEntry::new(code, &section, &row)));
         }
         Some(Self { code, entries })
     }
 
     pub(super) fn text(&self) -> String {
-        self.entries.iter().map(|entry| entry.text.as_str()).collect::<Vec<_>>().join("\n")
+        self.entries
+            .iter()
+            .map(|entry| entry.text.as_str())
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }
 

@@ -48,17 +48,26 @@ const TOPICS: [(&str, &str); 7] = [
 
 /// Returns the pages in the order of the index, and then the others.
 pub(super) fn contents() -> Vec<ListedPage> {
-    let listed = |page: Page, group, summary| ListedPage { topic: page.topic(), path: page.path, group, summary };
+    let listed = |page: Page, group, summary| ListedPage {
+        topic: page.topic(),
+        path: page.path,
+        group,
+        summary,
+    };
     let index = Page::at(INDEX).expect("the binary embeds the index");
     let mut contents = Vec::new();
     for section in index.sections() {
         for row in markdown::rows(section.own_text) {
-            let [(_, links), (_, summary), ..] = row[..] else { continue };
+            let [(_, links), (_, summary), ..] = row[..] else {
+                continue;
+            };
             let pages = markdown::link_targets(links).filter_map(|target| index.linked(target));
             contents.extend(pages.map(|page| listed(page, section.title, summary)));
         }
     }
-    let others: Vec<_> = Page::all().filter(|page| contents.iter().all(|listed| listed.path != page.path)).collect();
+    let others: Vec<_> = Page::all()
+        .filter(|page| contents.iter().all(|listed| listed.path != page.path))
+        .collect();
     contents.extend(others.into_iter().map(|page| listed(page, "Other pages", page.title())));
     contents
 }
@@ -84,7 +93,9 @@ impl Page {
     }
 
     fn title(self) -> &'static str {
-        markdown::headings(self.text).first().map_or(self.path, |heading| heading.title)
+        markdown::headings(self.text)
+            .first()
+            .map_or(self.path, |heading| heading.title)
     }
 
     /// Returns the section with this anchor, or the whole page if the anchor is empty.
@@ -92,7 +103,13 @@ impl Page {
         if anchor.is_empty() {
             let title = self.title();
             let text = self.text;
-            return Some(Section { page: self, title, anchor: String::new(), text, own_text: text });
+            return Some(Section {
+                page: self,
+                title,
+                anchor: String::new(),
+                text,
+                own_text: text,
+            });
         }
         let anchor = markdown::anchor(anchor);
         self.sections().into_iter().find(|section| section.anchor == anchor)
@@ -107,7 +124,13 @@ impl Page {
             };
             let text = up_to(heading.level);
             let own_text = up_to(usize::MAX);
-            Section { page: self, title: heading.title, anchor: heading.anchor.clone(), text, own_text }
+            Section {
+                page: self,
+                title: heading.title,
+                anchor: heading.anchor.clone(),
+                text,
+                own_text,
+            }
         };
         headings.iter().enumerate().map(section).collect()
     }
@@ -145,7 +168,11 @@ impl Section {
     /// Finds a section by its heading alone, such as the runbook of an alert.
     pub(super) fn with_unique_anchor(heading: &str) -> Option<Self> {
         let anchor = markdown::anchor(heading);
-        only(Page::all().flat_map(Page::sections).filter(|section| section.anchor == anchor))
+        only(
+            Page::all()
+                .flat_map(Page::sections)
+                .filter(|section| section.anchor == anchor),
+        )
     }
 
     pub(super) fn topic(&self) -> String {

@@ -17,10 +17,21 @@ pub(super) fn for_topic(name: &str) -> Vec<String> {
     if wanted.is_empty() {
         return Vec::new();
     }
-    let names: Vec<_> = Page::all().map(Page::topic).chain(codes::all().into_iter().map(str::to_owned)).collect();
-    let mut topics: Vec<_> = names.iter().filter(|name| name.to_lowercase().contains(&wanted)).cloned().collect();
+    let names: Vec<_> = Page::all()
+        .map(Page::topic)
+        .chain(codes::all().into_iter().map(str::to_owned))
+        .collect();
+    let mut topics: Vec<_> = names
+        .iter()
+        .filter(|name| name.to_lowercase().contains(&wanted))
+        .cloned()
+        .collect();
     if topics.is_empty() {
-        topics.extend(names.into_iter().filter(|name| nearest(&wanted, &[last_part(name)]).is_some()));
+        topics.extend(
+            names
+                .into_iter()
+                .filter(|name| nearest(&wanted, &[last_part(name)]).is_some()),
+        );
     }
     for topic in mentions(Page::all().flat_map(Page::sections), &wanted) {
         if !topics.contains(&topic) {
@@ -46,11 +57,16 @@ pub(super) fn similar_sections(page: Page, anchor: &str) -> Vec<String> {
 /// Ranks the sections that contain the lower-case text: first by their heading, then by how often they have it.
 fn mentions(sections: impl Iterator<Item = Section>, wanted: &str) -> Vec<String> {
     let count = |text: &str| text.to_lowercase().matches(wanted).count();
-    let mut ranked: Vec<_> =
-        sections.map(|section| ((count(section.title), count(section.own_text)), section)).collect();
+    let mut ranked: Vec<_> = sections
+        .map(|section| ((count(section.title), count(section.own_text)), section))
+        .collect();
     ranked.retain(|((_, in_text), _)| *in_text > 0);
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
-    ranked.iter().take(MAX_SUGGESTIONS).map(|(_, section)| section.topic()).collect()
+    ranked
+        .iter()
+        .take(MAX_SUGGESTIONS)
+        .map(|(_, section)| section.topic())
+        .collect()
 }
 
 fn last_part(name: &str) -> &str {

@@ -11,7 +11,10 @@ pub(super) struct PageLink<'a> {
 /// Resolves `NAME[#ANCHOR]`. Returns nothing if no page has the name.
 pub(super) fn resolve(topic: &str) -> Option<PageLink<'_>> {
     let (name, anchor) = split_anchor(topic);
-    Some(PageLink { page: find_page(name)?, anchor })
+    Some(PageLink {
+        page: find_page(name)?,
+        anchor,
+    })
 }
 
 pub(super) fn split_anchor(topic: &str) -> (&str, &str) {

@@ -48,11 +48,18 @@ pub(super) async fn check(access: &ClusterAccess, namespace: Option<&str>, repor
     };
     if configs.is_empty() {
         let place = namespace.map_or("the cluster".to_owned(), |namespace| format!("namespace {namespace}"));
-        report.fail("configuration", format!("{place} has no HAProxyTemplateConfig"), "install the chart haptic");
+        report.fail(
+            "configuration",
+            format!("{place} has no HAProxyTemplateConfig"),
+            "install the chart haptic",
+        );
     }
     for config in &configs {
         let namespace = text(&config["metadata"]["namespace"]);
-        let pods = match Objects::in_namespace(&api, "v1", "pods", namespace).list("", ListContent::Whole).await {
+        let pods = match Objects::in_namespace(&api, "v1", "pods", namespace)
+            .list("", ListContent::Whole)
+            .await
+        {
             Ok(pods) => pods,
             Err(error) => {
                 report_unreadable(report, "pods", Err(error));
@@ -78,11 +85,22 @@ async fn open(access: &ClusterAccess, report: &mut Report) -> Option<Api> {
         anyhow::Ok((client, version))
     };
     let next_step = "check the kubeconfig and its context with `kubectl version`";
-    let (client, version) =
-        connecting.await.map_err(|error| report.fail("API server", format!("{error:#}"), next_step)).ok()?;
+    let (client, version) = connecting
+        .await
+        .map_err(|error| report.fail("API server", format!("{error:#}"), next_step))
+        .ok()?;
     let message = format!("Kubernetes {}", version.git_version);
-    if version.minor.trim_end_matches('+').parse::<u32>().is_ok_and(|minor| minor < OLDEST_KUBERNETES) {
-        report.fail("API server", message, format!("upgrade to Kubernetes 1.{OLDEST_KUBERNETES} or newer"));
+    if version
+        .minor
+        .trim_end_matches('+')
+        .parse::<u32>()
+        .is_ok_and(|minor| minor < OLDEST_KUBERNETES)
+    {
+        report.fail(
+            "API server",
+            message,
+            format!("upgrade to Kubernetes 1.{OLDEST_KUBERNETES} or newer"),
+        );
     } else {
         report.ok("API server", message);
     }
@@ -93,7 +111,11 @@ async fn open(access: &ClusterAccess, report: &mut Report) -> Option<Api> {
 fn report_unreadable(report: &mut Report, topic: &'static str, checked: Result<(), ApiError>) {
     if let Err(error) = checked {
         let message = format!("could not be checked: {}", ErrorChain(&error));
-        report.fail(topic, message, "run this command as a user with the permission that the message names");
+        report.fail(
+            topic,
+            message,
+            "run this command as a user with the permission that the message names",
+        );
     }
 }
 
@@ -104,13 +126,18 @@ fn object_name(object: &Value) -> &str {
 /// Returns whether a pod has all these labels. An empty selector selects nothing.
 fn has_labels(pod: &Value, selector: &Value) -> bool {
     let has = |(key, value): (&String, &Value)| pod["metadata"]["labels"][key] == *value;
-    selector.as_object().is_some_and(|labels| !labels.is_empty() && labels.iter().all(has))
+    selector
+        .as_object()
+        .is_some_and(|labels| !labels.is_empty() && labels.iter().all(has))
 }
 
 /// Returns the value of a flag in the command line of one of a pod's containers.
 fn flag<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
     items(&pod["spec"]["containers"]).iter().find_map(|container| {
-        let mut words = items(&container["command"]).iter().chain(items(&container["args"])).map(text);
+        let mut words = items(&container["command"])
+            .iter()
+            .chain(items(&container["args"]))
+            .map(text);
         let word = words.find(|word| word.split('=').next() == Some(name))?;
         word.split_once('=').map(|(_, value)| value).or_else(|| words.next())
     })
@@ -128,8 +155,17 @@ impl<'a> Installation<'a> {
         };
         let pods = pods.iter().filter(is_current);
         let controllers = pods.clone().filter(|pod| flag(pod, "--config") == Some(name)).collect();
-        let haproxies = pods.filter(|pod| has_labels(pod, &config["spec"]["podSelector"]["matchLabels"])).collect();
-        Self { api, config, namespace, name, controllers, haproxies }
+        let haproxies = pods
+            .filter(|pod| has_labels(pod, &config["spec"]["podSelector"]["matchLabels"]))
+            .collect();
+        Self {
+            api,
+            config,
+            namespace,
+            name,
+            controllers,
+            haproxies,
+        }
     }
 
     fn objects(&self, api_version: &str, resources: &str) -> Objects {
@@ -137,10 +173,18 @@ impl<'a> Installation<'a> {
     }
 
     fn check_conditions(&self, report: &mut Report) {
-        let Self { namespace, name, config, .. } = self;
+        let Self {
+            namespace,
+            name,
+            config,
+            ..
+        } = self;
         let describe = format!("kubectl -n {namespace} describe haproxytemplateconfigs.{GROUP} {name}");
         let conditions = items(&config["status"]["conditions"]);
-        if !conditions.iter().any(|condition| condition["observedGeneration"] == config["metadata"]["generation"]) {
+        if !conditions
+            .iter()
+            .any(|condition| condition["observedGeneration"] == config["metadata"]["generation"])
+        {
             let message = format!("no controller has reported on the current version of {namespace}/{name}");
             return report.fail("configuration", message, "check the controller pods and their logs");
         }
@@ -159,9 +203,17 @@ impl<'a> Installation<'a> {
                 }
                 continue;
             }
-            let (good, bad) = if kind == "Degraded" { ("False", "True") } else { ("True", "False") };
+            let (good, bad) = if kind == "Degraded" {
+                ("False", "True")
+            } else {
+                ("True", "False")
+            };
             if status == bad {
-                report.fail("configuration", message, format!("correct the cause; `{describe}` has the details"));
+                report.fail(
+                    "configuration",
+                    message,
+                    format!("correct the cause; `{describe}` has the details"),
+                );
             } else if status != good || reason == "AcceptedWithWarnings" {
                 report.warn("configuration", message, format!("read the details with `{describe}`"));
             }

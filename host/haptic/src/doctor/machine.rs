@@ -37,7 +37,9 @@ pub(super) fn check(haproxy: &HaproxyChoice, report: &mut Report) {
         }
         Err(error) => {
             let text = error.to_string();
-            let (message, next_step) = text.split_once("; ").unwrap_or((&text, "specify HAProxy with --haproxy"));
+            let (message, next_step) = text
+                .split_once("; ")
+                .unwrap_or((&text, "specify HAProxy with --haproxy"));
             report.fail("HAProxy", message, next_step);
         }
     }
@@ -50,7 +52,11 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
         report.ok("HAProxy", found);
     } else if binary.minor < PREFERRED {
         let next_step = format!("install HAProxy {PREFERRED} or newer, unless you have your own haproxy.cfg");
-        report.warn("HAProxy", format!("{found} cannot run the bundled libraries"), next_step);
+        report.warn(
+            "HAProxy",
+            format!("{found} cannot run the bundled libraries"),
+            next_step,
+        );
     } else {
         let next_step = format!("install HAProxy {DYNAMIC_BACKENDS} or newer to add backends without a reload");
         report.warn("HAProxy", format!("{found} reloads for every new backend"), next_step);
@@ -59,10 +65,14 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
         Ok(features) => features,
         Err(error) => return report.fail("features", error.to_string(), "reinstall HAProxy"),
     };
-    let (present, absent): (Vec<_>, Vec<_>) =
-        FEATURES.iter().partition(|(name, _)| features.iter().any(|feature| feature == name));
+    let (present, absent): (Vec<_>, Vec<_>) = FEATURES
+        .iter()
+        .partition(|(name, _)| features.iter().any(|feature| feature == name));
     if !present.is_empty() {
-        report.ok("features", present.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", "));
+        report.ok(
+            "features",
+            present.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", "),
+        );
     }
     for (name, purpose) in absent {
         let next_step = format!("to use {purpose}, install an HAProxy that is built with USE_{name}=1");
@@ -82,15 +92,31 @@ fn check_sandbox(binary: &HaproxyBinary, report: &mut Report) {
         Err(error) => return report.fail("sandbox", format!("{error:#}"), next_step),
     };
     for (name, enforcement, next_step) in [
-        ("Landlock", jail.landlock, "use Linux 5.13 or newer with landlock in the `lsm=` boot parameter"),
-        ("seccomp", jail.seccomp, "use a kernel and a container runtime that allow seccomp filters"),
+        (
+            "Landlock",
+            jail.landlock,
+            "use Linux 5.13 or newer with landlock in the `lsm=` boot parameter",
+        ),
+        (
+            "seccomp",
+            jail.seccomp,
+            "use a kernel and a container runtime that allow seccomp filters",
+        ),
         ("resource limits", jail.rlimits, "allow haptic to call setrlimit"),
-        ("namespaces", jail.namespaces, "allow unprivileged user namespaces, or rely on Landlock and seccomp"),
+        (
+            "namespaces",
+            jail.namespaces,
+            "allow unprivileged user namespaces, or rely on Landlock and seccomp",
+        ),
     ] {
         match enforcement {
             Enforcement::Enforced => report.ok("sandbox", format!("`haproxy -c` runs with {name}")),
             Enforcement::Unavailable(reason) => {
-                report.warn("sandbox", format!("`haproxy -c` runs without {name}: {reason}"), next_step);
+                report.warn(
+                    "sandbox",
+                    format!("`haproxy -c` runs without {name}: {reason}"),
+                    next_step,
+                );
             }
         }
     }
@@ -105,7 +131,10 @@ fn run_check(binary: &HaproxyBinary) -> anyhow::Result<ConfigCheckVerdict> {
 fn check_engine(binary: &HaproxyBinary, report: &mut Report) {
     let failure = offline::checker(&binary.path).and_then(|checker| Ok(engine_probe::check_failure(&checker)?));
     match failure.unwrap_or_else(|error| Some(format!("{error:#}"))) {
-        None => report.ok("request engine", format!("HAProxy loads the module, with interface {}", engine::INTERFACE)),
+        None => report.ok(
+            "request engine",
+            format!("HAProxy loads the module, with interface {}", engine::INTERFACE),
+        ),
         Some(reason) => report.fail(
             "request engine",
             format!("HAProxy cannot load the module, which annotations and Gateway API need: {reason}"),
@@ -120,7 +149,10 @@ fn check_plugins(report: &mut Report) {
         return report.fail("plugins", "this binary has no built-in plugins", "install haptic again");
     };
     match plugin_host::create().and_then(|host| Ok(host.load(TEST_PLUGIN, module, None, &PluginSettings::default())?)) {
-        Ok(_) => report.ok("plugins", format!("{} are built in, and WebAssembly runs", modules.len())),
+        Ok(_) => report.ok(
+            "plugins",
+            format!("{} are built in, and WebAssembly runs", modules.len()),
+        ),
         Err(error) => {
             let next_step = "allow executable memory mappings, and remove any limit on virtual memory (`ulimit -v`)";
             report.fail("plugins", format!("{error:#}"), next_step);

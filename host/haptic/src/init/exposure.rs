@@ -64,11 +64,15 @@ impl Sections {
         if words.first().is_some_and(|keyword| syntax::is_section(keyword)) {
             return self.open(words);
         }
-        let Some(section) = self.sections.last_mut().filter(|section| section.keyword != "peers") else { return };
+        let Some(section) = self.sections.last_mut().filter(|section| section.keyword != "peers") else {
+            return;
+        };
         match *words {
             [keyword @ ("bind" | "dgram-bind"), addresses, ..] => {
                 for address in addresses.split(',') {
-                    let Some(parsed) = ListenAddress::parse(address) else { continue };
+                    let Some(parsed) = ListenAddress::parse(address) else {
+                        continue;
+                    };
                     self.has_privileged_port |= *parsed.ports.start() < 1024;
                     section.add_bind(keyword, address, parsed, notes);
                 }
@@ -97,7 +101,12 @@ impl Sections {
             let management = reachable().find_map(|section| section.management);
             // A computed name may select any backend.
             let has_traffic = backends.iter().any(Option::is_none) || reachable().any(Section::has_traffic);
-            for &Bind { port, protocol, has_private_address } in &section.binds {
+            for &Bind {
+                port,
+                protocol,
+                has_private_address,
+            } in &section.binds
+            {
                 let internal_because = if management.is_some() && !has_traffic {
                     Some("it serves no traffic")
                 } else {
@@ -105,7 +114,13 @@ impl Sections {
                 };
                 let header = format!("{} {}", section.keyword, section.name);
                 let management = management.map(Management::describe);
-                let entry = Port { port, protocol, section: header, internal_because, management };
+                let entry = Port {
+                    port,
+                    protocol,
+                    section: header,
+                    internal_because,
+                    management,
+                };
                 let key = (port, protocol == PortProtocol::Udp);
                 if internal_because.is_none() || !ports.contains_key(&key) {
                     ports.insert(key, entry);
@@ -135,7 +150,9 @@ impl Sections {
 
     fn backend(&self, name: &str) -> Option<&Section> {
         let is_backend = |section: &Section| matches!(section.keyword.as_str(), "backend" | "listen");
-        self.sections.iter().find(|section| is_backend(section) && section.name == name)
+        self.sections
+            .iter()
+            .find(|section| is_backend(section) && section.name == name)
     }
 }
 
@@ -158,15 +175,28 @@ impl Section {
             return;
         }
         if !ip.is_some_and(|ip| ip.is_unspecified()) {
-            notes.push(format!("a pod cannot bind {address}; for a cluster, write `:{}`", ports.start()));
+            notes.push(format!(
+                "a pod cannot bind {address}; for a cluster, write `:{}`",
+                ports.start()
+            ));
         }
         if ports.len() > MAX_PORT_RANGE {
             let remedy = "use haproxy.hostNetwork";
-            return notes.push(format!("the Service gets no range of more than {MAX_PORT_RANGE} ports; {remedy}"));
+            return notes.push(format!(
+                "the Service gets no range of more than {MAX_PORT_RANGE} ports; {remedy}"
+            ));
         }
-        let protocol = if is_tcp && keyword == "bind" { PortProtocol::Tcp } else { PortProtocol::Udp };
+        let protocol = if is_tcp && keyword == "bind" {
+            PortProtocol::Tcp
+        } else {
+            PortProtocol::Udp
+        };
         let has_private_address = ip.is_none_or(is_private);
-        self.binds.extend(ports.map(|port| Bind { port, protocol, has_private_address }));
+        self.binds.extend(ports.map(|port| Bind {
+            port,
+            protocol,
+            has_private_address,
+        }));
     }
 }
 
@@ -182,7 +212,9 @@ fn is_private(address: IpAddr) -> bool {
 impl Management {
     fn describe(self) -> &'static str {
         match self {
-            Self { has_stats_page: false, .. } => "the metrics",
+            Self {
+                has_stats_page: false, ..
+            } => "the metrics",
             Self { has_login: true, .. } => "a stats page",
             Self { has_login: false, .. } => "a stats page without `stats auth`",
         }
@@ -199,20 +231,43 @@ mod tests {
         for line in config.split("; ") {
             sections.read_line(&line.split(' ').collect::<Vec<_>>(), &mut Vec::new());
         }
-        sections.ports().iter().filter(|port| port.internal_because.is_none()).map(|port| port.port).collect()
+        sections
+            .ports()
+            .iter()
+            .filter(|port| port.internal_because.is_none())
+            .map(|port| port.port)
+            .collect()
     }
 
     #[test]
     fn only_ports_with_traffic_on_a_public_address_are_public() {
         for (config, expected) in [
-            ("listen web; bind :80; server a a:1; listen s; bind :8404; stats enable", &[80][..]),
-            ("frontend s; bind :8405; http-request use-service prometheus-exporter", &[]),
+            (
+                "listen web; bind :80; server a a:1; listen s; bind :8404; stats enable",
+                &[80][..],
+            ),
+            (
+                "frontend s; bind :8405; http-request use-service prometheus-exporter",
+                &[],
+            ),
             ("frontend s; bind :9000; default_backend b; backend b; stats uri /", &[]),
             ("listen s; bind :9000; stats uri /stats; redirect location /stats", &[]),
-            ("defaults; stats enable; frontend r; bind :80; redirect scheme https; listen s; bind :9000", &[80]),
-            ("frontend web; bind :80; stats uri /stats; use_backend %[hdr(host)]", &[80]),
-            ("listen db; bind 10.0.0.1:5432,192.0.2.1:5433,127.0.0.1:5434; server a a:1", &[5433]),
-            ("global; stats socket :9999; peers p; bind :1024; frontend web; bind :80-81", &[80, 81]),
+            (
+                "defaults; stats enable; frontend r; bind :80; redirect scheme https; listen s; bind :9000",
+                &[80],
+            ),
+            (
+                "frontend web; bind :80; stats uri /stats; use_backend %[hdr(host)]",
+                &[80],
+            ),
+            (
+                "listen db; bind 10.0.0.1:5432,192.0.2.1:5433,127.0.0.1:5434; server a a:1",
+                &[5433],
+            ),
+            (
+                "global; stats socket :9999; peers p; bind :1024; frontend web; bind :80-81",
+                &[80, 81],
+            ),
         ] {
             assert_eq!(public_ports(config), expected, "{config}");
         }

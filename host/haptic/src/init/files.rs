@@ -24,8 +24,12 @@ const COMPANIONS: [&str; 4] = ["key", "issuer", "ocsp", "sctl"];
 const BUNDLE_TYPES: [&str; 3] = ["rsa", "ecdsa", "dsa"];
 
 /// Where Lua looks for modules by default.
-const LUA_PATHS: [&str; 4] =
-    ["/usr/local/share/lua/5.4/?.lua", "/usr/share/lua/5.4/?.lua", "/usr/share/lua/5.3/?.lua", "?.lua"];
+const LUA_PATHS: [&str; 4] = [
+    "/usr/local/share/lua/5.4/?.lua",
+    "/usr/share/lua/5.4/?.lua",
+    "/usr/share/lua/5.3/?.lua",
+    "?.lua",
+];
 
 /// The start of a script that requires modules without `lua-prepend-path`. It adds no line.
 const FIND_COPIES: &str = "package.path = 'general/?.lua;' .. package.path; ";
@@ -69,17 +73,28 @@ pub(super) fn as_template(text: &str) -> String {
         if !has_tag && !joins_tag {
             return part.to_owned();
         }
-        ["{%+ raw +%}", &part.replace("endraw", "end{%+ endraw +%}{%+ raw +%}raw"), "{%+ endraw +%}"].concat()
+        [
+            "{%+ raw +%}",
+            &part.replace("endraw", "end{%+ endraw +%}{%+ raw +%}raw"),
+            "{%+ endraw +%}",
+        ]
+        .concat()
     };
     // The line ends of a template's file are read as LF.
-    let lines = text.split('\n').map(|line| haptic_util::join(line.split('\r').map(protect), r#"{{ "\r" }}"#));
+    let lines = text
+        .split('\n')
+        .map(|line| haptic_util::join(line.split('\r').map(protect), r#"{{ "\r" }}"#));
     haptic_util::join(lines, "\n")
 }
 
 pub(super) fn read_limited(path: &Path) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
-    ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "it is larger than {} MiB", MAX_FILE_BYTES >> 20);
+    ensure!(
+        bytes.len() as u64 <= MAX_FILE_BYTES,
+        "it is larger than {} MiB",
+        MAX_FILE_BYTES >> 20
+    );
     Ok(bytes)
 }
 
@@ -87,32 +102,45 @@ pub(super) fn read_limited(path: &Path) -> anyhow::Result<Vec<u8>> {
 fn read_text(path: &Path, role: FileRole) -> anyhow::Result<String> {
     let bytes = read_limited(path)?;
     ensure!(bytes.iter().all(|byte| *byte >= b'\t'), "it is binary");
-    let has_comments = matches!(role, FileRole::Map | FileRole::Patterns | FileRole::CrtList | FileRole::Spoe);
+    let has_comments = matches!(
+        role,
+        FileRole::Map | FileRole::Patterns | FileRole::CrtList | FileRole::Spoe
+    );
     for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
         let is_usable = str::from_utf8(line).is_ok() || (has_comments && line.starts_with(b"#"));
-        ensure!(is_usable, "line {number} is not UTF-8 text, so save it as UTF-8 and import it again");
+        ensure!(
+            is_usable,
+            "line {number} is not UTF-8 text, so save it as UTF-8 and import it again"
+        );
     }
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Returns the files that HAProxy loads if a certificate's own file does not exist.
 fn bundle_members(source: &Path) -> Vec<(&'static str, PathBuf)> {
-    let members = BUNDLE_TYPES.into_iter().map(|key_type| (key_type, source.with_added_extension(key_type)));
+    let members = BUNDLE_TYPES
+        .into_iter()
+        .map(|key_type| (key_type, source.with_added_extension(key_type)));
     members.filter(|(_, path)| path.is_file()).collect()
 }
 
 /// Returns the last part of a path, with the characters that a rendered file may have.
 fn file_name(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    name.trim_start_matches('.').replace(|c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c), "_")
+    name.trim_start_matches('.')
+        .replace(|c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c), "_")
 }
 
 /// Returns whether a map keeps its meaning as a list of entries, which can change without a reload.
 fn has_distinct_entries(text: &str) -> bool {
     let mut keys = BTreeSet::new();
-    let mut entries = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut entries = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     entries.all(|line| {
-        line.split_once([' ', '\t']).is_some_and(|(key, value)| keys.insert(key) && !value.trim().contains('\t'))
+        line.split_once([' ', '\t'])
+            .is_some_and(|(key, value)| keys.insert(key) && !value.trim().contains('\t'))
     })
 }
 
@@ -128,7 +156,11 @@ impl ImportedFiles {
 
     pub(super) fn start_section(&mut self, header: &[&str]) {
         let name = header.get(1).copied().unwrap_or_default().to_owned();
-        self.store = (header[0] == "crt-store").then(|| CertificateStore { name, bases: BTreeMap::new(), key: None });
+        self.store = (header[0] == "crt-store").then(|| CertificateStore {
+            name,
+            bases: BTreeMap::new(),
+            key: None,
+        });
     }
 
     pub(super) fn set_base(&mut self, setting: &str, arguments: &[&str]) {
@@ -152,9 +184,15 @@ impl ImportedFiles {
     pub(super) fn copy_uses(&mut self, words: &[Word], uses: &[FileUse]) -> Vec<Word> {
         let mut replacements: Vec<_> = words.iter().filter_map(|word| self.store_reference(word)).collect();
         // The key of a store's entry joins its certificate, so that both are renewed together.
-        let key = uses.iter().find(|used| used.role == FileRole::PrivateKey && words[0].text == "load");
+        let key = uses
+            .iter()
+            .find(|used| used.role == FileRole::PrivateKey && words[0].text == "load");
         let key_path = key.map(|key| self.locate(&key.path.text, key.role));
-        let key = key.filter(|_| key_path.as_ref().is_some_and(|path| read_text(path, FileRole::Other).is_ok()));
+        let key = key.filter(|_| {
+            key_path
+                .as_ref()
+                .is_some_and(|path| read_text(path, FileRole::Other).is_ok())
+        });
         if let Some(store) = &mut self.store {
             store.key = key.and(key_path);
         }
@@ -173,7 +211,9 @@ impl ImportedFiles {
     pub(super) fn report_uncopied(&mut self, section: &str, words: &[Word], replaced: &[Word]) {
         for pair in words.windows(2) {
             let [keyword, path] = pair else { continue };
-            let takes_path = ["file", "config", "-base", "-dir"].iter().any(|end| keyword.text.ends_with(end));
+            let takes_path = ["file", "config", "-base", "-dir"]
+                .iter()
+                .any(|end| keyword.text.ends_with(end));
             let is_file = section == "global" && path.text.starts_with('/') && Path::new(&path.text).is_file();
             let is_known = replaced.iter().any(|word| word.span == path.span) || keyword.text == "errorfile";
             if !is_known && (is_file || (takes_path && path.text.contains(['/', '.']))) {
@@ -184,14 +224,23 @@ impl ImportedFiles {
     }
 
     /// Copies a file, and returns the word that names the copy.
-    fn copy(&mut self, FileUse { path, role, is_optional }: &FileUse) -> Word {
+    fn copy(
+        &mut self,
+        FileUse {
+            path,
+            role,
+            is_optional,
+        }: &FileUse,
+    ) -> Word {
         let source = self.locate(&path.text, *role);
         let original = source.to_string_lossy().into_owned();
         let rendered = match self.copies.get(&source) {
             Some(rendered) => rendered.clone(),
             None if *role == FileRole::Ca && SYSTEM_CAS.iter().any(|bundle| source == Path::new(bundle)) => original,
             None if *is_optional && !source.exists() => {
-                self.notes.push(format!("the optional file {original} does not exist, so its copy is empty"));
+                self.notes.push(format!(
+                    "the optional file {original} does not exist, so its copy is empty"
+                ));
                 let name = self.unused_name(&source);
                 self.add_text(&name, String::new(), *role)
             }
@@ -210,7 +259,8 @@ impl ImportedFiles {
         };
         self.copies.insert(source, rendered.clone());
         if let Some(store) = self.store.as_ref().filter(|_| *role == FileRole::Certificate) {
-            self.store_entries.insert(format!("@{}/{}", store.name, path.text), rendered.clone());
+            self.store_entries
+                .insert(format!("@{}/{}", store.name, path.text), rendered.clone());
         }
         path.with_text(rendered)
     }
@@ -230,11 +280,18 @@ impl ImportedFiles {
             _ => "",
         };
         let own_base = self.store.as_ref().and_then(|store| store.bases.get(base));
-        let directory: PathBuf =
-            self.bases.get("default-path").into_iter().chain(own_base.or(self.bases.get(base))).collect();
+        let directory: PathBuf = self
+            .bases
+            .get("default-path")
+            .into_iter()
+            .chain(own_base.or(self.bases.get(base)))
+            .collect();
         let path = directory.join(path);
         let exists = |path: &PathBuf| path.exists() || !bundle_members(path).is_empty();
-        std::path::absolute(&path).ok().filter(exists).unwrap_or_else(|| self.config_directory.join(path))
+        std::path::absolute(&path)
+            .ok()
+            .filter(exists)
+            .unwrap_or_else(|| self.config_directory.join(path))
     }
 
     fn add(&mut self, source: &Path, role: FileRole) -> anyhow::Result<String> {
@@ -253,8 +310,9 @@ impl ImportedFiles {
         for entry in fs::read_dir(source)? {
             let entry = entry?;
             let path = entry.path();
-            let is_companion =
-                path.extension().is_some_and(|extension| COMPANIONS.iter().any(|known| extension == *known));
+            let is_companion = path
+                .extension()
+                .is_some_and(|extension| COMPANIONS.iter().any(|known| extension == *known));
             if path.is_file() && !is_companion && !entry.file_name().to_string_lossy().starts_with('.') {
                 let copy = self.add_file(&path, &format!("{name}/{}", file_name(&path)), role)?;
                 directory = copy.rsplit_once('/').map(|(directory, _)| directory.to_owned());
@@ -270,7 +328,10 @@ impl ImportedFiles {
             FileRole::Certificate => self.with_key(source, text)?,
             FileRole::CrtList | FileRole::Spoe => text.lines().map(|line| self.copy_named(line, role) + "\n").collect(),
             // Only a body must keep its bytes.
-            FileRole::ErrorFile => match original.split_once("\r\n\r\n").filter(|(head, _)| !head.contains("\n\n")) {
+            FileRole::ErrorFile => match original
+                .split_once("\r\n\r\n")
+                .filter(|(head, _)| !head.contains("\n\n"))
+            {
                 Some((head, body)) => format!("{}\n\n{body}", head.replace("\r\n", "\n")),
                 None => original,
             },
@@ -310,11 +371,21 @@ impl ImportedFiles {
                 .find(|companion| companion.exists())
         };
         for path in ["issuer", "ocsp", "sctl"].into_iter().filter_map(companion) {
-            self.notes.push(format!("{} is not copied; for OCSP stapling, use `ocsp-update on`", path.display()));
+            self.notes.push(format!(
+                "{} is not copied; for OCSP stapling, use `ocsp-update on`",
+                path.display()
+            ));
         }
         let named_key = self.store.as_mut().and_then(|store| store.key.take());
-        match named_key.or_else(|| companion("key")).filter(|_| !has_private_key(&certificate)) {
-            Some(key) => Ok(format!("{}\n{}", certificate.trim_end(), read_text(&key, FileRole::PrivateKey)?)),
+        match named_key
+            .or_else(|| companion("key"))
+            .filter(|_| !has_private_key(&certificate))
+        {
+            Some(key) => Ok(format!(
+                "{}\n{}",
+                certificate.trim_end(),
+                read_text(&key, FileRole::PrivateKey)?
+            )),
             None => Ok(certificate),
         }
     }
@@ -334,7 +405,10 @@ impl ImportedFiles {
         let code = || script.lines().map(|line| line.split("--").next().unwrap_or_default());
         let calls = code().flat_map(|line| line.split("require").skip(1));
         let names = calls.filter_map(|rest| {
-            rest.trim_start_matches([' ', '(']).strip_prefix(['"', '\''])?.split(['"', '\'']).next()
+            rest.trim_start_matches([' ', '('])
+                .strip_prefix(['"', '\''])?
+                .split(['"', '\''])
+                .next()
         });
         let mut edited = script.to_owned();
         for module in names.filter(|name| !["coroutine", "io", "math", "os", "string", "table"].contains(name)) {
@@ -345,7 +419,10 @@ impl ImportedFiles {
                 .find(|candidate| candidate.is_file());
             let Some(found) = found else {
                 let remedy = "install it in the HAProxy image, and list the script in config.haproxyPod.files";
-                self.notes.push(format!("{} requires `{module}`, which is no Lua file; {remedy}", source.display()));
+                self.notes.push(format!(
+                    "{} requires `{module}`, which is no Lua file; {remedy}",
+                    source.display()
+                ));
                 continue;
             };
             if !self.templates.contains_key(&format!("files/{path}.lua")) {
@@ -356,9 +433,11 @@ impl ImportedFiles {
                 edited = [FIND_COPIES, if script.starts_with('#') { "--" } else { "" }, script].concat();
             }
         }
-        if code()
-            .any(|line| ["io.open", "io.lines", "dofile", "loadfile", "Map.new"].iter().any(|call| line.contains(call)))
-        {
+        if code().any(|line| {
+            ["io.open", "io.lines", "dofile", "loadfile", "Map.new"]
+                .iter()
+                .any(|call| line.contains(call))
+        }) {
             self.notes.push(format!(
                 "{} opens files; add them to config.files and open general/NAME, or mount them",
                 source.display()
@@ -371,7 +450,9 @@ impl ImportedFiles {
         let used_names = || self.templates.keys().filter_map(|path| path.split('/').nth(1));
         // The name of a bundle is that of its members without their key type.
         let bundle_name = |used: &'_ str| {
-            used.rsplit_once('.').filter(|(_, end)| BUNDLE_TYPES.contains(end)).map(|(start, _)| start.to_owned())
+            used.rsplit_once('.')
+                .filter(|(_, end)| BUNDLE_TYPES.contains(end))
+                .map(|(start, _)| start.to_owned())
         };
         let is_taken = |name: &str| used_names().any(|used| used == name || bundle_name(used).as_deref() == Some(name));
         let mut name = file_name(source);

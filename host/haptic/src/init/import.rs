@@ -27,8 +27,15 @@ use super::{
 /// The variable with the path of `chroot`, while HAProxy runs outside of it.
 const CHROOT_VARIABLE: &str = "UNUSED_CHROOT";
 /// The variables that HAProxy sets itself, after the prefix `HAPROXY_`, besides the log formats.
-const HAPROXY_VARIABLES: [&str; 7] =
-    ["BRANCH", "CFGFILES", "CLI", "LOCALPEER", "MASTER_CLI", "MWORKER", "STARTUP_VERSION"];
+const HAPROXY_VARIABLES: [&str; 7] = [
+    "BRANCH",
+    "CFGFILES",
+    "CLI",
+    "LOCALPEER",
+    "MASTER_CLI",
+    "MWORKER",
+    "STARTUP_VERSION",
+];
 
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about the file")]
@@ -72,8 +79,15 @@ fn config_files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 fn read_config(path: &Path) -> anyhow::Result<String> {
     let bytes = read_limited(path).with_context(|| format!("reading {}", path.display()))?;
-    ensure!(!bytes.contains(&0), "{} is not UTF-8 text; save it as UTF-8", path.display());
-    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+    ensure!(
+        !bytes.contains(&0),
+        "{} is not UTF-8 text; save it as UTF-8",
+        path.display()
+    );
+    Ok(String::from_utf8_lossy(&bytes)
+        .trim_start_matches('\u{feff}')
+        .replace("\r\n", "\n")
+        .replace('\r', "\n"))
 }
 
 /// Returns a block that has `line` where HAProxy starts as root, and `fallback` elsewhere.
@@ -92,7 +106,9 @@ fn commented_out(line: &str) -> String {
 }
 
 fn is_set_by_haproxy(variable: &str) -> bool {
-    variable.strip_prefix("HAPROXY_").is_some_and(|name| name.ends_with("LOG_FMT") || HAPROXY_VARIABLES.contains(&name))
+    variable
+        .strip_prefix("HAPROXY_")
+        .is_some_and(|name| name.ends_with("LOG_FMT") || HAPROXY_VARIABLES.contains(&name))
 }
 
 impl Import {
@@ -105,7 +121,11 @@ impl Import {
         }
         let sources = haptic_util::join(sources.iter().map(|path| path.display()), ", ");
         let has_keyword = |is_wanted: fn(&str) -> bool| {
-            configs.iter().flat_map(|(text, _)| text.lines()).map(syntax::keyword).any(is_wanted)
+            configs
+                .iter()
+                .flat_map(|(text, _)| text.lines())
+                .map(syntax::keyword)
+                .any(is_wanted)
         };
         ensure!(
             has_keyword(syntax::is_section),
@@ -125,7 +145,9 @@ impl Import {
         if !import.unset.is_empty() {
             let names = haptic_util::join(&import.unset, ", ");
             let remedy = "add those that HAProxy gets to config.haproxyPod.variables and haproxy.extraEnv";
-            import.notes.push(format!("{sources}: these variables are not set here: {names}; {remedy}"));
+            import.notes.push(format!(
+                "{sources}: these variables are not set here: {names}; {remedy}"
+            ));
         }
         import.has_fixed_names &= !has_keyword(|keyword| keyword == "resolvers");
         import.ports = import.sections.ports();
@@ -133,16 +155,23 @@ impl Import {
     }
 
     fn add_file(&mut self, path: &Path, config: &str) -> anyhow::Result<()> {
-        self.files.start_config(fs::canonicalize(path).unwrap_or_default().with_file_name(""));
+        self.files
+            .start_config(fs::canonicalize(path).unwrap_or_default().with_file_name(""));
         for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(config)) {
             let location = format!("{}:{number}", path.display());
-            let is_text = syntax::words(line).iter().all(|word| !word.text.contains(char::REPLACEMENT_CHARACTER));
-            ensure!(is_text, "{location}: the line is not UTF-8 text; save the file as UTF-8");
+            let is_text = syntax::words(line)
+                .iter()
+                .all(|word| !word.text.contains(char::REPLACEMENT_CHARACTER));
+            ensure!(
+                is_text,
+                "{location}: the line is not UTF-8 text; save the file as UTF-8"
+            );
             let mut notes = Vec::new();
             let line = self.convert(section, line.trim_end_matches('\n'), &mut notes);
             self.template.extend([&as_template(&line), "\n"]);
             notes.append(&mut self.files.notes);
-            self.notes.extend(notes.iter().map(|note| format!("{location}: {note}")));
+            self.notes
+                .extend(notes.iter().map(|note| format!("{location}: {note}")));
         }
         Ok(())
     }
@@ -162,7 +191,9 @@ impl Import {
         }
         if let ("global", [keyword @ ("chroot" | "user" | "group" | "uid" | "gid" | "setcap"), _]) = (section, &*texts)
         {
-            notes.push(format!("`{keyword}` now applies only where haptic runs as root; a pod is unprivileged anyway"));
+            notes.push(format!(
+                "`{keyword}` now applies only where haptic runs as root; a pod is unprivileged anyway"
+            ));
             self.has_chroot |= *keyword == "chroot";
             let fallback = format!("setenv {CHROOT_VARIABLE} {}", &line[words[1].span.clone()]);
             return if_root(line, (*keyword == "chroot").then_some(&fallback));
@@ -202,7 +233,12 @@ impl Import {
             return converted;
         }
         let is_owner = |pair: &&[Word]| matches!(&*pair[0].text, "user" | "group" | "uid" | "gid");
-        let owners: Vec<_> = words.windows(2).filter(is_owner).flatten().map(|word| word.with_text("")).collect();
+        let owners: Vec<_> = words
+            .windows(2)
+            .filter(is_owner)
+            .flatten()
+            .map(|word| word.with_text(""))
+            .collect();
         if owners.is_empty() {
             return converted;
         }
@@ -276,7 +312,13 @@ impl Import {
                 "`haptic show` runs the `show` commands; other changes are declared, \
                  see `haptic docs own-configuration#changes-by-hand`",
             ),
-            (_, [name @ ("crt-base" | "ca-base" | "key-base" | "default-path"), arguments @ ..]) => {
+            (
+                _,
+                [
+                    name @ ("crt-base" | "ca-base" | "key-base" | "default-path"),
+                    arguments @ ..,
+                ],
+            ) => {
                 self.files.set_base(name, arguments);
                 Some("the files are now beside the configuration")
             }

@@ -23,9 +23,13 @@ pub(super) struct SectionLogs {
 impl SectionLogs {
     pub(super) fn convert(&mut self, words: &[Word]) -> LogChange {
         let texts = syntax::texts(words);
-        let ["log", target, ref rest @ ..] = texts[..] else { return LogChange::Keep };
+        let ["log", target, ref rest @ ..] = texts[..] else {
+            return LogChange::Keep;
+        };
         let address = target.split_once('@').map_or(target, |(_, address)| address);
-        let port = ["127.0.0.1", "localhost", "[::1]", "::1"].iter().find_map(|host| address.strip_prefix(host));
+        let port = ["127.0.0.1", "localhost", "[::1]", "::1"]
+            .iter()
+            .find_map(|host| address.strip_prefix(host));
         match port {
             None if address.starts_with('/') => {}
             Some("" | ":514") => {}
@@ -41,7 +45,10 @@ impl SectionLogs {
         let format = if rest.contains(&"format") { "" } else { " format raw" };
         // HAProxy expects `len` before `format`.
         LogChange::Redirect(match rest {
-            ["len", length, ..] => vec![words[1].with_text("stdout"), words[3].with_text(format!("{length}{format}"))],
+            ["len", length, ..] => vec![
+                words[1].with_text("stdout"),
+                words[3].with_text(format!("{length}{format}")),
+            ],
             _ => vec![words[1].with_text(format!("stdout{format}"))],
         })
     }

@@ -9,7 +9,9 @@ pub(super) fn describe(import: &Import, directory: &str, namespace: &str) -> Str
     let values = format!("{directory}/{VALUES_FILE}");
     let mut lines = vec![String::new()];
     lines.extend(exposure(&import.ports));
-    lines.push(format!("To follow a Service, replace a backend's `server` lines in {values} with:"));
+    lines.push(format!(
+        "To follow a Service, replace a backend's `server` lines in {values} with:"
+    ));
     lines.push(r#"  {{ service_servers("NAMESPACE/NAME", PORT, "check") }}"#.to_owned());
     if import.has_fixed_names {
         lines.push(
@@ -17,16 +19,24 @@ pub(super) fn describe(import: &Import, directory: &str, namespace: &str) -> Str
                 .into(),
         );
     }
-    lines.push(format!("Run it on this machine:\n  haptic validate {directory}\n  haptic run {directory}"));
+    lines.push(format!(
+        "Run it on this machine:\n  haptic validate {directory}\n  haptic run {directory}"
+    ));
     if !import.variables.is_empty() {
-        lines.push(format!("  It needs these variables: {}", haptic_util::join(import.variables.keys(), ", ")));
+        lines.push(format!(
+            "  It needs these variables: {}",
+            haptic_util::join(import.variables.keys(), ", ")
+        ));
     }
     lines.push("Or in a cluster, with the CRDs and $REGISTRY of `haptic docs install`:".to_owned());
     if secrets::has_secrets(import) {
         lines.push(format!(
             "  kubectl create namespace {namespace} --dry-run=client --output yaml | kubectl apply -f -"
         ));
-        lines.push(format!("  kubectl apply --server-side -f {directory}/{}", secrets::FILE));
+        lines.push(format!(
+            "  kubectl apply --server-side -f {directory}/{}",
+            secrets::FILE
+        ));
     }
     lines.push(format!(
         "  helm upgrade --install haptic charts/haptic --namespace {namespace} --create-namespace --values {values} \
@@ -62,9 +72,19 @@ fn exposure(ports: &[Port]) -> Vec<String> {
     lines
 }
 
-fn describe_port(Port { port, protocol, section, internal_because, management }: &Port) -> String {
+fn describe_port(
+    Port {
+        port,
+        protocol,
+        section,
+        internal_because,
+        management,
+    }: &Port,
+) -> String {
     let protocol = if *protocol == PortProtocol::Tcp { "TCP" } else { "UDP" };
     let management = management.map(|what| format!(", with {what}")).unwrap_or_default();
-    let reason = internal_because.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let reason = internal_because
+        .map(|reason| format!(" ({reason})"))
+        .unwrap_or_default();
     format!("  {port}/{protocol}: {section}{management}{reason}")
 }

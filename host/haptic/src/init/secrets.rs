@@ -36,9 +36,16 @@ pub(super) fn write(import: &Import, namespace: &str) -> anyhow::Result<String> 
     };
     let mut documents = Vec::new();
     for (name, KeyPair { certificates, key }) in key_pairs {
-        documents.push(manifest(name, TLS_TYPE, json!({ "tls.crt": certificates, "tls.key": key }))?);
+        documents.push(manifest(
+            name,
+            TLS_TYPE,
+            json!({ "tls.crt": certificates, "tls.key": key }),
+        )?);
     }
-    let credentials = import.variables.iter().filter(|(name, value)| is_credential(name, value));
+    let credentials = import
+        .variables
+        .iter()
+        .filter(|(name, value)| is_credential(name, value));
     let data: BTreeMap<_, _> = credentials.chain(files).collect();
     if !data.is_empty() {
         documents.push(manifest(NAME, "Opaque", json!(data))?);
@@ -56,8 +63,12 @@ pub(super) fn has_secrets(import: &Import) -> bool {
 /// Guesses whether a variable holds a credential.
 pub(super) fn is_credential(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
-    ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"].iter().any(|part| name.contains(part))
-        && !["ADDR", "ADDRESS", "HOST", "PORT", "SERVER", "TIMEOUT"].iter().any(|end| name.ends_with(end))
+    ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"]
+        .iter()
+        .any(|part| name.contains(part))
+        && !["ADDR", "ADDRESS", "HOST", "PORT", "SERVER", "TIMEOUT"]
+            .iter()
+            .any(|end| name.ends_with(end))
         && !(value.starts_with('/') && std::path::Path::new(value).exists())
 }
 
@@ -66,8 +77,13 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
 impl Secrets {
     /// Stores a PEM file, and returns the template that reads it.
     pub(super) fn add_key_pair(&mut self, file_name: &str, pem: &str) -> String {
-        let stem = file_name.trim_end_matches(".pem").trim_end_matches(".crt").to_ascii_lowercase();
-        let words = stem.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let stem = file_name
+            .trim_end_matches(".pem")
+            .trim_end_matches(".crt")
+            .to_ascii_lowercase();
+        let words = stem
+            .split(|c: char| !c.is_ascii_alphanumeric())
+            .filter(|word| !word.is_empty());
         let stem = haptic_util::join(std::iter::once(NAME).chain(words), "-");
         let mut name = stem.clone();
         let mut number = 1;
@@ -116,11 +132,18 @@ impl Secrets {
 impl KeyPair {
     /// Separates the private key from the other blocks, which may include DH parameters.
     fn split(pem: &str) -> Self {
-        let mut pair = Self { certificates: String::new(), key: String::new() };
+        let mut pair = Self {
+            certificates: String::new(),
+            key: String::new(),
+        };
         let mut is_in_key = false;
         for line in pem.lines() {
             is_in_key |= line.starts_with("-----BEGIN ") && line.contains("PRIVATE KEY");
-            let part = if is_in_key { &mut pair.key } else { &mut pair.certificates };
+            let part = if is_in_key {
+                &mut pair.key
+            } else {
+                &mut pair.certificates
+            };
             part.extend([line, "\n"]);
             is_in_key &= !line.starts_with("-----END ");
         }

@@ -50,7 +50,11 @@ fn write_template(text: &mut String, indentation: &str, template: &str) -> anyho
         *text += &indented(indentation, &yaml::write(&json!({ "template": template }))?);
         return Ok(());
     }
-    let width = if template.starts_with(char::is_whitespace) { "2" } else { "" };
+    let width = if template.starts_with(char::is_whitespace) {
+        "2"
+    } else {
+        ""
+    };
     let chomping = match template.strip_suffix('\n') {
         None => "-",
         Some(rest) if rest.ends_with(char::is_whitespace) => "+",
@@ -62,7 +66,9 @@ fn write_template(text: &mut String, indentation: &str, template: &str) -> anyho
 }
 
 fn indented(indentation: &str, text: &str) -> String {
-    text.lines().flat_map(|line| [if line.is_empty() { "" } else { indentation }, line, "\n"]).collect()
+    text.lines()
+        .flat_map(|line| [if line.is_empty() { "" } else { indentation }, line, "\n"])
+        .collect()
 }
 
 /// Returns the fields of `config` besides the templates.
@@ -94,7 +100,9 @@ fn chart_settings(import: &Import) -> Value {
     }
     // Each pod has its own host name.
     let variables = import.variables.iter().filter(|(name, _)| *name != "HOSTNAME");
-    let environment: Vec<_> = variables.map(|(name, value)| environment_variable(name, value)).collect();
+    let environment: Vec<_> = variables
+        .map(|(name, value)| environment_variable(name, value))
+        .collect();
     if !environment.is_empty() {
         haproxy["extraEnv"] = environment.into();
     }
@@ -110,7 +118,14 @@ fn chart_settings(import: &Import) -> Value {
     })
 }
 
-fn extra_port(&Port { port, protocol, internal_because, .. }: &Port) -> (String, Value) {
+fn extra_port(
+    &Port {
+        port,
+        protocol,
+        internal_because,
+        ..
+    }: &Port,
+) -> (String, Value) {
     let name = match (protocol, port) {
         // A default installation has these names, and an upgrade cannot rename a port.
         (PortProtocol::Tcp, 8080) => "http".to_owned(),
@@ -139,9 +154,18 @@ mod tests {
 
     #[test]
     fn a_template_keeps_every_byte() -> anyhow::Result<()> {
-        for template in
-            ["", "\n", "a", "a\n", "a\n\n", "\ta\n b \n", "\n  a\n\n\tb", "a\n  \n", "a\u{85}b\n", "---\n# a\n"]
-        {
+        for template in [
+            "",
+            "\n",
+            "a",
+            "a\n",
+            "a\n\n",
+            "\ta\n b \n",
+            "\n  a\n\n\tb",
+            "a\n  \n",
+            "a\u{85}b\n",
+            "---\n# a\n",
+        ] {
             let mut text = "file:\n".to_owned();
             write_template(&mut text, "  ", template)?;
             let read = haptic_store::parse_yaml(&format!("{text}next: 1\n"))?;

@@ -39,12 +39,22 @@ impl Installation {
 
         match CONFIG.objects(api, namespace).get(&upgrade.config.name).await {
             Ok(config) => installation.config = config,
-            Err(error) => installation.unreadable.push(read_warning("the installed configuration", &error)),
+            Err(error) => installation
+                .unreadable
+                .push(read_warning("the installed configuration", &error)),
         }
 
         if installation.exists() && !upgrade.pod_labels.is_empty() {
-            let labels: Vec<_> = upgrade.pod_labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            match POD.objects(api, namespace).list(&labels.join(","), ListContent::Whole).await {
+            let labels: Vec<_> = upgrade
+                .pod_labels
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
+            match POD
+                .objects(api, namespace)
+                .list(&labels.join(","), ListContent::Whole)
+                .await
+            {
                 Ok(pods) => installation.pods = pods,
                 Err(error) => installation.unreadable.push(read_warning("the HAProxy pods", &error)),
             }
@@ -103,8 +113,13 @@ impl Upgrade<'_> {
         }
 
         let warning = FieldError {
-            path: ["spec", "extraContext"].map(|field| Step::Field(field.to_owned())).into(),
-            message: format!("spec.extraContext changes these installed settings: {}", changes.join(", ")),
+            path: ["spec", "extraContext"]
+                .map(|field| Step::Field(field.to_owned()))
+                .into(),
+            message: format!(
+                "spec.extraContext changes these installed settings: {}",
+                changes.join(", ")
+            ),
             hint: Some("to keep a setting, set it in the chart's values or in the configuration".to_owned()),
         };
         Some(config_warning(self.config, warning))
@@ -112,7 +127,10 @@ impl Upgrade<'_> {
 
     fn outdated_pods(&self, installation: &Installation) -> Option<Finding> {
         let needed = self.min_haproxy?;
-        let versions = installation.pods.iter().filter_map(|pod| Some((haproxy_version(pod)?, pod)));
+        let versions = installation
+            .pods
+            .iter()
+            .filter_map(|pod| Some((haproxy_version(pod)?, pod)));
         let (version, pod) = versions.min_by_key(|(version, _)| *version)?;
         if version >= needed {
             return None;
@@ -138,7 +156,11 @@ fn changed_fields(installed: &Value, next: &Value) -> Vec<String> {
         let before = &installed[name];
         let after = &next[name];
         if before.is_object() && after.is_object() {
-            changes.extend(changed_fields(before, after).iter().map(|change| format!("{name}.{change}")));
+            changes.extend(
+                changed_fields(before, after)
+                    .iter()
+                    .map(|change| format!("{name}.{change}")),
+            );
         } else if before != after {
             changes.push(format!("{name} ({})", describe_change(before, after)));
         }
@@ -166,7 +188,9 @@ fn printable(value: &Value) -> Option<String> {
 
 fn haproxy_version(pod: &Value) -> Option<MinorVersion> {
     let containers = pod["spec"]["containers"].as_array()?;
-    containers.iter().find_map(|container| image_version(container["image"].as_str()?))
+    containers
+        .iter()
+        .find_map(|container| image_version(container["image"].as_str()?))
 }
 
 /// Reads the version from an image such as `haptic-haproxy:1.0.0-3.2` or `haptic-haproxy:3.2`.
@@ -190,7 +214,11 @@ mod tests {
     use super::*;
 
     fn object(value: &Value) -> RawObject {
-        let source = SourceLocation { file: "dump.yaml".into(), line: 1, column: 0 };
+        let source = SourceLocation {
+            file: "dump.yaml".into(),
+            line: 1,
+            column: 0,
+        };
         RawObject::new(value, value["metadata"]["namespace"].as_str().unwrap_or("edge"), source)
             .expect("the object has a name")
     }
@@ -212,7 +240,11 @@ mod tests {
     fn findings(dump: &[RawObject], settings: &Value, min_haproxy: Option<MinorVersion>) -> Vec<Finding> {
         let config = config("edge", settings);
         let pod_labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
-        let upgrade = Upgrade { config: &config, pod_labels: &pod_labels, min_haproxy };
+        let upgrade = Upgrade {
+            config: &config,
+            pod_labels: &pod_labels,
+            min_haproxy,
+        };
         upgrade.findings(&Installation::from_dump(dump.iter(), &upgrade))
     }
 
@@ -252,7 +284,10 @@ mod tests {
     #[test]
     fn a_selected_pod_with_an_older_haproxy_is_an_error() {
         let needed = Some(MinorVersion::new(3, 2));
-        let fleet = [pod("haproxy", "haptic-haproxy:3.4"), pod("haproxy", "haptic-haproxy:3.0")];
+        let fleet = [
+            pod("haproxy", "haptic-haproxy:3.4"),
+            pod("haproxy", "haptic-haproxy:3.0"),
+        ];
         let errors = findings(&fleet, &Value::Null, needed);
         assert_eq!(errors.len(), 1, "{errors:?}");
         assert_eq!(errors[0].severity, Severity::Error);
@@ -264,10 +299,19 @@ mod tests {
 
     #[test]
     fn reads_a_version_only_from_the_tag_of_an_haproxy_image() {
-        for image in ["haptic-haproxy:3.0", "registry.example:5000/haptic-haproxy:0.5.0-3.0@sha256:ab"] {
+        for image in [
+            "haptic-haproxy:3.0",
+            "registry.example:5000/haptic-haproxy:0.5.0-3.0@sha256:ab",
+        ] {
             assert_eq!(image_version(image), Some(MinorVersion::new(3, 0)), "{image}");
         }
-        for image in ["haptic-haproxy", "haptic-haproxy:1.2", "haptic-haproxy:3.0.1", "logs:3.0", "haproxy@sha256:ab"] {
+        for image in [
+            "haptic-haproxy",
+            "haptic-haproxy:1.2",
+            "haptic-haproxy:3.0.1",
+            "logs:3.0",
+            "haproxy@sha256:ab",
+        ] {
             assert_eq!(image_version(image), None, "{image}");
         }
     }

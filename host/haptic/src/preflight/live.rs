@@ -48,7 +48,10 @@ impl ClusterReader {
         store: &mut Store,
         upgrade: &Upgrade<'_>,
     ) -> anyhow::Result<Inventory> {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()?;
         runtime.block_on(self.read_async(resources, store, upgrade))
     }
 
@@ -58,8 +61,13 @@ impl ClusterReader {
         store: &mut Store,
         upgrade: &Upgrade<'_>,
     ) -> anyhow::Result<Inventory> {
-        let access = ClusterAccess::Kubeconfig { path: self.kubeconfig.clone(), context: self.context.clone() };
-        let client = connect(&access, self.timeout).await.context("connecting to the API server")?;
+        let access = ClusterAccess::Kubeconfig {
+            path: self.kubeconfig.clone(),
+            context: self.context.clone(),
+        };
+        let client = connect(&access, self.timeout)
+            .await
+            .context("connecting to the API server")?;
         let api = Api::new(client, Limits::default());
         let installation = Installation::from_cluster(&api, upgrade).await;
 
@@ -87,9 +95,19 @@ impl ClusterReader {
             pending.retain(|name| !states.get(name).is_some_and(is_terminal));
         }
         let states = states.borrow().clone();
-        let unreadable = resources.iter().filter_map(|resource| sync_finding(resource, &states)).collect();
-        let lines = resources.iter().map(|resource| ResourceLine::from_cluster(resource, &states, store)).collect();
-        Ok(Inventory { lines, unreadable, installation })
+        let unreadable = resources
+            .iter()
+            .filter_map(|resource| sync_finding(resource, &states))
+            .collect();
+        let lines = resources
+            .iter()
+            .map(|resource| ResourceLine::from_cluster(resource, &states, store))
+            .collect();
+        Ok(Inventory {
+            lines,
+            unreadable,
+            installation,
+        })
     }
 }
 
@@ -110,7 +128,9 @@ fn sync_finding(resource: &WatchedResource, states: &States) -> Option<Finding> 
     if state.is_synced() || state.is_absent() {
         return None;
     }
-    let reason = state.api_error().map_or_else(|| "timed out".to_owned(), ToString::to_string);
+    let reason = state
+        .api_error()
+        .map_or_else(|| "timed out".to_owned(), ToString::to_string);
     let message = format!("watchedResources.{} cannot be read: {reason}", resource.name);
     let hint = "grant the kubeconfig's user read access, or set `optional: true` if the kind may be absent";
     Some(Finding::error(FindingCode::ConfigInvalid, message).hint(hint))
@@ -118,14 +138,20 @@ fn sync_finding(resource: &WatchedResource, states: &States) -> Option<Finding> 
 
 fn apply(store: &mut Store, update: &Update) {
     let changes: Vec<RawChange> = update.changes.iter().map(|(change, _)| change.clone()).collect();
-    store.apply(&update.resource, &changes).expect("the source watches the store's resources");
+    store
+        .apply(&update.resource, &changes)
+        .expect("the source watches the store's resources");
 }
 
 // === impl ResourceLine ===
 
 impl ResourceLine {
     pub(super) fn from_dump(resource: &WatchedResource, store: &Store) -> Self {
-        Self { name: resource.name.clone(), detail: resource.versions.join(" or "), objects: count(resource, store) }
+        Self {
+            name: resource.name.clone(),
+            detail: resource.versions.join(" or "),
+            objects: count(resource, store),
+        }
     }
 
     fn from_cluster(resource: &WatchedResource, states: &States, store: &Store) -> Self {
@@ -135,7 +161,11 @@ impl ResourceLine {
             None if state.is_some_and(ResourceState::is_absent) => "optional, not served".to_owned(),
             None => "not read".to_owned(),
         };
-        Self { name: resource.name.clone(), detail, objects: count(resource, store) }
+        Self {
+            name: resource.name.clone(),
+            detail,
+            objects: count(resource, store),
+        }
     }
 }
 

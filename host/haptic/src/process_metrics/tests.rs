@@ -18,8 +18,14 @@ fn reports_plausible_process_metrics() {
         .collect();
     // Expect more than one page of memory, at least the standard streams, and a start after 2020.
     assert!(values["process_resident_memory_bytes"] > 4096.0, "{encoded}");
-    assert!(values["process_virtual_memory_bytes"] >= values["process_resident_memory_bytes"], "{encoded}");
-    assert!(values["process_open_fds"] >= 3.0 && values["process_open_fds"] <= values["process_max_fds"], "{encoded}");
+    assert!(
+        values["process_virtual_memory_bytes"] >= values["process_resident_memory_bytes"],
+        "{encoded}"
+    );
+    assert!(
+        values["process_open_fds"] >= 3.0 && values["process_open_fds"] <= values["process_max_fds"],
+        "{encoded}"
+    );
     assert!(values["process_threads"] >= 1.0, "{encoded}");
     assert!(values["process_start_time_seconds"] > 1_577_836_800.0, "{encoded}");
     assert!(values.contains_key("process_cpu_seconds_total"), "{encoded}");

@@ -24,13 +24,17 @@ const MAX_BODY_BYTES: usize = 4 << 20;
 
 /// Sends the request on a new connection. The result describes only the response.
 pub(super) async fn send(request: &PreparedRequest) -> anyhow::Result<Exchange> {
-    let PreparedRequest { source, destination, .. } = *request;
+    let PreparedRequest {
+        source, destination, ..
+    } = *request;
     let connect = async {
         let socket = socket_for(source)?;
         socket.bind(SocketAddr::new(source, 0))?;
         socket.connect(destination).await
     };
-    let stream = connect.await.with_context(|| format!("connecting from {source} to {destination}"))?;
+    let stream = connect
+        .await
+        .with_context(|| format!("connecting from {source} to {destination}"))?;
     let name = match request.sni.as_deref() {
         None => return send_on(stream, request).await,
         // An IP address is never sent as SNI.
@@ -47,7 +51,9 @@ async fn send_on(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: &PreparedRequest,
 ) -> anyhow::Result<Exchange> {
-    let mut outgoing = Request::builder().method(request.method.as_str()).uri(request.path.as_str());
+    let mut outgoing = Request::builder()
+        .method(request.method.as_str())
+        .uri(request.path.as_str());
     for (name, value) in &request.headers {
         outgoing = outgoing.header(name, value);
     }
@@ -56,9 +62,15 @@ async fn send_on(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     let mut driver = JoinSet::new();
     driver.spawn(connection);
-    let (head, body) = sender.send_request(outgoing).await.context("there was no response")?.into_parts();
+    let (head, body) = sender
+        .send_request(outgoing)
+        .await
+        .context("there was no response")?
+        .into_parts();
     let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
-    let body = body.map_err(|error| anyhow!("reading the response body: {error}"))?.to_bytes();
+    let body = body
+        .map_err(|error| anyhow!("reading the response body: {error}"))?
+        .to_bytes();
     Ok(Exchange {
         status: head.status.as_u16(),
         headers: convert_headers(&head.headers),
@@ -71,13 +83,20 @@ async fn send_on(
 }
 
 pub(super) fn socket_for(address: IpAddr) -> io::Result<TcpSocket> {
-    if address.is_ipv6() { TcpSocket::new_v6() } else { TcpSocket::new_v4() }
+    if address.is_ipv6() {
+        TcpSocket::new_v6()
+    } else {
+        TcpSocket::new_v4()
+    }
 }
 
 pub(super) fn convert_headers(map: &HeaderMap) -> Headers {
     let mut headers = Headers::new();
     for (name, value) in map {
-        headers.entry(name.to_string()).or_default().push(String::from_utf8_lossy(value.as_bytes()).into_owned());
+        headers
+            .entry(name.to_string())
+            .or_default()
+            .push(String::from_utf8_lossy(value.as_bytes()).into_owned());
     }
     headers
 }

@@ -15,18 +15,29 @@ use crate::request_test::{EXEC_FAILED, HelperInput, Output, REQUEST_TIMEOUT, cli
 const START_POLL: Duration = Duration::from_millis(5);
 
 pub(super) fn run(input: &HelperInput, haproxy: Command) -> Output {
-    input.sandbox.enter(input.scenario.addresses.iter().copied()).map_err(|error| {
-        RunError::Unsupported(format!("this machine does not allow user and network namespaces ({error})"))
-    })?;
+    input
+        .sandbox
+        .enter(input.scenario.addresses.iter().copied())
+        .map_err(|error| {
+            RunError::Unsupported(format!(
+                "this machine does not allow user and network namespaces ({error})"
+            ))
+        })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let output = runtime.map_err(anyhow::Error::from).and_then(|runtime| runtime.block_on(send_all(input, haproxy)));
+    let output = runtime
+        .map_err(anyhow::Error::from)
+        .and_then(|runtime| runtime.block_on(send_all(input, haproxy)));
     output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))))
 }
 
 async fn send_all(input: &HelperInput, haproxy: Command) -> anyhow::Result<Output> {
     let mocks = Mocks::start(&input.scenario.servers)?;
     let mut haproxy = tokio::process::Command::from(haproxy);
-    let mut haproxy = haproxy.stdout(Stdio::null()).kill_on_drop(true).spawn().context("starting HAProxy")?;
+    let mut haproxy = haproxy
+        .stdout(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .context("starting HAProxy")?;
     let started = async {
         let mut ticks = interval(START_POLL);
         while stats::disable_health_checks().await.is_err() {
@@ -58,6 +69,12 @@ async fn exchange(request: &PreparedRequest, mocks: &Mocks) -> anyhow::Result<Ex
     mocks.reset(request.backend_response.clone());
     let exchange = client::send(request).await?;
     let after = stats::backend_sessions().await?;
-    let used = after.into_iter().filter(|(backend, sessions)| before.get(backend) != Some(sessions));
-    Ok(Exchange { backends: used.map(|(backend, _)| backend).collect(), received: mocks.received(), ..exchange })
+    let used = after
+        .into_iter()
+        .filter(|(backend, sessions)| before.get(backend) != Some(sessions));
+    Ok(Exchange {
+        backends: used.map(|(backend, _)| backend).collect(),
+        received: mocks.received(),
+        ..exchange
+    })
 }

@@ -44,7 +44,9 @@ pub(super) fn exec() -> io::Error {
     #[expect(deprecated, reason = "unsafe only for file tables, which these flags do not affect")]
     let isolated = rustix::thread::unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNET);
     match isolated {
-        Ok(()) => Command::new("/proc/self/exe").args(["request-host", "--log-format", "text"]).exec(),
+        Ok(()) => Command::new("/proc/self/exe")
+            .args(["request-host", "--log-format", "text"])
+            .exec(),
         Err(error) => error.into(),
     }
 }

@@ -54,12 +54,18 @@ impl Mocks {
             let listener = listener.with_context(|| format!("starting a mock server on {address}"))?;
             listeners.spawn(accept(listener, address, tls.clone(), Arc::clone(&state)));
         }
-        Ok(Self { state, _listeners: listeners })
+        Ok(Self {
+            state,
+            _listeners: listeners,
+        })
     }
 
     /// Discards the recorded requests and sets the response to the next ones.
     pub(super) fn reset(&self, response: BackendResponse) {
-        *self.state.lock() = MockState { response, received: Vec::new() };
+        *self.state.lock() = MockState {
+            response,
+            received: Vec::new(),
+        };
     }
 
     pub(super) fn received(&self) -> Vec<ReceivedRequest> {
@@ -97,7 +103,9 @@ async fn serve(
     state: Arc<Mutex<MockState>>,
 ) -> anyhow::Result<()> {
     let service = service_fn(move |request| respond(request, server, state.clone()));
-    Ok(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await?)
+    Ok(http1::Builder::new()
+        .serve_connection(TokioIo::new(stream), service)
+        .await?)
 }
 
 async fn respond(
@@ -112,11 +120,19 @@ async fn respond(
         let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
         let method = head.method.to_string();
         let headers = convert_headers(&head.headers);
-        state.received.push(ReceivedRequest { server, method, path, headers });
+        state.received.push(ReceivedRequest {
+            server,
+            method,
+            path,
+            headers,
+        });
     }
     let BackendResponse { status, headers, body } = state.response.clone();
     let response = Response::builder().status(status.unwrap_or(200));
-    headers.into_iter().fold(response, |response, (name, value)| response.header(name, value)).body(Full::from(body))
+    headers
+        .into_iter()
+        .fold(response, |response, (name, value)| response.header(name, value))
+        .body(Full::from(body))
 }
 
 /// Creates an acceptor with a new self-signed certificate.
@@ -126,6 +142,9 @@ fn acceptor() -> anyhow::Result<TlsAcceptor> {
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
+        .with_single_cert(
+            vec![certificate.der().clone()],
+            PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+        )?;
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

@@ -16,7 +16,10 @@ const SESSIONS_COLUMN: usize = 7;
 /// Returns the number of sessions that each backend has handled.
 pub(super) async fn backend_sessions() -> anyhow::Result<BTreeMap<String, String>> {
     let rows = rows("show stat -1 2 -1").await?;
-    Ok(rows.into_iter().map(|row| (row[0].clone(), row[SESSIONS_COLUMN].clone())).collect())
+    Ok(rows
+        .into_iter()
+        .map(|row| (row[0].clone(), row[SESSIONS_COLUMN].clone()))
+        .collect())
 }
 
 /// Stops the health checks, which the mock servers could not tell from the requests of a test.
@@ -29,8 +32,14 @@ pub(super) async fn disable_health_checks() -> anyhow::Result<()> {
 
 async fn rows(query: &str) -> anyhow::Result<Vec<Vec<String>>> {
     let response = command(query).await?;
-    ensure!(response.starts_with("# pxname"), "HAProxy did not return its statistics");
-    let rows = response.lines().skip(1).map(|line| line.split(',').map(str::to_owned).collect::<Vec<_>>());
+    ensure!(
+        response.starts_with("# pxname"),
+        "HAProxy did not return its statistics"
+    );
+    let rows = response
+        .lines()
+        .skip(1)
+        .map(|line| line.split(',').map(str::to_owned).collect::<Vec<_>>());
     Ok(rows.filter(|row| row.len() > SESSIONS_COLUMN).collect())
 }
 

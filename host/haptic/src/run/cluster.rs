@@ -99,7 +99,9 @@ impl ClusterArgs {
             checkers.push(offline::checker(&binary.path)?);
         }
         let newest = binaries.last().context("no HAProxy binary found")?.minor;
-        let client = connect(&access, CONNECT_TIMEOUT).await.context("connecting to the API server")?;
+        let client = connect(&access, CONNECT_TIMEOUT)
+            .await
+            .context("connecting to the API server")?;
         let host = plugin_host::with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
         let health = Health::default();
         let debug_state = DebugState::default();
@@ -111,9 +113,14 @@ impl ClusterArgs {
         // The probe and debug servers start before anything is loaded, and stop last.
         let probes = ProbeServer::bind(self.probe_listen, health.clone()).await;
         let probes = ports::explain_address_in_use(probes, self.probe_listen, "--probe-listen")?;
-        let debug =
-            DebugServer::bind(debug_listen, health.clone(), history.clone(), debug_state.clone(), registry.clone())
-                .await;
+        let debug = DebugServer::bind(
+            debug_listen,
+            health.clone(),
+            history.clone(),
+            debug_state.clone(),
+            registry.clone(),
+        )
+        .await;
         let debug = ports::explain_address_in_use(debug, debug_listen, "--debug-listen")?;
         let shutdown = CancellationToken::new();
         let mut servers = JoinSet::new();
@@ -126,7 +133,10 @@ impl ClusterArgs {
             servers.spawn(metrics.run(shutdown.clone()));
         }
 
-        let config = ConfigName { namespace: namespace.into(), name: config.into() };
+        let config = ConfigName {
+            namespace: namespace.into(),
+            name: config.into(),
+        };
         let api = Api::new(client, Limits::default());
         let webhook = match (self.webhook_listen, self.webhook_tls, self.webhook_token_for) {
             (Some(address), Some(dir), Some(source)) => {
@@ -183,20 +193,31 @@ impl ClusterArgs {
 
     fn access(&self) -> anyhow::Result<ClusterAccess> {
         if let Some(path) = &self.kubeconfig {
-            return Ok(ClusterAccess::Kubeconfig { path: path.clone(), context: self.context.clone() });
+            return Ok(ClusterAccess::Kubeconfig {
+                path: path.clone(),
+                context: self.context.clone(),
+            });
         }
         let host = env::var("KUBERNETES_SERVICE_HOST")
             .context("not running in a pod: KUBERNETES_SERVICE_HOST is not set; use --kubeconfig")?;
         let port = env::var("KUBERNETES_SERVICE_PORT").context("KUBERNETES_SERVICE_PORT is not set")?;
-        let port = port.parse().with_context(|| format!("KUBERNETES_SERVICE_PORT `{port}` is not a valid port"))?;
-        Ok(ClusterAccess::InCluster(InCluster { host, port, directory: InCluster::DIRECTORY.into() }))
+        let port = port
+            .parse()
+            .with_context(|| format!("KUBERNETES_SERVICE_PORT `{port}` is not a valid port"))?;
+        Ok(ClusterAccess::InCluster(InCluster {
+            host,
+            port,
+            directory: InCluster::DIRECTORY.into(),
+        }))
     }
 }
 
 /// Reads the fault that tests inject through `HAPTIC_FAULT`.
 #[cfg(debug_assertions)]
 fn fault() -> anyhow::Result<Option<haptic_controller::cluster::HandOverFault>> {
-    let Some(fault) = env::var_os("HAPTIC_FAULT") else { return Ok(None) };
+    let Some(fault) = env::var_os("HAPTIC_FAULT") else {
+        return Ok(None);
+    };
     let fault = fault.to_string_lossy().parse().context("reading HAPTIC_FAULT")?;
     tracing::warn!("HAPTIC_FAULT is set: a hand-over will fail on purpose");
     Ok(Some(fault))
@@ -206,7 +227,11 @@ fn fault() -> anyhow::Result<Option<haptic_controller::cluster::HandOverFault>> 
 /// the Lease.
 fn identity() -> anyhow::Result<String> {
     let from_pod = env::var("POD_NAME").ok().filter(|name| !name.is_empty());
-    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok().map(|name| name.trim().to_owned());
+    let host = || {
+        std::fs::read_to_string("/proc/sys/kernel/hostname")
+            .ok()
+            .map(|name| name.trim().to_owned())
+    };
     from_pod
         .or_else(host)
         .context("cannot determine the leader election identity; set POD_NAME from the pod's metadata.name")
@@ -215,9 +240,14 @@ fn identity() -> anyhow::Result<String> {
 /// Finds the HAProxy binaries that validate renders: one per minor version, oldest first.
 fn check_binaries(given: &[PathBuf]) -> anyhow::Result<Vec<HaproxyBinary>> {
     let mut binaries: Vec<HaproxyBinary> = if given.is_empty() {
-        offline::haproxy_directory().map(|directory| HaproxyBinary::all_in(&directory)).unwrap_or_default()
+        offline::haproxy_directory()
+            .map(|directory| HaproxyBinary::all_in(&directory))
+            .unwrap_or_default()
     } else {
-        given.iter().map(|path| HaproxyBinary::probe(path)).collect::<Result<_, _>>()?
+        given
+            .iter()
+            .map(|path| HaproxyBinary::probe(path))
+            .collect::<Result<_, _>>()?
     };
     if binaries.is_empty() {
         // Fall back to PATH. If that fails too, the error explains how to provide a binary.
@@ -225,7 +255,12 @@ fn check_binaries(given: &[PathBuf]) -> anyhow::Result<Vec<HaproxyBinary>> {
     }
     binaries.sort_by_key(|binary| binary.minor);
     if let Some([a, b]) = binaries.array_windows().find(|[a, b]| a.minor == b.minor) {
-        bail!("{} and {} are both HAProxy {}; specify only one of them", a.path.display(), b.path.display(), a.minor);
+        bail!(
+            "{} and {} are both HAProxy {}; specify only one of them",
+            a.path.display(),
+            b.path.display(),
+            a.minor
+        );
     }
     Ok(binaries)
 }

@@ -8,10 +8,20 @@ use haptic_certificates::Lifetimes;
 #[derive(Args, Debug)]
 pub(super) struct LifetimeArgs {
     /// Lifetime of a certificate; it is renewed after two thirds of this time
-    #[arg(long, requires = "issue_certificates", value_name = "DURATION", default_value = "2160h")]
+    #[arg(
+        long,
+        requires = "issue_certificates",
+        value_name = "DURATION",
+        default_value = "2160h"
+    )]
     certificate_lifetime: Duration,
     /// Lifetime of the CA, at least three times the certificate lifetime; it is renewed after two thirds of this time
-    #[arg(long, requires = "issue_certificates", value_name = "DURATION", default_value = "87600h")]
+    #[arg(
+        long,
+        requires = "issue_certificates",
+        value_name = "DURATION",
+        default_value = "87600h"
+    )]
     authority_lifetime: Duration,
 }
 

@@ -11,7 +11,9 @@ pub(super) fn traces(
     identity: &str,
     registry: &mut Registry,
 ) -> anyhow::Result<(Traces, Option<Exporter>)> {
-    let Some(endpoint) = endpoint else { return Ok((Traces::disabled(registry), None)) };
+    let Some(endpoint) = endpoint else {
+        return Ok((Traces::disabled(registry), None));
+    };
     let endpoint = Endpoint::json(endpoint, "--otlp-endpoint")?;
     let (traces, exporter) = Traces::with_endpoint(endpoint, identity, &WallClock::system(), registry)?;
     Ok((traces, Some(exporter)))

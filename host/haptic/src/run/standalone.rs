@@ -71,14 +71,24 @@ impl StandaloneArgs {
             return Ok(());
         }
         // Without the reason, the exit code is 1, as for every other problem with the manifests of `run`.
-        Err(findings.into_iter().map(|finding| Finding { reason: None, ..finding }).collect::<Vec<_>>().into())
+        Err(findings
+            .into_iter()
+            .map(|finding| Finding {
+                reason: None,
+                ..finding
+            })
+            .collect::<Vec<_>>()
+            .into())
     }
 
     fn paths(&self) -> Vec<PathBuf> {
         [&self.paths[..], &self.standalone].concat()
     }
 
-    #[expect(clippy::too_many_arguments, reason = "it has one caller, and the arguments are unrelated")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "it has one caller, and the arguments are unrelated"
+    )]
     pub(super) async fn run(
         self,
         haproxy: Vec<PathBuf>,
@@ -105,7 +115,12 @@ impl StandaloneArgs {
         let run = state.join("run");
         let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
-        let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
+        let mut config = AgentConfig {
+            console: Some(console),
+            metrics,
+            verify_passwords: !self.once,
+            ..config
+        };
         config.request_host = (!self.once).then(|| host_command(log.format()));
         config.request_engine = Some(builtin::request_engine());
         config.port_check = Some(ports::check_for(&run));
@@ -143,9 +158,17 @@ impl StandaloneArgs {
         while servers.join_next().await.is_some() {}
         if matches!(outcome, Ok(None)) {
             tracing::info!("shutting down: draining traffic");
-            local.agent.start_draining().await.context("marking HAProxy as draining")?;
+            local
+                .agent
+                .start_draining()
+                .await
+                .context("marking HAProxy as draining")?;
             local.agent.drain_connections(DRAIN).await.context("draining HAProxy")?;
-            local.agent.stop_haproxy(Duration::ZERO).await.context("stopping HAProxy")?;
+            local
+                .agent
+                .stop_haproxy(Duration::ZERO)
+                .await
+                .context("stopping HAProxy")?;
         }
         local.stop().await?;
         spans.stop().await;
@@ -153,7 +176,10 @@ impl StandaloneArgs {
             // Queued access logs come first. They have one line each, and so has the result.
             logging::flush();
             output::print(&if log.output.is_json() {
-                format!("{}\n", json!({ "pods": report.pods, "findings": report.render.output.findings }))
+                format!(
+                    "{}\n",
+                    json!({ "pods": report.pods, "findings": report.render.output.findings })
+                )
             } else {
                 haptic_util::join(&report.pods, "\n") + "\n"
             });
@@ -208,7 +234,10 @@ fn check_failed(error: StandaloneError) -> NegativeResult {
 impl LocalAgent {
     async fn start(config: AgentConfig, socket: PathBuf) -> anyhow::Result<Self> {
         #[cfg(debug_assertions)]
-        let config = AgentConfig { fault_hook: fault_hook()?, ..config };
+        let config = AgentConfig {
+            fault_hook: fault_hook()?,
+            ..config
+        };
         create_private_dir(&config.run_dir)?;
         let (agent, task) = Agent::open(config).await.context("starting the local agent")?;
         let shutdown = CancellationToken::new();
@@ -217,7 +246,10 @@ impl LocalAgent {
         let server = agent.clone();
         let stopped = shutdown.clone();
         tasks.spawn(async move {
-            server.serve_unix(&socket, stopped).await.with_context(|| format!("serving {}", socket.display()))
+            server
+                .serve_unix(&socket, stopped)
+                .await
+                .with_context(|| format!("serving {}", socket.display()))
         });
         Ok(Self { agent, tasks, shutdown })
     }
@@ -247,7 +279,9 @@ async fn work(task: AgentTask, shutdown: CancellationToken) -> anyhow::Result<()
 /// Reads the fault that recovery tests inject through `HAPTIC_FAULT`. It kills a process at a named step of an apply.
 #[cfg(debug_assertions)]
 fn fault_hook() -> anyhow::Result<Option<Arc<dyn haptic_agent::FaultHook>>> {
-    let Some(fault) = std::env::var_os("HAPTIC_FAULT") else { return Ok(None) };
+    let Some(fault) = std::env::var_os("HAPTIC_FAULT") else {
+        return Ok(None);
+    };
     let fault: haptic_agent::ScriptedFault = fault.to_string_lossy().parse().context("reading HAPTIC_FAULT")?;
     tracing::warn!("HAPTIC_FAULT is set: a process will be killed on purpose");
     Ok(Some(Arc::new(fault)))

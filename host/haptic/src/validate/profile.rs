@@ -42,12 +42,26 @@ impl ProfileOptions {
             Err(findings) => return offline::print_findings(&findings),
         };
         if tests.is_empty() {
-            let pipeline = Pipeline { renderer: Arc::clone(&renderer), ..prepared.pipeline() };
+            let pipeline = Pipeline {
+                renderer: Arc::clone(&renderer),
+                ..prepared.pipeline()
+            };
             let snapshot = prepared.store.snapshot();
-            let _ = pipeline.execute(&snapshot, run.haproxy, Exclusions::default(), &mut Memo::default(), run.now);
+            let _ = pipeline.execute(
+                &snapshot,
+                run.haproxy,
+                Exclusions::default(),
+                &mut Memo::default(),
+                run.now,
+            );
             self.report("the manifests", &tracer.take());
         }
-        let run = TestRun { candidate: &candidate, renderer, plugins: run.plugins.clone(), ..*run };
+        let run = TestRun {
+            candidate: &candidate,
+            renderer,
+            plugins: run.plugins.clone(),
+            ..*run
+        };
         for test in tests {
             run.render_fixtures(test);
             self.report(&format!("test {test}"), &tracer.take());
@@ -70,9 +84,17 @@ fn tree(spans: &[Span]) -> String {
     let mut parents: Vec<&Span> = Vec::new();
     for span in spans {
         parents.truncate(span.depth);
-        let _ = write!(text, "{:9.3} ms  {}{}", milliseconds(span.total), "  ".repeat(span.depth), span.template);
-        if let Some(object) =
-            span.object.as_ref().filter(|_| parents.last().is_none_or(|parent| parent.object.is_none()))
+        let _ = write!(
+            text,
+            "{:9.3} ms  {}{}",
+            milliseconds(span.total),
+            "  ".repeat(span.depth),
+            span.template
+        );
+        if let Some(object) = span
+            .object
+            .as_ref()
+            .filter(|_| parents.last().is_none_or(|parent| parent.object.is_none()))
         {
             let _ = write!(text, " for {object}");
         }
@@ -95,7 +117,12 @@ fn table(spans: &[Span]) -> String {
     rows.sort_by_key(|(_, totals)| Reverse(totals.own));
     let mut text = String::from("   own ms  total ms     runs  template\n");
     for (template, Totals { runs, own, total }) in rows {
-        let _ = writeln!(text, "{:9.3} {:9.3} {runs:8}  {template}", milliseconds(own), milliseconds(total));
+        let _ = writeln!(
+            text,
+            "{:9.3} {:9.3} {runs:8}  {template}",
+            milliseconds(own),
+            milliseconds(total)
+        );
     }
     text
 }

@@ -52,17 +52,33 @@ impl<'a> Report<'a> {
         closed_routes: Option<usize>,
         limit: Severity,
     ) -> Self {
-        let errors = findings.iter().filter(|finding| finding.severity == Severity::Error).count();
+        let errors = findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error)
+            .count();
         let unapplied = findings
             .iter()
             .filter(|finding| NOT_APPLIED.contains(&finding.reason()))
             .filter_map(|finding| finding.object.as_ref());
-        let unapplied_policies =
-            unapplied.filter(|reference| &*reference.kind == "RoutePolicy").collect::<BTreeSet<_>>().len();
+        let unapplied_policies = unapplied
+            .filter(|reference| &*reference.kind == "RoutePolicy")
+            .collect::<BTreeSet<_>>()
+            .len();
         let warnings = findings.len() - errors;
-        let report =
-            Self { valid: false, results, errors, warnings, closed_routes, unapplied_policies, findings, limit };
-        Self { valid: results.failed_tests == 0 && !findings.iter().any(|finding| report.fails(finding)), ..report }
+        let report = Self {
+            valid: false,
+            results,
+            errors,
+            warnings,
+            closed_routes,
+            unapplied_policies,
+            findings,
+            limit,
+        };
+        Self {
+            valid: results.failed_tests == 0 && !findings.iter().any(|finding| report.fails(finding)),
+            ..report
+        }
     }
 
     fn fails(&self, finding: &Finding) -> bool {
@@ -74,7 +90,13 @@ impl<'a> Report<'a> {
         let results = self.results;
         let mut text = String::new();
         for test in &results.tests {
-            let _ = writeln!(text, "{} {} ({} ms)", mark(test.passed), test.test_name, test.duration.as_millis());
+            let _ = writeln!(
+                text,
+                "{} {} ({} ms)",
+                mark(test.passed),
+                test.test_name,
+                test.duration.as_millis()
+            );
             if let Some(note) = skip_note(test) {
                 let _ = writeln!(text, "    {note}");
             }
@@ -95,7 +117,11 @@ impl<'a> Report<'a> {
             );
         }
         if let Some(closed) = self.closed_routes {
-            let _ = writeln!(text, "{closed} closed routes, {} policies that miss a target", self.unapplied_policies);
+            let _ = writeln!(
+                text,
+                "{closed} closed routes, {} policies that miss a target",
+                self.unapplied_policies
+            );
         }
         let _ = writeln!(
             text,
@@ -120,7 +146,10 @@ impl<'a> Report<'a> {
             };
             subjects.entry(subject).or_default().push(finding);
         }
-        let failed = subjects.values().filter(|findings| findings.iter().any(|finding| self.fails(finding))).count();
+        let failed = subjects
+            .values()
+            .filter(|findings| findings.iter().any(|finding| self.fails(finding)))
+            .count();
         let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
         let _ = writeln!(
             xml,
@@ -136,14 +165,25 @@ impl<'a> Report<'a> {
             let _ = match (test.passed, skip_note(test)) {
                 (true, None) => writeln!(xml, "/>"),
                 (true, Some(note)) => writeln!(xml, "><skipped message=\"{}\"/></testcase>", escaped(&note)),
-                (false, _) => writeln!(xml, "><failure>{}</failure></testcase>", escaped(&problems(test).join("\n"))),
+                (false, _) => writeln!(
+                    xml,
+                    "><failure>{}</failure></testcase>",
+                    escaped(&problems(test).join("\n"))
+                ),
             };
         }
         for (subject, findings) in &subjects {
-            let _ = write!(xml, "  <testcase classname=\"manifests\" name=\"{}\">", escaped(subject));
+            let _ = write!(
+                xml,
+                "  <testcase classname=\"manifests\" name=\"{}\">",
+                escaped(subject)
+            );
             for (fails, element) in [(true, "failure"), (false, "system-out")] {
-                let lines: Vec<String> =
-                    findings.iter().filter(|finding| self.fails(finding) == fails).map(ToString::to_string).collect();
+                let lines: Vec<String> = findings
+                    .iter()
+                    .filter(|finding| self.fails(finding) == fails)
+                    .map(ToString::to_string)
+                    .collect();
                 if !lines.is_empty() {
                     let _ = write!(xml, "<{element}>{}</{element}>", escaped(&lines.join("\n")));
                 }
@@ -167,17 +207,30 @@ pub(super) fn rendered(results: &TestResults) -> String {
 }
 
 fn problems(test: &TestResult) -> Vec<String> {
-    let mut problems: Vec<String> = test.render_error.iter().map(|error| format!("render: {error}")).collect();
+    let mut problems: Vec<String> = test
+        .render_error
+        .iter()
+        .map(|error| format!("render: {error}"))
+        .collect();
     for assertion in test.assertions.iter().filter(|assertion| !assertion.passed) {
-        let description = assertion.description.clone().unwrap_or_else(|| format!("{:?}", assertion.kind));
-        problems.push(format!("{description}: {}", assertion.error.as_deref().unwrap_or("failed")));
+        let description = assertion
+            .description
+            .clone()
+            .unwrap_or_else(|| format!("{:?}", assertion.kind));
+        problems.push(format!(
+            "{description}: {}",
+            assertion.error.as_deref().unwrap_or("failed")
+        ));
     }
     problems
 }
 
 fn skip_note(test: &TestResult) -> Option<String> {
     let reason = test.skip_reasons().next()?;
-    Some(format!("skipped {} request assertions: {reason}", test.skip_reasons().count()))
+    Some(format!(
+        "skipped {} request assertions: {reason}",
+        test.skip_reasons().count()
+    ))
 }
 
 fn mark(passed: bool) -> &'static str {

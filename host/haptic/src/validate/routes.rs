@@ -6,13 +6,19 @@ use haptic_explain::{RouteList, RouteState};
 use haptic_model::{CONFIG_PATH, Finding, FindingCode, Rendered};
 
 pub(super) fn count_closed(list: &RouteList) -> usize {
-    list.search("").iter().filter(|route| route.state == RouteState::Closed).count()
+    list.search("")
+        .iter()
+        .filter(|route| route.state == RouteState::Closed)
+        .count()
 }
 
 /// Reports the routes whose backend the configuration lacks. HAProxy finds a backend by its name only for a request.
 pub(super) fn without_backend(list: &RouteList, rendered: &Rendered) -> Vec<Finding> {
-    let config =
-        rendered.files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(file.content.bytes())).unwrap_or_default();
+    let config = rendered
+        .files
+        .get(CONFIG_PATH)
+        .map(|file| String::from_utf8_lossy(file.content.bytes()))
+        .unwrap_or_default();
     let name_in = |line| match str::split_whitespace(line).take(2).collect::<Vec<_>>()[..] {
         ["backend" | "listen", name] => Some(name),
         _ => None,
@@ -26,14 +32,18 @@ pub(super) fn without_backend(list: &RouteList, rendered: &Rendered) -> Vec<Find
             .filter_map(|target| target.backend.as_deref())
             .filter(|backend| !declared.contains(backend))
         {
-            let message =
-                format!("the route {}{} has the backend `{name}`, which no template declares", route.host, route.path);
+            let message = format!(
+                "the route {}{} has the backend `{name}`, which no template declares",
+                route.host, route.path
+            );
             let hint = match haptic_api::nearest(name, &declared.iter().copied().collect::<Vec<_>>()) {
                 Some(meant) => format!("write `{meant}`"),
                 None => "declare it with declare_backend".to_owned(),
             };
             findings.insert(
-                Finding::warning(FindingCode::UnresolvedReference, message).hint(hint).about(route.object.clone()),
+                Finding::warning(FindingCode::UnresolvedReference, message)
+                    .hint(hint)
+                    .about(route.object.clone()),
             );
         }
     }

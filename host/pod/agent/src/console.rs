@@ -60,7 +60,9 @@ impl Console {
     pub fn flush(&self) {
         for LineQueue(shared) in [&self.stdout, &self.stderr] {
             let is_busy = |state: &mut QueueState| state.writing || !state.queued.is_empty();
-            shared.changed.wait_while_for(&mut shared.state.lock(), is_busy, FLUSH_TIMEOUT);
+            shared
+                .changed
+                .wait_while_for(&mut shared.state.lock(), is_busy, FLUSH_TIMEOUT);
         }
     }
 }
@@ -71,7 +73,9 @@ impl LineQueue {
     fn spawn(name: &str, stream: OwnedFd) -> io::Result<Self> {
         let shared = Arc::new(OutputQueue::default());
         let queue = Self(shared.clone());
-        std::thread::Builder::new().name(name.to_owned()).spawn(move || shared.write_forever(&File::from(stream)))?;
+        std::thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || shared.write_forever(&File::from(stream)))?;
         Ok(queue)
     }
 

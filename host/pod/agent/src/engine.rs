@@ -194,7 +194,9 @@ impl AgentTask {
             output: None,
             log_file: None,
             sizing,
-            passwords: config.verify_passwords.then(|| PasswordServer::new(&config.run_dir, sizing)),
+            passwords: config
+                .verify_passwords
+                .then(|| PasswordServer::new(&config.run_dir, sizing)),
             request_host: RequestHost::open(&config)?,
             request_engine: environment::install_request_engine(&config).await,
             checks: CheckSync::default(),
@@ -313,16 +315,28 @@ impl AgentTask {
     /// Handles one request. It is not an error if the caller has stopped waiting for the response.
     async fn handle_request(&mut self, request: AgentRequest) -> Result<(), AgentError> {
         match request {
-            AgentRequest::State { with_plan, verify, reply } => {
+            AgentRequest::State {
+                with_plan,
+                verify,
+                reply,
+            } => {
                 let audit = if verify { self.verify().await? } else { None };
                 self.repair_if_unknown();
-                let _ = reply.send(AgentState { audit, ..self.state(with_plan) });
+                let _ = reply.send(AgentState {
+                    audit,
+                    ..self.state(with_plan)
+                });
             }
             AgentRequest::Serving { reply } => {
                 let pending_deletes = Some(self.deletions.len());
                 let failed_checks = FailedCheck::digest(&self.failed_checks());
                 let running_plan = self.running_plan();
-                let _ = reply.send(Serving { running_plan, pending_deletes, failed_checks, ..self.serving() });
+                let _ = reply.send(Serving {
+                    running_plan,
+                    pending_deletes,
+                    failed_checks,
+                    ..self.serving()
+                });
             }
             AgentRequest::Apply { body, reply } => {
                 let summary = apply::ApplySummary::from_body(&body);
@@ -351,7 +365,11 @@ impl AgentTask {
                 // The connection's task runs on this thread, so yield to let it send the response first.
                 tokio::task::yield_now().await;
             }
-            AgentRequest::PutPlan { plan_id, document, reply } => {
+            AgentRequest::PutPlan {
+                plan_id,
+                document,
+                reply,
+            } => {
                 let _ = reply.send(self.put_plan(plan_id, &document));
             }
             AgentRequest::MarkDraining { reply } => {
@@ -385,7 +403,9 @@ impl AgentTask {
     /// Returns the plan that the worker is known to run. Without it, the controller has no baseline and requests a
     /// reload.
     fn running_plan(&self) -> Option<PlanId> {
-        self.record.running.filter(|_| self.inventory.is_some() && !self.health.is_unresponsive())
+        self.record
+            .running
+            .filter(|_| self.inventory.is_some() && !self.health.is_unresponsive())
     }
 
     fn state(&self, with_plan: bool) -> AgentState {
@@ -394,7 +414,11 @@ impl AgentTask {
             minor: self.config.haproxy.minor,
             worker: identity(running.worker),
         });
-        let plan = self.record.applied.filter(|_| with_plan).and_then(|applied| self.stored_plan(applied.plan));
+        let plan = self
+            .record
+            .applied
+            .filter(|_| with_plan)
+            .and_then(|applied| self.stored_plan(applied.plan));
         let request_engine = self.request_engine.as_ref().map(|probed| match probed {
             Ok(_) => RequestEngine::LOADED,
             Err(reason) => RequestEngine::Error(reason.clone()),
@@ -434,7 +458,10 @@ impl AgentTask {
             return Ok(PlanStored::Superseded(applied));
         }
         let path = self.plan_path(plan);
-        AtomicFile::new(&path).single_writer().write(document).map_err(file_error("write", &path))?;
+        AtomicFile::new(&path)
+            .single_writer()
+            .write(document)
+            .map_err(file_error("write", &path))?;
         self.drop_old_plans()?;
         Ok(PlanStored::Stored)
     }
@@ -465,7 +492,9 @@ impl AgentTask {
     fn at(&self, step: ApplyStep) -> Result<(), AgentError> {
         use crate::{Fault, FaultTarget};
 
-        let Some(hook) = &self.config.fault_hook else { return Ok(()) };
+        let Some(hook) = &self.config.fault_hook else {
+            return Ok(());
+        };
         match hook.at(step, FaultTarget { running: self.running }) {
             Fault::Continue => Ok(()),
             Fault::Crash => Err(AgentError::Crashed),
@@ -473,7 +502,11 @@ impl AgentTask {
     }
 
     #[cfg(not(debug_assertions))]
-    #[expect(clippy::unused_self, clippy::unnecessary_wraps, reason = "the signature of the debug build")]
+    #[expect(
+        clippy::unused_self,
+        clippy::unnecessary_wraps,
+        reason = "the signature of the debug build"
+    )]
     fn at(&self, _: ApplyStep) -> Result<(), AgentError> {
         Ok(())
     }
@@ -488,8 +521,11 @@ impl AgentTask {
     fn publish_state(&self) {
         let serving = self.serving();
         let epoch = self.record.token.leader_epoch;
-        self.config.metrics.set_state(serving.worker.is_some(), serving.reload_pending, epoch);
-        self.serving_tx.send_if_modified(|serving_tx| std::mem::replace(serving_tx, serving) != serving);
+        self.config
+            .metrics
+            .set_state(serving.worker.is_some(), serving.reload_pending, epoch);
+        self.serving_tx
+            .send_if_modified(|serving_tx| std::mem::replace(serving_tx, serving) != serving);
     }
 
     /// Restarts HAProxy after the master has exited.
@@ -517,7 +553,10 @@ impl std::fmt::Debug for AgentTask {
 }
 
 pub(crate) fn identity(process: ProcessIdentity) -> WorkerIdentity {
-    WorkerIdentity { pid: process.pid, start_ticks: process.start_ticks }
+    WorkerIdentity {
+        pid: process.pid,
+        start_ticks: process.start_ticks,
+    }
 }
 
 async fn at(instant: Option<Instant>) {

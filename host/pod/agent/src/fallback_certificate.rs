@@ -16,7 +16,9 @@ pub(crate) fn ensure(run_dir: &Path) -> Result<PathBuf, AgentError> {
     let path = std::path::absolute(run_dir.join("fallback.pem")).map_err(file_error("resolve", run_dir))?;
     let pem = std::fs::read(&path).unwrap_or_default();
     if CertificateDer::from_pem_slice(&pem).is_err() || PrivateKeyDer::from_pem_slice(&pem).is_err() {
-        let pem = generate().map_err(io::Error::other).map_err(file_error("generate", &path))?;
+        let pem = generate()
+            .map_err(io::Error::other)
+            .map_err(file_error("generate", &path))?;
         AtomicFile::new(&path)
             .single_writer()
             .owner_only()
@@ -30,6 +32,8 @@ fn generate() -> Result<String, rcgen::Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, "haptic fallback certificate");
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "haptic fallback certificate");
     Ok(params.self_signed(&key)?.pem() + &key.serialize_pem())
 }

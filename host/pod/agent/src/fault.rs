@@ -96,7 +96,11 @@ impl fmt::Display for ApplyStep {
 
 impl ScriptedFault {
     pub fn new(step: ApplyStep, action: FaultAction) -> Self {
-        Self { step, action, fired: AtomicBool::new(false) }
+        Self {
+            step,
+            action,
+            fired: AtomicBool::new(false),
+        }
     }
 
     pub fn has_fired(&self) -> bool {
@@ -110,7 +114,10 @@ impl FromStr for ScriptedFault {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let invalid = || InvalidFault(text.to_owned());
         let (step, action) = text.split_once(':').ok_or_else(invalid)?;
-        let step = ApplyStep::ALL.into_iter().find(|known| known.name() == step).ok_or_else(invalid)?;
+        let step = ApplyStep::ALL
+            .into_iter()
+            .find(|known| known.name() == step)
+            .ok_or_else(invalid)?;
         let action = match action {
             "kill-self" => FaultAction::KillSelf,
             "kill-worker" => FaultAction::KillWorker,

@@ -93,7 +93,9 @@ impl History {
     }
 
     fn position(&self, plan: PlanId) -> Option<usize> {
-        self.steps.iter().rposition(|step| step.undo.base.is_some_and(|set| set.plan == plan))
+        self.steps
+            .iter()
+            .rposition(|step| step.undo.base.is_some_and(|set| set.plan == plan))
     }
 
     fn bytes(&self) -> u64 {
@@ -110,13 +112,20 @@ mod tests {
 
     fn set(number: u64) -> KnownSet {
         let tree = Digest::compute(&number.to_be_bytes());
-        KnownSet { plan: PlanId(tree), tree }
+        KnownSet {
+            plan: PlanId(tree),
+            tree,
+        }
     }
 
     /// Builds the journal of an apply that replaced set `number` and saved the old `file` as backup `number`.
     fn undo(number: u64, file: &str) -> Journal {
         let path = FilePath::new(file).expect("valid path");
-        Journal { base: Some(set(number)), entries: [(path, PreviousFile::Kept(number))].into(), ..Journal::default() }
+        Journal {
+            base: Some(set(number)),
+            entries: [(path, PreviousFile::Kept(number))].into(),
+            ..Journal::default()
+        }
     }
 
     #[test]
@@ -127,8 +136,15 @@ mod tests {
             assert!(history.push(undo(number, file), 1, &mut to_lkg).is_empty());
         }
         assert_eq!(history.promote(set(2).plan, &mut to_lkg), Some(vec![0, 1]));
-        assert_eq!((to_lkg.base, to_lkg.backups().collect::<Vec<_>>()), (Some(set(2)), vec![2, 3]));
-        assert_eq!(history.promote(set(1).plan, &mut to_lkg), None, "promotion never goes backwards");
+        assert_eq!(
+            (to_lkg.base, to_lkg.backups().collect::<Vec<_>>()),
+            (Some(set(2)), vec![2, 3])
+        );
+        assert_eq!(
+            history.promote(set(1).plan, &mut to_lkg),
+            None,
+            "promotion never goes backwards"
+        );
         assert_eq!(history.promote(set(4).plan, &mut to_lkg), Some(vec![2, 3]));
     }
 
@@ -136,8 +152,9 @@ mod tests {
     fn a_full_history_keeps_the_backups_of_the_last_known_good_set() {
         let mut history = History::default();
         let mut to_lkg = Journal::default();
-        let released: Vec<_> =
-            (0..5).flat_map(|number| history.push(undo(number, "a"), MAX_BYTES / 2, &mut to_lkg)).collect();
+        let released: Vec<_> = (0..5)
+            .flat_map(|number| history.push(undo(number, "a"), MAX_BYTES / 2, &mut to_lkg))
+            .collect();
         assert_eq!((released, to_lkg.backups().collect::<Vec<_>>()), (vec![1, 2], vec![0]));
         assert_eq!(history.promote(set(3).plan, &mut to_lkg), Some(vec![0]));
     }

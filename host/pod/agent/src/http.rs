@@ -47,10 +47,22 @@ impl Agent {
             .route("/v1/serving", get(serving))
             .route("/v1/apply", post(apply).layer(DefaultBodyLimit::max(MAX_BODY_BYTES)))
             .route("/v1/plan", put(put_plan).layer(DefaultBodyLimit::max(MAX_PLAN_BYTES)))
-            .route("/v1/modules/{digest}", put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)))
-            .route("/v1/modules/{digest}/image", put(put_image).layer(DefaultBodyLimit::max(MAX_IMAGE_BYTES)))
-            .route("/v1/keys", post(exchange_keys).layer(DefaultBodyLimit::max(MAX_KEY_EXCHANGE_BYTES)))
-            .route("/v1/checks", get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }))
+            .route(
+                "/v1/modules/{digest}",
+                put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)),
+            )
+            .route(
+                "/v1/modules/{digest}/image",
+                put(put_image).layer(DefaultBodyLimit::max(MAX_IMAGE_BYTES)),
+            )
+            .route(
+                "/v1/keys",
+                post(exchange_keys).layer(DefaultBodyLimit::max(MAX_KEY_EXCHANGE_BYTES)),
+            )
+            .route(
+                "/v1/checks",
+                get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }),
+            )
             .route("/v1/backends", post(backends))
             .route("/healthz", get(healthz))
             .route("/readyz", get(readyz))
@@ -107,13 +119,19 @@ async fn put_plan(
     CompleteBody(document): CompleteBody,
 ) -> Response {
     if serde_json::from_slice::<serde::de::IgnoredAny>(&document).is_err() {
-        return failure(StatusCode::BAD_REQUEST, "the plan document is not valid JSON".to_owned());
+        return failure(
+            StatusCode::BAD_REQUEST,
+            "the plan document is not valid JSON".to_owned(),
+        );
     }
     match agent.put_plan(query.plan_id, document).await {
         Ok(PlanStored::Stored) => StatusCode::NO_CONTENT.into_response(),
         Ok(PlanStored::Superseded(applied)) => {
             let applied = applied.map_or_else(|| "an unknown plan".to_owned(), |plan| format!("plan {plan}"));
-            failure(StatusCode::CONFLICT, format!("{applied} has been applied in the meantime; fetch the state again"))
+            failure(
+                StatusCode::CONFLICT,
+                format!("{applied} has been applied in the meantime; fetch the state again"),
+            )
         }
         Err(error) => unavailable(&error),
     }
@@ -145,13 +163,18 @@ async fn put_image(
 async fn exchange_keys(State(agent): State<Agent>, CompleteBody(body): CompleteBody) -> Response {
     match serde_json::from_slice(&body) {
         Ok(request) => Json(agent.keys.exchange(request)).into_response(),
-        Err(error) => failure(StatusCode::BAD_REQUEST, format!("the body is not a valid exchange of keys: {error}")),
+        Err(error) => failure(
+            StatusCode::BAD_REQUEST,
+            format!("the body is not a valid exchange of keys: {error}"),
+        ),
     }
 }
 
 /// Bypasses the engine's queue, so that it neither waits for an apply nor delays one.
 async fn backends(State(agent): State<Agent>, CompleteBody(body): CompleteBody) -> Response {
-    let names = serde_json::from_slice::<Vec<String>>(&body).ok().filter(|names| names.len() <= MAX_TRAFFIC_BACKENDS);
+    let names = serde_json::from_slice::<Vec<String>>(&body)
+        .ok()
+        .filter(|names| names.len() <= MAX_TRAFFIC_BACKENDS);
     let Some(names) = names else {
         let error = format!("the body must be a JSON list of at most {MAX_TRAFFIC_BACKENDS} backend names");
         return failure(StatusCode::BAD_REQUEST, error);

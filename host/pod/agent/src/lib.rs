@@ -190,13 +190,33 @@ pub enum PlanStored {
 
 #[derive(Debug)]
 enum AgentRequest {
-    State { with_plan: bool, verify: bool, reply: oneshot::Sender<AgentState> },
-    Serving { reply: oneshot::Sender<Serving> },
-    Apply { body: Box<ApplyBody>, reply: oneshot::Sender<Result<ApplyResult, ApplyRejection>> },
-    PutPlan { plan_id: PlanId, document: bytes::Bytes, reply: oneshot::Sender<Result<PlanStored, AgentError>> },
-    MarkDraining { reply: oneshot::Sender<()> },
-    StopListening { reply: oneshot::Sender<Option<engine::Drain>> },
-    StopHaproxy { drain: Duration, reply: oneshot::Sender<Result<(), StartError>> },
+    State {
+        with_plan: bool,
+        verify: bool,
+        reply: oneshot::Sender<AgentState>,
+    },
+    Serving {
+        reply: oneshot::Sender<Serving>,
+    },
+    Apply {
+        body: Box<ApplyBody>,
+        reply: oneshot::Sender<Result<ApplyResult, ApplyRejection>>,
+    },
+    PutPlan {
+        plan_id: PlanId,
+        document: bytes::Bytes,
+        reply: oneshot::Sender<Result<PlanStored, AgentError>>,
+    },
+    MarkDraining {
+        reply: oneshot::Sender<()>,
+    },
+    StopListening {
+        reply: oneshot::Sender<Option<engine::Drain>>,
+    },
+    StopHaproxy {
+        drain: Duration,
+        reply: oneshot::Sender<Result<(), StartError>>,
+    },
 }
 
 // === impl AgentConfig ===
@@ -278,7 +298,12 @@ impl Agent {
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
-        self.call(|reply| AgentRequest::State { with_plan, verify, reply }).await
+        self.call(|reply| AgentRequest::State {
+            with_plan,
+            verify,
+            reply,
+        })
+        .await
     }
 
     /// Returns a short summary of the applied and running plans.
@@ -296,19 +321,28 @@ impl Agent {
 
     /// Stores the document of the applied plan, so that a restarted controller can use it as its baseline.
     pub async fn put_plan(&self, plan_id: PlanId, document: bytes::Bytes) -> Result<PlanStored, AgentError> {
-        self.call(|reply| AgentRequest::PutPlan { plan_id, document, reply }).await?
+        self.call(|reply| AgentRequest::PutPlan {
+            plan_id,
+            document,
+            reply,
+        })
+        .await?
     }
 
     /// Stores the controller's machine code for a module.
     pub async fn put_module_image(&self, digest: Digest, image: bytes::Bytes) -> Result<(), AgentError> {
         let store = self.modules.clone();
-        tokio::task::spawn_blocking(move || store.put_image(digest, &image)).await.map_err(|_| AgentError::Stopped)?
+        tokio::task::spawn_blocking(move || store.put_image(digest, &image))
+            .await
+            .map_err(|_| AgentError::Stopped)?
     }
 
     /// Verifies and stores a Wasm module for the checks of a later apply.
     pub async fn put_module(&self, digest: Digest, module: bytes::Bytes) -> Result<(), AgentError> {
         let store = self.modules.clone();
-        tokio::task::spawn_blocking(move || store.put(digest, &module)).await.map_err(|_| AgentError::Stopped)?
+        tokio::task::spawn_blocking(move || store.put(digest, &module))
+            .await
+            .map_err(|_| AgentError::Stopped)?
     }
 
     /// Returns the decisions of the checks, as of the request host's last probe.
@@ -346,8 +380,14 @@ impl Agent {
         /// How long the out-of-date mark lasts unless the leading controller renews it. It must expire, because without
         /// a leader this pod may be the only one that works.
         const MARK_LIFETIME: Duration = Duration::from_mins(1);
-        let Some(path) = &self.out_of_date_file else { return false };
-        let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());
+        let Some(path) = &self.out_of_date_file else {
+            return false;
+        };
+        let age = path
+            .metadata()
+            .and_then(|file| file.modified())
+            .ok()
+            .and_then(|time| time.elapsed().ok());
         let mark = std::fs::read_to_string(path).unwrap_or_default();
         !mark.is_empty() && age.is_none_or(|age| age < MARK_LIFETIME)
     }
@@ -364,7 +404,10 @@ impl Agent {
 
     async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> AgentRequest) -> Result<T, AgentError> {
         let (reply, response) = oneshot::channel();
-        self.requests.send(request(reply)).await.map_err(|_| AgentError::Stopped)?;
+        self.requests
+            .send(request(reply))
+            .await
+            .map_err(|_| AgentError::Stopped)?;
         response.await.map_err(|_| AgentError::Stopped)
     }
 }

@@ -82,8 +82,12 @@ impl Listing {
 
     fn is_directory(&self, path: &str) -> bool {
         let prefix = format!("{path}/");
-        let mut following = self.sizes.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-        following.next().is_some_and(|(file, _)| file.as_str().starts_with(&prefix))
+        let mut following = self
+            .sizes
+            .range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+        following
+            .next()
+            .is_some_and(|(file, _)| file.as_str().starts_with(&prefix))
     }
 }
 
@@ -109,19 +113,36 @@ mod tests {
             patch: None,
             further_ranges: Vec::new(),
         });
-        let delta = FileDelta { changed: changed.collect(), removed: removed.iter().copied().map(path).collect() };
-        Listing { set: None, sizes, bytes: 30 }.check(&delta)
+        let delta = FileDelta {
+            changed: changed.collect(),
+            removed: removed.iter().copied().map(path).collect(),
+        };
+        Listing {
+            set: None,
+            sizes,
+            bytes: 30,
+        }
+        .check(&delta)
     }
 
     #[test]
     fn delta_is_checked_against_the_limits_of_the_whole_set() {
         let room = MAX_SET_BYTES as u64 - 20;
         assert_eq!(check(&[("note", room)], &[]), Ok(()));
-        assert!(matches!(check(&[("note", room + 1)], &[]), Err(LimitError::TooLarge { .. })));
+        assert!(matches!(
+            check(&[("note", room + 1)], &[]),
+            Err(LimitError::TooLarge { .. })
+        ));
         assert_eq!(check(&[], &[CONFIG_PATH]), Err(LimitError::NoConfig));
-        assert_eq!(check(&[("note", 1)], &["note"]), Err(LimitError::Duplicate(path("note"))));
+        assert_eq!(
+            check(&[("note", 1)], &["note"]),
+            Err(LimitError::Duplicate(path("note")))
+        );
         for changed in [&[("maps", 1)][..], &[("note/a", 1)], &[("new", 1), ("new/a", 1)]] {
-            assert!(matches!(check(changed, &[]), Err(LimitError::FileIsDirectory { .. })), "{changed:?}");
+            assert!(
+                matches!(check(changed, &[]), Err(LimitError::FileIsDirectory { .. })),
+                "{changed:?}"
+            );
         }
         assert_eq!(check(&[("note/a", 1)], &["note"]), Ok(()));
 

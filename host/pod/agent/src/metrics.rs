@@ -24,9 +24,20 @@ use crate::{
 pub(crate) use traffic::RouteTable;
 
 /// Histogram buckets in seconds, from a file rename to a slow reload.
-const DURATION_BUCKETS: [f64; 13] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0];
-const BODY_BYTES_BUCKETS: [f64; 9] =
-    [1_024.0, 8_192.0, 65_536.0, 262_144.0, 1_048_576.0, 4_194_304.0, 16_777_216.0, 33_554_432.0, 67_108_864.0];
+const DURATION_BUCKETS: [f64; 13] = [
+    0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0,
+];
+const BODY_BYTES_BUCKETS: [f64; 9] = [
+    1_024.0,
+    8_192.0,
+    65_536.0,
+    262_144.0,
+    1_048_576.0,
+    4_194_304.0,
+    16_777_216.0,
+    33_554_432.0,
+    67_108_864.0,
+];
 const OPS_BUCKETS: [f64; 8] = [0.0, 1.0, 2.0, 8.0, 64.0, 512.0, 4_096.0, 8_000.0];
 
 /// The agent's limits, keyed by their `name` label.
@@ -180,7 +191,11 @@ impl AgentMetrics {
         families.register_haproxy(&mut registry);
         families.register_traffic(&mut registry);
         families.initialize_series();
-        Self { registry: Arc::new(RwLock::new(registry)), families, request_host: Arc::default() }
+        Self {
+            registry: Arc::new(RwLock::new(registry)),
+            families,
+            request_host: Arc::default(),
+        }
     }
 
     /// Adds the metrics about requests, log lines and old workers to another registry.
@@ -219,7 +234,12 @@ impl AgentMetrics {
 
     pub(crate) fn applied(&self, result: &ApplyResult, manifest_files: usize, manifest_bytes: u64) {
         let families = &self.families;
-        families.applies.get_or_create(&ModeLabel { mode: result.mode.to_string() }).inc();
+        families
+            .applies
+            .get_or_create(&ModeLabel {
+                mode: result.mode.to_string(),
+            })
+            .inc();
         let timing = &result.timing;
         for (step, micros) in [
             ("stage", timing.stage_us),
@@ -229,7 +249,10 @@ impl AgentMetrics {
         ] {
             // A duration of zero means that the step was skipped.
             if micros > 0 {
-                families.step_seconds.get_or_create(&StepLabel { step }).observe(lossy(micros) / 1e6);
+                families
+                    .step_seconds
+                    .get_or_create(&StepLabel { step })
+                    .observe(lossy(micros) / 1e6);
             }
         }
         if result.ok && manifest_files > 0 {
@@ -239,7 +262,10 @@ impl AgentMetrics {
     }
 
     pub(crate) fn rejected(&self, stage: Stage) {
-        self.families.rejected.get_or_create(&StageLabel { stage: stage.label() }).inc();
+        self.families
+            .rejected
+            .get_or_create(&StageLabel { stage: stage.label() })
+            .inc();
     }
 
     pub(crate) fn observe_rejection(&self, rejection: &ApplyRejection) {
@@ -259,15 +285,24 @@ impl AgentMetrics {
     }
 
     pub(crate) fn op_failed(&self, error: &RuntimeError) {
-        self.families.op_errors.get_or_create(&KindLabel { kind: kind(error) }).inc();
+        self.families
+            .op_errors
+            .get_or_create(&KindLabel { kind: kind(error) })
+            .inc();
     }
 
     pub(crate) fn reloaded(&self, result: LoadOutcome) {
-        self.families.reloads.get_or_create(&ResultLabel { result: result.label() }).inc();
+        self.families
+            .reloads
+            .get_or_create(&ResultLabel { result: result.label() })
+            .inc();
     }
 
     pub(crate) fn started(&self, result: LoadOutcome) {
-        self.families.starts.get_or_create(&ResultLabel { result: result.label() }).inc();
+        self.families
+            .starts
+            .get_or_create(&ResultLabel { result: result.label() })
+            .inc();
     }
 
     pub(crate) fn rolled_back(&self) {
@@ -275,11 +310,21 @@ impl AgentMetrics {
     }
 
     pub(crate) fn violated(&self, invariant: Invariant) {
-        self.families.violations.get_or_create(&NameLabel { name: invariant.label() }).inc();
+        self.families
+            .violations
+            .get_or_create(&NameLabel {
+                name: invariant.label(),
+            })
+            .inc();
     }
 
     pub(crate) fn deleted(&self, outcome: DeletionOutcome) {
-        self.families.deletes.get_or_create(&OutcomeLabel { outcome: outcome.label() }).inc();
+        self.families
+            .deletes
+            .get_or_create(&OutcomeLabel {
+                outcome: outcome.label(),
+            })
+            .inc();
     }
 
     pub(crate) fn set_pending_deletes(&self, count: usize) {
@@ -302,7 +347,10 @@ impl AgentMetrics {
     }
 
     pub(crate) fn dropped_lines(&self, reason: DropReason) -> Counter {
-        self.families.dropped_lines.get_or_create(&ReasonLabel { reason: reason.label() }).clone()
+        self.families
+            .dropped_lines
+            .get_or_create(&ReasonLabel { reason: reason.label() })
+            .clone()
     }
 
     pub(crate) fn set_old_workers(&self, count: usize) {
@@ -310,7 +358,10 @@ impl AgentMetrics {
     }
 
     pub(crate) fn stopped_old_worker(&self, reason: StopReason) {
-        self.families.old_workers_stopped.get_or_create(&ReasonLabel { reason: reason.label() }).inc();
+        self.families
+            .old_workers_stopped
+            .get_or_create(&ReasonLabel { reason: reason.label() })
+            .inc();
     }
 
     /// Records the metrics that the request host has reported, or that it is not running.
@@ -378,7 +429,11 @@ impl Families {
 
     fn register_applies(&self, registry: &mut Registry) {
         registry.register("haptic_agent_apply", "Applies processed, by mode", self.applies.clone());
-        registry.register("haptic_agent_apply_rejected", "Applies rejected, by stage", self.rejected.clone());
+        registry.register(
+            "haptic_agent_apply_rejected",
+            "Applies rejected, by stage",
+            self.rejected.clone(),
+        );
         registry.register(
             "haptic_agent_apply_step_seconds",
             "Duration of each step of an apply",
@@ -389,17 +444,41 @@ impl Families {
             "Size of the file content uploaded per apply",
             self.body_bytes.clone(),
         );
-        registry.register("haptic_agent_apply_ops", "Runtime operations requested per apply", self.ops.clone());
-        registry.register("haptic_agent_runtime_ops", "Runtime operations that HAProxy accepted", self.ops_run.clone());
+        registry.register(
+            "haptic_agent_apply_ops",
+            "Runtime operations requested per apply",
+            self.ops.clone(),
+        );
+        registry.register(
+            "haptic_agent_runtime_ops",
+            "Runtime operations that HAProxy accepted",
+            self.ops_run.clone(),
+        );
         registry.register(
             "haptic_agent_op_errors",
             "Failed batches of runtime operations, by kind of error",
             self.op_errors.clone(),
         );
-        registry.register("haptic_agent_queue_depth", "Requests waiting in the agent's queue", self.queue.clone());
-        registry.register("haptic_agent_files", "Number of files in the latest file set", self.files.clone());
-        registry.register("haptic_agent_file_bytes", "Total size of the latest file set", self.file_bytes.clone());
-        registry.register("haptic_agent_epoch", "Highest leader epoch accepted", self.epoch.clone());
+        registry.register(
+            "haptic_agent_queue_depth",
+            "Requests waiting in the agent's queue",
+            self.queue.clone(),
+        );
+        registry.register(
+            "haptic_agent_files",
+            "Number of files in the latest file set",
+            self.files.clone(),
+        );
+        registry.register(
+            "haptic_agent_file_bytes",
+            "Total size of the latest file set",
+            self.file_bytes.clone(),
+        );
+        registry.register(
+            "haptic_agent_epoch",
+            "Highest leader epoch accepted",
+            self.epoch.clone(),
+        );
         let limits: Family<NameLabel, IntegerGauge> = Family::default();
         for (name, limit) in LIMITS {
             limits.get_or_create(&NameLabel { name }).set(limit as u64);
@@ -408,7 +487,11 @@ impl Families {
     }
 
     fn register_haproxy(&self, registry: &mut Registry) {
-        registry.register("haptic_agent_reloads", "HAProxy reloads, by result", self.reloads.clone());
+        registry.register(
+            "haptic_agent_reloads",
+            "HAProxy reloads, by result",
+            self.reloads.clone(),
+        );
         registry.register("haptic_agent_starts", "HAProxy starts, by result", self.starts.clone());
         registry.register(
             "haptic_agent_rollbacks",
@@ -430,16 +513,40 @@ impl Families {
             "Servers and backends waiting to be deleted",
             self.pending_deletes.clone(),
         );
-        registry.register("haptic_agent_reload_pending", "Whether a reload is scheduled", self.reload_pending.clone());
-        registry.register("haptic_agent_haproxy_up", "Whether an HAProxy worker is running", self.haproxy_up.clone());
-        registry.register("haptic_agent_haproxy_connections", "Connections of the worker", self.connections.clone());
-        registry.register("haptic_agent_haproxy_max_connections", "The worker's maxconn", self.max_connections.clone());
+        registry.register(
+            "haptic_agent_reload_pending",
+            "Whether a reload is scheduled",
+            self.reload_pending.clone(),
+        );
+        registry.register(
+            "haptic_agent_haproxy_up",
+            "Whether an HAProxy worker is running",
+            self.haproxy_up.clone(),
+        );
+        registry.register(
+            "haptic_agent_haproxy_connections",
+            "Connections of the worker",
+            self.connections.clone(),
+        );
+        registry.register(
+            "haptic_agent_haproxy_max_connections",
+            "The worker's maxconn",
+            self.max_connections.clone(),
+        );
     }
 
     fn register_traffic(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.traffic.clone()));
-        self.request_spans.register(registry, "haptic_request_spans", "Spans of sampled requests, by export result");
-        registry.register("haptic_agent_log_lines_dropped", "Log lines lost, by reason", self.dropped_lines.clone());
+        self.request_spans.register(
+            registry,
+            "haptic_request_spans",
+            "Spans of sampled requests, by export result",
+        );
+        registry.register(
+            "haptic_agent_log_lines_dropped",
+            "Log lines lost, by reason",
+            self.dropped_lines.clone(),
+        );
         registry.register(
             "haptic_agent_old_workers",
             "HAProxy workers that finish their connections after a reload",
@@ -463,11 +570,22 @@ impl Families {
     }
 
     fn initialize_series(&self) {
-        for reason in [DropReason::Haproxy, DropReason::Truncated, DropReason::Stdout, DropReason::Stderr] {
-            drop(self.dropped_lines.get_or_create(&ReasonLabel { reason: reason.label() }));
+        for reason in [
+            DropReason::Haproxy,
+            DropReason::Truncated,
+            DropReason::Stdout,
+            DropReason::Stderr,
+        ] {
+            drop(
+                self.dropped_lines
+                    .get_or_create(&ReasonLabel { reason: reason.label() }),
+            );
         }
         for reason in [StopReason::Count, StopReason::Memory] {
-            drop(self.old_workers_stopped.get_or_create(&ReasonLabel { reason: reason.label() }));
+            drop(
+                self.old_workers_stopped
+                    .get_or_create(&ReasonLabel { reason: reason.label() }),
+            );
         }
         for mode in Mode::ALL {
             drop(self.applies.get_or_create(&ModeLabel { mode: mode.to_string() }));
@@ -488,11 +606,19 @@ impl Families {
             drop(self.reloads.get_or_create(&ResultLabel { result: result.label() }));
             drop(self.starts.get_or_create(&ResultLabel { result: result.label() }));
         }
-        for invariant in [Invariant::DiskIsTheRecord, Invariant::WorkerIsOurs, Invariant::WorkerStateIsKnown] {
-            drop(self.violations.get_or_create(&NameLabel { name: invariant.label() }));
+        for invariant in [
+            Invariant::DiskIsTheRecord,
+            Invariant::WorkerIsOurs,
+            Invariant::WorkerStateIsKnown,
+        ] {
+            drop(self.violations.get_or_create(&NameLabel {
+                name: invariant.label(),
+            }));
         }
         for outcome in [DeletionOutcome::Gone, DeletionOutcome::Stuck] {
-            drop(self.deletes.get_or_create(&OutcomeLabel { outcome: outcome.label() }));
+            drop(self.deletes.get_or_create(&OutcomeLabel {
+                outcome: outcome.label(),
+            }));
         }
     }
 }
@@ -500,7 +626,14 @@ impl Families {
 // === impl Stage ===
 
 impl Stage {
-    const ALL: [Self; 6] = [Self::Shape, Self::Fence, Self::Content, Self::Bind, Self::Load, Self::Agent];
+    const ALL: [Self; 6] = [
+        Self::Shape,
+        Self::Fence,
+        Self::Content,
+        Self::Bind,
+        Self::Load,
+        Self::Agent,
+    ];
 
     fn label(self) -> &'static str {
         match self {
@@ -580,8 +713,16 @@ impl StopReason {
 }
 
 /// Every value that [`kind`] returns.
-const KINDS: [&str; 8] =
-    ["socket", "timeout", "other_worker", "refused", "unframed", "unsafe_token", "file", "too_long"];
+const KINDS: [&str; 8] = [
+    "socket",
+    "timeout",
+    "other_worker",
+    "refused",
+    "unframed",
+    "unsafe_token",
+    "file",
+    "too_long",
+];
 
 fn kind(error: &RuntimeError) -> &'static str {
     match error {

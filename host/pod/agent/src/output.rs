@@ -30,9 +30,15 @@ use crate::{
 };
 
 /// Pause after each read, so that a busy HAProxy wakes the thread once for many lines.
-const BATCH_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 2_000_000 };
+const BATCH_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 2_000_000,
+};
 /// Interval between reads of a log file, which cannot be polled.
-const FILE_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
+const FILE_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 250_000_000,
+};
 
 /// The reader of one HAProxy master's output. Dropping it reads the remaining output and stops the thread.
 pub(crate) struct OutputReader {
@@ -72,12 +78,19 @@ impl OutputReader {
             messages: Messages::new(sensitive),
             log_file: log_file.and_then(LogFile::open),
         };
-        let shared = Arc::new(OutputState { pipes, parsers: Mutex::new(parsers) });
+        let shared = Arc::new(OutputState {
+            pipes,
+            parsers: Mutex::new(parsers),
+        });
         let (stopped, stop) = io::pipe()?;
         let reader = shared.clone();
-        let thread =
-            std::thread::Builder::new().name("haproxy-output".to_owned()).spawn(move || reader.run(&stopped))?;
-        Ok(Self { shared, thread: Some((thread, stop)) })
+        let thread = std::thread::Builder::new()
+            .name("haproxy-output".to_owned())
+            .spawn(move || reader.run(&stopped))?;
+        Ok(Self {
+            shared,
+            thread: Some((thread, stop)),
+        })
     }
 
     /// Returns the beginning of HAProxy's standard error since the previous call.
@@ -107,7 +120,10 @@ impl OutputState {
         let readable = |pipe| PollFd::new(pipe, PollFlags::IN);
         loop {
             // After an error, such as an interruption, the reads find nothing and the loop polls again.
-            let _ = poll(&mut [stop(), readable(&self.pipes.stdout), readable(&self.pipes.stderr)], timeout);
+            let _ = poll(
+                &mut [stop(), readable(&self.pipes.stdout), readable(&self.pipes.stderr)],
+                timeout,
+            );
             self.read();
             if poll(&mut [stop()], Some(&BATCH_INTERVAL)) == Ok(1) {
                 return;
@@ -116,13 +132,22 @@ impl OutputState {
     }
 
     fn read(&self) {
-        let Parsers { buffer, records, messages, log_file } = &mut *self.parsers.lock();
+        let Parsers {
+            buffer,
+            records,
+            messages,
+            log_file,
+        } = &mut *self.parsers.lock();
         records.feed(available(&self.pipes.stdout, buffer));
         messages.feed(available(&self.pipes.stderr, buffer));
         // The file mixes both streams. HAProxy's own messages begin with their level.
         while let Some(lines) = log_file.as_mut().and_then(|file| file.read_lines(buffer)) {
             for line in lines.split_inclusive(|byte| *byte == b'\n') {
-                if line.starts_with(b"[") { messages.feed(line) } else { records.feed(line) }
+                if line.starts_with(b"[") {
+                    messages.feed(line)
+                } else {
+                    records.feed(line)
+                }
             }
         }
     }

@@ -70,7 +70,9 @@ impl PasswordServer {
     pub(crate) fn new(run_dir: &Path, sizing: Sizing) -> Self {
         let socket = run_dir.join(SOCKET_NAME);
         // A relative path also works, because HAProxy then inherits the agent's working directory.
-        let absolute = std::path::absolute(&socket).ok().filter(|path| check_socket_path(path).is_ok());
+        let absolute = std::path::absolute(&socket)
+            .ok()
+            .filter(|path| check_socket_path(path).is_ok());
         Self {
             socket: absolute.unwrap_or(socket),
             scheduler: Arc::new(Scheduler::new(sizing.threads, sizing.limits.cpu_millicores)),
@@ -122,10 +124,18 @@ async fn verify(stream: &mut UnixStream, slot: &ConnectionSlot, scheduler: &Sche
             return PasswordVerdict::Busy;
         },
     }
-    let Some(PasswordRequest { namespace, hash, password }) = PasswordRequest::parse(&line) else {
+    let Some(PasswordRequest {
+        namespace,
+        hash,
+        password,
+    }) = PasswordRequest::parse(&line)
+    else {
         return PasswordVerdict::Invalid;
     };
-    match slot.busy(scheduler.run(&namespace, move || hash.matches(&password))).await {
+    match slot
+        .busy(scheduler.run(&namespace, move || hash.matches(&password)))
+        .await
+    {
         Some(true) => PasswordVerdict::Valid,
         Some(false) => PasswordVerdict::Invalid,
         None => PasswordVerdict::Busy,
@@ -137,12 +147,18 @@ async fn verify(stream: &mut UnixStream, slot: &ConnectionSlot, scheduler: &Sche
 impl PasswordRequest {
     fn parse(line: &[u8]) -> Option<Self> {
         let fields: Vec<_> = str::from_utf8(line).ok()?.strip_suffix('\n')?.split(' ').collect();
-        let [namespace, hash, password] = fields[..] else { return None };
+        let [namespace, hash, password] = fields[..] else {
+            return None;
+        };
         let hash = PasswordHash::parse(str::from_utf8(&hex::decode(hash).ok()?).ok()?)?;
         let password = hex::decode(password).ok()?;
         // crypt(3) takes a C string, so no hash is that of a password with a NUL byte.
         let is_valid = !namespace.is_empty() && password.len() <= MAX_PASSWORD_BYTES && !password.contains(&0);
-        is_valid.then(|| Self { namespace: namespace.to_owned(), hash, password })
+        is_valid.then(|| Self {
+            namespace: namespace.to_owned(),
+            hash,
+            password,
+        })
     }
 }
 

@@ -100,7 +100,11 @@ pub(crate) struct RecordFile {
 
 impl RecordFile {
     pub(crate) fn new(state_dir: &Path) -> Self {
-        Self { path: state_dir.join("agent.json"), temporary: state_dir.join("agent.json.new"), remaining: 0 }
+        Self {
+            path: state_dir.join("agent.json"),
+            temporary: state_dir.join("agent.json.new"),
+            remaining: 0,
+        }
     }
 
     /// Reads the latest record. Returns `None` if the file is missing, was emptied by a power loss, or has another
@@ -110,11 +114,20 @@ impl RecordFile {
             Ok(text) if text.iter().all(|byte| *byte == 0) => return Ok(None),
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(AgentError::File { action: "read", path: self.path.clone(), source }),
+            Err(source) => {
+                return Err(AgentError::File {
+                    action: "read",
+                    path: self.path.clone(),
+                    source,
+                });
+            }
         };
         let mut lines = text.split(|byte| *byte == b'\n').map(serde_json::from_slice::<Record>);
         let first = lines.next().expect("split yields at least one item");
-        let first = first.map_err(|source| AgentError::Record { path: self.path.clone(), source })?;
+        let first = first.map_err(|source| AgentError::Record {
+            path: self.path.clone(),
+            source,
+        })?;
         let record = lines.rev().find_map(Result::ok).unwrap_or(first);
         Ok((record.format == FORMAT).then_some(record))
     }
@@ -125,12 +138,20 @@ impl RecordFile {
         line.push(b'\n');
         // No fsync: the record must survive a killed process, not a power loss.
         if let Some(left) = std::mem::take(&mut self.remaining).checked_sub(line.len())
-            && OpenOptions::new().append(true).open(&self.path).and_then(|mut file| file.write_all(&line)).is_ok()
+            && OpenOptions::new()
+                .append(true)
+                .open(&self.path)
+                .and_then(|mut file| file.write_all(&line))
+                .is_ok()
         {
             self.remaining = left;
             return Ok(());
         }
-        let failed = |source| AgentError::File { action: "write", path: self.path.clone(), source };
+        let failed = |source| AgentError::File {
+            action: "write",
+            path: self.path.clone(),
+            source,
+        };
         std::fs::write(&self.temporary, line).map_err(failed)?;
         replace(&self.temporary, &self.path).map_err(failed)?;
         self.remaining = MAX_APPEND_BYTES;
@@ -169,13 +190,25 @@ mod tests {
     use super::*;
 
     fn journal(entries: &[(&str, PreviousFile)]) -> Journal {
-        let entries =
-            entries.iter().map(|(path, before)| (FilePath::new(path).expect("valid path"), *before)).collect();
-        Journal { entries, ..Journal::default() }
+        let entries = entries
+            .iter()
+            .map(|(path, before)| (FilePath::new(path).expect("valid path"), *before))
+            .collect();
+        Journal {
+            entries,
+            ..Journal::default()
+        }
     }
 
     fn record(render_seq: u64) -> Record {
-        Record { format: FORMAT, token: Token { leader_epoch: 1, render_seq }, ..Record::default() }
+        Record {
+            format: FORMAT,
+            token: Token {
+                leader_epoch: 1,
+                render_seq,
+            },
+            ..Record::default()
+        }
     }
 
     #[test]
@@ -216,7 +249,11 @@ mod tests {
         ]));
         assert_eq!(
             to_lkg,
-            journal(&[("a", PreviousFile::Kept(1)), ("b", PreviousFile::Absent), ("c", PreviousFile::Kept(4))])
+            journal(&[
+                ("a", PreviousFile::Kept(1)),
+                ("b", PreviousFile::Absent),
+                ("c", PreviousFile::Kept(4))
+            ])
         );
     }
 }

@@ -70,7 +70,10 @@ impl RequestHost {
     pub(crate) fn open(config: &AgentConfig) -> Result<Self, AgentError> {
         let socket = config.run_dir.join(SOCKET_NAME);
         // A relative path also works, because HAProxy then inherits the agent's working directory.
-        let socket = std::path::absolute(&socket).ok().filter(|path| check_socket_path(path).is_ok()).unwrap_or(socket);
+        let socket = std::path::absolute(&socket)
+            .ok()
+            .filter(|path| check_socket_path(path).is_ok())
+            .unwrap_or(socket);
         let modules = Arc::new(ModuleStore::open(config.state_dir.join("modules"))?);
         let keys = Arc::new(KeyStore::open(config.state_dir.join("provider-keys"))?);
         let retired = config.state_dir.join("retired-checks");
@@ -84,7 +87,15 @@ impl RequestHost {
             }
             None => table.send_modify(Table::disable),
         }
-        Ok(Self { socket, modules, keys, table, uploads, retired, _tasks: tasks })
+        Ok(Self {
+            socket,
+            modules,
+            keys,
+            table,
+            uploads,
+            retired,
+            _tasks: tasks,
+        })
     }
 
     pub(crate) fn table(&self) -> watch::Ref<'_, Table> {
@@ -99,7 +110,8 @@ impl RequestHost {
 
     /// Keeps these modules, once they are stored or compiled, even if no check uses them.
     pub(crate) fn set_installed_modules(&self, modules: &[Digest]) {
-        self.table.send_modify(|table| table.installed_modules = modules.to_vec());
+        self.table
+            .send_modify(|table| table.installed_modules = modules.to_vec());
     }
 
     /// Ends the retirement of a check. Returns whether the table has it with this digest.
@@ -115,9 +127,15 @@ impl RequestHost {
         if !self.table.send_if_modified(|table| table.retire(path)) {
             return;
         }
-        let Some(spec) = self.table().get(path).and_then(|file| file.spec.clone()) else { return };
+        let Some(spec) = self.table().get(path).and_then(|file| file.spec.clone()) else {
+            return;
+        };
         let content = serde_json::to_vec(&*spec).expect("a check has only string keys");
-        if let Err(error) = AtomicFile::new(self.retired_file(path)).owner_only().single_writer().write(&content) {
+        if let Err(error) = AtomicFile::new(self.retired_file(path))
+            .owner_only()
+            .single_writer()
+            .write(&content)
+        {
             warn!(%error, %path, "could not store a removed check; old workers lose it if the agent restarts");
         }
     }
@@ -143,7 +161,9 @@ impl RequestHost {
     /// Waits until the host has accepted or rejected these checks, or fails to start. Returns `false` after `limit`.
     pub(crate) async fn wait_for(&self, paths: &[FilePath], limit: Duration) -> bool {
         let mut table = self.table.subscribe();
-        timeout(limit, table.wait_for(|table| table.has_processed(paths))).await.is_ok()
+        timeout(limit, table.wait_for(|table| table.has_processed(paths)))
+            .await
+            .is_ok()
     }
 
     fn retired_file(&self, path: &FilePath) -> PathBuf {
@@ -159,9 +179,14 @@ impl RequestHost {
 fn read_retired(directory: &Path) -> Result<Table, AgentError> {
     fs::create_dir_all(directory).map_err(file_error("create", directory))?;
     let mut table = Table::default();
-    for entry in fs::read_dir(directory).map_err(file_error("list", directory))?.flatten() {
+    for entry in fs::read_dir(directory)
+        .map_err(file_error("list", directory))?
+        .flatten()
+    {
         let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{}", entry.file_name().to_string_lossy())).ok();
-        let Some((path, content)) = path.filter(|path| check_id(path).is_some()).zip(fs::read(entry.path()).ok())
+        let Some((path, content)) = path
+            .filter(|path| check_id(path).is_some())
+            .zip(fs::read(entry.path()).ok())
         else {
             let _ = fs::remove_file(entry.path());
             continue;

@@ -14,10 +14,19 @@ pub(crate) struct SensitiveFiles(Arc<RwLock<BTreeSet<FilePath>>>);
 impl SensitiveFiles {
     /// Updates the paths to those of a manifest's set, and returns the ones that were not sensitive before.
     pub(crate) fn update(&self, manifest: &ApplyManifest) -> Vec<FilePath> {
-        let sensitive = manifest.listed_files().iter().filter(|file| file.sensitive).map(|file| file.path.clone());
+        let sensitive = manifest
+            .listed_files()
+            .iter()
+            .filter(|file| file.sensitive)
+            .map(|file| file.path.clone());
         let mut paths = self.0.write();
         if let Some(delta) = &manifest.delta {
-            for path in delta.changed.iter().filter(|file| !file.sensitive).map(|file| &file.path).chain(&delta.removed)
+            for path in delta
+                .changed
+                .iter()
+                .filter(|file| !file.sensitive)
+                .map(|file| &file.path)
+                .chain(&delta.removed)
             {
                 paths.remove(path);
             }

@@ -80,10 +80,16 @@ impl Agent {
     /// Serves the API on a Unix socket until `shutdown`, then finishes in-flight requests. Replaces a stale socket
     /// file. Only the owner can access the new socket.
     pub async fn serve_unix(&self, socket: &Path, shutdown: CancellationToken) -> Result<(), ServeError> {
-        let failed = |source| ServeError::Socket { path: socket.to_owned(), source };
+        let failed = |source| ServeError::Socket {
+            path: socket.to_owned(),
+            source,
+        };
         let listener = bind_owner_only(socket).map_err(failed)?;
         let service = Service::new(self.router(), shutdown);
-        serve(listener, service.shutdown.clone(), |stream, _| service.clone().run(stream)).await;
+        serve(listener, service.shutdown.clone(), |stream, _| {
+            service.clone().run(stream)
+        })
+        .await;
         let _ = std::fs::remove_file(socket);
         Ok(())
     }
@@ -120,7 +126,10 @@ impl Agent {
                 }
             }
         };
-        tokio::join!(serve(listener, shutdown.clone(), handle), certificates.reload_on_change(&shutdown));
+        tokio::join!(
+            serve(listener, shutdown.clone(), handle),
+            certificates.reload_on_change(&shutdown)
+        );
     }
 
     /// Serves the API without TLS on a loopback address. Intended for development, and only used when explicitly
@@ -131,7 +140,10 @@ impl Agent {
             return Err(ServeError::NotLoopback { address });
         }
         let service = Service::new(self.router(), shutdown);
-        serve(listener, service.shutdown.clone(), |stream, _| service.clone().run(stream)).await;
+        serve(listener, service.shutdown.clone(), |stream, _| {
+            service.clone().run(stream)
+        })
+        .await;
         Ok(())
     }
 }
@@ -140,12 +152,19 @@ impl Agent {
 
 impl Service {
     fn new(router: Router, shutdown: CancellationToken) -> Self {
-        Self { router, shutdown, permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)) }
+        Self {
+            router,
+            shutdown,
+            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+        }
     }
 
     async fn run<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(self, stream: S) {
         let Ok(_permit) = self.permits.try_acquire() else {
-            warn!(limit = MAX_CONNECTIONS, "connection limit reached; closing new connection");
+            warn!(
+                limit = MAX_CONNECTIONS,
+                "connection limit reached; closing new connection"
+            );
             return;
         };
         let settings = ServerSettings {

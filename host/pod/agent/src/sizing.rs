@@ -43,7 +43,9 @@ impl Sizing {
     fn new(limits: Limits, cpus: u64, descriptors: u64) -> Self {
         let for_memory = |bytes| u64::clamp(bytes / BYTES_PER_CONNECTION, MIN_CONNECTIONS, MAX_CONNECTIONS);
         let connections = limits.memory_bytes.map_or(CONNECTIONS_WITHOUT_LIMIT, for_memory);
-        let threads = limits.cpu_millicores.map_or(THREADS_WITHOUT_LIMIT, |millicores| millicores.div_ceil(1000));
+        let threads = limits
+            .cpu_millicores
+            .map_or(THREADS_WITHOUT_LIMIT, |millicores| millicores.div_ceil(1000));
         Self {
             limits,
             // HAProxy does not start without two descriptors per connection. A third of all descriptors is left for
@@ -61,7 +63,14 @@ mod tests {
     #[test]
     fn follows_the_limits_and_not_the_node() {
         let size = |memory_bytes, cpu_millicores, cpus, descriptors| {
-            let sizing = Sizing::new(Limits { memory_bytes, cpu_millicores }, cpus, descriptors);
+            let sizing = Sizing::new(
+                Limits {
+                    memory_bytes,
+                    cpu_millicores,
+                },
+                cpus,
+                descriptors,
+            );
             (sizing.max_connections, sizing.threads)
         };
         assert_eq!(size(Some(512 << 20), Some(1500), 96, 1 << 30), (8192, 2));

@@ -36,22 +36,43 @@ struct CounterHistory(VecDeque<(Instant, BackendCounters)>);
 
 impl TrafficReader {
     pub(crate) fn new(inspector: Inspector) -> Self {
-        Self { inspector, turn: Semaphore::new(1), readings: Mutex::default() }
+        Self {
+            inspector,
+            turn: Semaphore::new(1),
+            readings: Mutex::default(),
+        }
     }
 
     /// Returns the figures of those backends that `worker` has.
     pub(crate) async fn read(&self, worker: u32, names: Vec<String>) -> Result<Vec<BackendTraffic>, InspectError> {
         let _turn = self.turn.acquire().await;
-        self.readings.lock().retain(|_, readings| readings.is_newer_than(MAX_AGE));
+        self.readings
+            .lock()
+            .retain(|_, readings| readings.is_newer_than(MAX_AGE));
         let mut figures = Vec::new();
         for name in names {
             let key = (worker, name);
-            let is_fresh = self.readings.lock().get(&key).is_some_and(|reading| reading.is_newer_than(MIN_INTERVAL));
+            let is_fresh = self
+                .readings
+                .lock()
+                .get(&key)
+                .is_some_and(|reading| reading.is_newer_than(MIN_INTERVAL));
             if !is_fresh {
-                let Some(counters) = self.inspector.backend_counters(worker, &key.1).await? else { continue };
-                self.readings.lock().entry(key.clone()).or_default().push(Instant::now(), counters);
+                let Some(counters) = self.inspector.backend_counters(worker, &key.1).await? else {
+                    continue;
+                };
+                self.readings
+                    .lock()
+                    .entry(key.clone())
+                    .or_default()
+                    .push(Instant::now(), counters);
             }
-            figures.extend(self.readings.lock().get(&key).and_then(|readings| readings.figures(&key.1)));
+            figures.extend(
+                self.readings
+                    .lock()
+                    .get(&key)
+                    .and_then(|readings| readings.figures(&key.1)),
+            );
         }
         Ok(figures)
     }
@@ -66,7 +87,11 @@ impl CounterHistory {
 
     fn push(&mut self, now: Instant, counters: BackendCounters) {
         // Lower counters belong to a backend that was deleted and added again.
-        if self.0.back().is_some_and(|(_, last)| last.requests > counters.requests || last.errors > counters.errors) {
+        if self
+            .0
+            .back()
+            .is_some_and(|(_, last)| last.requests > counters.requests || last.errors > counters.errors)
+        {
             self.0.clear();
         }
         self.0.retain(|(at, _)| now - *at <= MAX_AGE);
@@ -87,8 +112,18 @@ impl CounterHistory {
             requests: rate(last.requests - first.requests),
             errors: rate(last.errors - first.errors),
         });
-        let BackendCounters { healthy, requests, errors } = *last;
-        Some(BackendTraffic { name: name.to_owned(), healthy, requests, errors, rates })
+        let BackendCounters {
+            healthy,
+            requests,
+            errors,
+        } = *last;
+        Some(BackendTraffic {
+            name: name.to_owned(),
+            healthy,
+            requests,
+            errors,
+            rates,
+        })
     }
 }
 
@@ -101,7 +136,14 @@ mod tests {
         let start = Instant::now();
         let mut all = CounterHistory::default();
         for &(second, requests) in readings {
-            all.push(start + Duration::from_secs(second), BackendCounters { healthy: 1, requests, errors: 0 });
+            all.push(
+                start + Duration::from_secs(second),
+                BackendCounters {
+                    healthy: 1,
+                    requests,
+                    errors: 0,
+                },
+            );
         }
         all.figures("web")?.rates.map(|rates| (rates.seconds, rates.requests))
     }

@@ -107,14 +107,26 @@ impl Tree {
 
     /// Returns the digest that the tree will have after these changes.
     pub(crate) fn digest_after(&self, changes: &Changes) -> Digest {
-        let written = changes.written.iter().map(|written| (&written.path, Some(written.digest)));
-        self.files.digest_after(&changes.removed.iter().map(|path| (path, None)).chain(written).collect::<Vec<_>>())
+        let written = changes
+            .written
+            .iter()
+            .map(|written| (&written.path, Some(written.digest)));
+        self.files.digest_after(
+            &changes
+                .removed
+                .iter()
+                .map(|path| (path, None))
+                .chain(written)
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// Returns whether this is the tree's digest. Earlier releases recorded a list of SHA-256 digests at any size.
     pub(crate) fn has_digest(&self, digest: Digest) -> bool {
         self.files.digest_after(&[]) == digest
-            || self.hash(|content| Digest::compute(&content)).is_ok_and(|files| list_digest(&files) == digest)
+            || self
+                .hash(|content| Digest::compute(&content))
+                .is_ok_and(|files| list_digest(&files) == digest)
     }
 
     /// Reads and hashes every file of the tree.
@@ -199,10 +211,19 @@ impl Tree {
             return Err(ContentError::Missing(missing));
         }
         changes.removed = match &manifest.delta {
-            Some(delta) => delta.removed.iter().filter(|path| self.files.contains_key(*path)).cloned().collect(),
+            Some(delta) => delta
+                .removed
+                .iter()
+                .filter(|path| self.files.contains_key(*path))
+                .cloned()
+                .collect(),
             None => {
                 let named: BTreeSet<_> = manifest.files.iter().map(|file| &file.path).collect();
-                self.files.keys().filter(|path| !named.contains(path)).cloned().collect()
+                self.files
+                    .keys()
+                    .filter(|path| !named.contains(path))
+                    .cloned()
+                    .collect()
             }
         };
         Ok(changes)
@@ -219,7 +240,9 @@ impl Tree {
     fn content(&self, file: &ManifestFile, part: &Bytes) -> Result<FileWrite, ContentError> {
         let verified = |content: Content, base: Option<Content>| {
             let digest = content.digest();
-            let ManifestFile { path, kind, sensitive, .. } = file;
+            let ManifestFile {
+                path, kind, sensitive, ..
+            } = file;
             (content.len() as u64 == file.size && is_named(&content, digest, file.digest)).then(|| FileWrite {
                 path: path.clone(),
                 kind: *kind,
@@ -271,9 +294,14 @@ impl Tree {
     /// Returns the work of [`Self::stage`], which may run on another thread.
     pub(crate) fn stage_job(&self, changes: &Changes) -> impl FnOnce() -> Result<(), AgentError> + use<> {
         let numbered = changes.written.iter().enumerate();
-        let files: Vec<_> =
-            numbered.map(|(number, file)| (self.staged(number), file.mode(), file.content.clone())).collect();
-        move || files.iter().try_for_each(|(path, mode, content)| write_file(path, *mode, content))
+        let files: Vec<_> = numbered
+            .map(|(number, file)| (self.staged(number), file.mode(), file.content.clone()))
+            .collect();
+        move || {
+            files
+                .iter()
+                .try_for_each(|(path, mode, content)| write_file(path, *mode, content))
+        }
     }
 
     /// Returns whether the file system has ample space for so many bytes.
@@ -295,10 +323,15 @@ impl Tree {
                 self.next_backup += 1;
                 let target = self.base.join(path.as_str());
                 fs::hard_link(&target, self.backup_path(number)).map_err(file_error("back up", &target))?;
-                if let Some(FileWrite { base: Some(base), content, .. }) =
-                    written.filter(|file| file.content.is_large())
+                if let Some(FileWrite {
+                    base: Some(base),
+                    content,
+                    ..
+                }) = written.filter(|file| file.content.is_large())
                 {
-                    self.reversals.candidates.insert(number, (base.clone(), content.clone()));
+                    self.reversals
+                        .candidates
+                        .insert(number, (base.clone(), content.clone()));
                 }
                 PreviousFile::Kept(number)
             } else {
@@ -316,7 +349,11 @@ impl Tree {
         let staged = self.staged(number);
         // `replace` can leave an empty file after a power loss. That is safe only for the configuration: HAProxy does
         // not start with an empty one, but would start with an empty deny list.
-        let moved = if written.is_config() { replace(&staged, &target) } else { fs::rename(&staged, &target) };
+        let moved = if written.is_config() {
+            replace(&staged, &target)
+        } else {
+            fs::rename(&staged, &target)
+        };
         moved.map_err(file_error("replace", &target))?;
         self.files.set(&written.path, Some(written.digest));
         Ok(())
@@ -358,7 +395,10 @@ impl Tree {
 
     /// Returns the total size of backups.
     pub(crate) fn backup_bytes(&self, backups: impl Iterator<Item = u64>) -> u64 {
-        backups.filter_map(|number| fs::metadata(self.backup_path(number)).ok()).map(|file| file.len()).sum()
+        backups
+            .filter_map(|number| fs::metadata(self.backup_path(number)).ok())
+            .map(|file| file.len())
+            .sum()
     }
 
     /// Marks backups for deletion by [`Self::delete_released`].
@@ -421,7 +461,12 @@ impl Changes {
         let is_moved = |written: &FileWrite| {
             written.base.is_some() && matches!(written.kind, FileKind::Config | FileKind::Map | FileKind::CrtList)
         };
-        let bytes = self.written.iter().filter(|file| is_moved(file)).map(|file| file.content.len()).sum();
+        let bytes = self
+            .written
+            .iter()
+            .filter(|file| is_moved(file))
+            .map(|file| file.content.len())
+            .sum();
         (self.written.iter().all(|file| is_moved(file) || !file.is_config()) && is_wanted(bytes)).then(|| Self {
             written: self.written.extract_if(.., |file| is_moved(file)).collect(),
             removed: Vec::new(),
@@ -449,7 +494,12 @@ fn is_inaccessible(error: &io::Error) -> bool {
 }
 
 pub(crate) fn write_file(path: &Path, mode: u32, content: &Content) -> Result<(), AgentError> {
-    let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path);
+    let file = fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(mode)
+        .open(path);
     let written = file.and_then(|file| {
         let mut file = io::BufWriter::with_capacity(content.len().min(WRITE_BYTES), file);
         content.chunks().try_for_each(|chunk| file.write_all(chunk))?;
@@ -471,7 +521,10 @@ fn splices(file: &ManifestFile, part: &Bytes) -> Option<Vec<Splice>> {
         let start = usize::try_from(range.offset).ok()?;
         let length = usize::try_from(range.length).ok()?;
         let end = start.checked_add(usize::try_from(range.replaced).ok()?)?;
-        (length <= rest.len()).then(|| Splice { range: start..end, text: rest.split_to(length) })
+        (length <= rest.len()).then(|| Splice {
+            range: start..end,
+            text: rest.split_to(length),
+        })
     };
     file.ranges().map(splice).collect()
 }
@@ -510,7 +563,9 @@ mod tests {
         for number in 100..300 {
             let content = vec![b'x'; if number == 100 { Content::LARGE_BYTES } else { 1 }];
             fs::write(base.path().join(number.to_string()), &content).unwrap();
-            framer.field(number.to_string()).field(Digest::compute(&content).as_bytes());
+            framer
+                .field(number.to_string())
+                .field(Digest::compute(&content).as_bytes());
         }
         let tree = Tree::open(base.path()).unwrap();
         let recorded = framer.finish();
@@ -538,7 +593,11 @@ mod tests {
                 further_ranges: Vec::new(),
             };
             let is_valid = (offset, replaced) == (5, 0);
-            assert_eq!(tree.content(&file, &"new".into()).is_ok(), is_valid, "{replaced} bytes at {offset}");
+            assert_eq!(
+                tree.content(&file, &"new".into()).is_ok(),
+                is_valid,
+                "{replaced} bytes at {offset}"
+            );
         }
     }
 
@@ -553,9 +612,19 @@ mod tests {
         }
         // Drop this thread's capabilities, because root could read the files.
         let before = capabilities(None).unwrap();
-        set_capabilities(None, CapabilitySets { effective: CapabilitySet::empty(), ..before }).unwrap();
+        set_capabilities(
+            None,
+            CapabilitySets {
+                effective: CapabilitySet::empty(),
+                ..before
+            },
+        )
+        .unwrap();
         let tree = Tree::open(base.path());
         set_capabilities(None, before).unwrap();
-        assert_eq!(tree.unwrap().files.keys().map(FilePath::as_str).collect::<Vec<_>>(), [CONFIG_PATH]);
+        assert_eq!(
+            tree.unwrap().files.keys().map(FilePath::as_str).collect::<Vec<_>>(),
+            [CONFIG_PATH]
+        );
     }
 }

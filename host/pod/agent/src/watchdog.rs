@@ -76,7 +76,13 @@ impl WorkerHealth {
 impl Watchdog {
     pub(crate) fn new(socket: &Path, hang_timeout: Duration, health: Arc<WorkerHealth>, metrics: AgentMetrics) -> Self {
         let period = (hang_timeout / KILL_AFTER).max(Duration::from_millis(1));
-        Self { inspector: Inspector::new(socket, period), period, health, metrics, last_info: Arc::default() }
+        Self {
+            inspector: Inspector::new(socket, period),
+            period,
+            health,
+            metrics,
+            last_info: Arc::default(),
+        }
     }
 
     /// Monitors the HAProxy processes in `target` until its sender is dropped.
@@ -85,7 +91,9 @@ impl Watchdog {
             let running = *target.borrow_and_update();
             self.health.set_unresponsive(false);
             let watching = async {
-                let Some(running) = running else { return std::future::pending().await };
+                let Some(running) = running else {
+                    return std::future::pending().await;
+                };
                 loop {
                     self.ensure_responsive(running).await;
                     tokio::time::sleep(self.period).await;
@@ -144,7 +152,9 @@ impl Watchdog {
     /// Counts the log lines that the worker has dropped since the previous probe.
     fn count_dropped_logs(&self, info: WorkerInfo) {
         let mut last = self.last_info.lock();
-        let counted = last.filter(|last| last.pid == info.pid).map_or(0, |last| last.dropped_logs);
+        let counted = last
+            .filter(|last| last.pid == info.pid)
+            .map_or(0, |last| last.dropped_logs);
         // The engine probes too, so responses can arrive out of order.
         if let Some(dropped) = info.dropped_logs.checked_sub(counted) {
             self.metrics.dropped_lines(DropReason::Haproxy).inc_by(dropped);

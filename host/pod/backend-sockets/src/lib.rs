@@ -28,7 +28,11 @@ pub struct Scan {
 impl Scan {
     /// Visits some descriptors. Returns whether the round has more.
     pub fn step(&mut self, timeout_ms: u32) -> bool {
-        let end = if self.remaining == 0 { table_size().unwrap_or(0) } else { self.remaining };
+        let end = if self.remaining == 0 {
+            table_size().unwrap_or(0)
+        } else {
+            self.remaining
+        };
         self.remaining = (end - DESCRIPTORS_PER_STEP).max(0);
         // The odd value tells this timeout from one that the configuration sets.
         let own = (timeout_ms | 1).to_ne_bytes();
@@ -36,7 +40,11 @@ impl Scan {
         for socket in self.remaining..end {
             let timeout = || option(socket, IPPROTO_TCP, TCP_USER_TIMEOUT);
             // `tcp_info` starts with the state, the congestion state and the number of retransmissions.
-            let info = if is_outgoing(socket) { option(socket, IPPROTO_TCP, TCP_INFO) } else { None };
+            let info = if is_outgoing(socket) {
+                option(socket, IPPROTO_TCP, TCP_INFO)
+            } else {
+                None
+            };
             if info.is_some() && option(socket, SOL_SOCKET, SO_KEEPALIVE) == Some(unset) {
                 probe_while_idle(socket, timeout_ms / 1000);
             }
@@ -68,7 +76,12 @@ fn probe_while_idle(socket: RawFd, seconds: u32) {
 
 fn table_size() -> Option<RawFd> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find_map(|line| line.strip_prefix("FDSize:"))?.trim().parse().ok()
+    status
+        .lines()
+        .find_map(|line| line.strip_prefix("FDSize:"))?
+        .trim()
+        .parse()
+        .ok()
 }
 
 /// Reads the first four bytes of an option.

@@ -30,7 +30,12 @@ pub(crate) fn cache_key(parts: &[&[u8]]) -> CacheKey {
 
 impl<V: Clone> Cache<V> {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { young: HashMap::new(), old: HashMap::new(), young_bytes: 0, max_bytes }
+        Self {
+            young: HashMap::new(),
+            old: HashMap::new(),
+            young_bytes: 0,
+            max_bytes,
+        }
     }
 
     pub(crate) fn get(&mut self, key: &CacheKey) -> Option<V> {

@@ -9,8 +9,16 @@ use serde_json::{Map, Value};
 
 pub(crate) type Claims = Map<String, Value>;
 
-const RESERVED_HEADERS: [&str; 8] =
-    ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te", "cookie", "authorization"];
+const RESERVED_HEADERS: [&str; 8] = [
+    "host",
+    "content-length",
+    "transfer-encoding",
+    "connection",
+    "upgrade",
+    "te",
+    "cookie",
+    "authorization",
+];
 /// OAuth writes these claims as one string with spaces between the items.
 const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 /// A reduced session keeps shorter claims, because a later limit or plugin may read them.
@@ -36,7 +44,10 @@ enum Values {
 /// Finds a claim that is not null. A dot is part of a name, as in `https://example.com/roles`, or else selects a field.
 pub(crate) fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
     let nested = |(dot, _): (usize, &str)| find(claims.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
-    claims.get(path).or_else(|| path.match_indices('.').find_map(nested)).filter(|value| !value.is_null())
+    claims
+        .get(path)
+        .or_else(|| path.match_indices('.').find_map(nested))
+        .filter(|value| !value.is_null())
 }
 
 /// Returns a claim's text, which is the same for `7` and `"7"`.
@@ -48,8 +59,10 @@ pub(crate) fn text(value: &Value) -> Cow<'_, str> {
 
 impl ClaimRules {
     pub(crate) fn new(required: Vec<Requirement>, mut headers: Vec<(String, String)>) -> Result<Self, CheckError> {
-        let mut names =
-            required.iter().map(|Requirement(claim, _)| claim).chain(headers.iter().map(|(_, claim)| claim));
+        let mut names = required
+            .iter()
+            .map(|Requirement(claim, _)| claim)
+            .chain(headers.iter().map(|(_, claim)| claim));
         if names.any(String::is_empty) {
             return Err(CheckError::Settings("a claim's name is empty".to_owned()));
         }
@@ -59,10 +72,14 @@ impl ClaimRules {
             let name = header.replace('_', "-");
             let is_reserved = RESERVED_HEADERS.contains(&name.as_str()) || name.starts_with("x-haptic-");
             if is_reserved || HeaderName::from_bytes(header.as_bytes()).is_err() {
-                return Err(CheckError::Settings(format!("a claim cannot be passed in the header `{header}`")));
+                return Err(CheckError::Settings(format!(
+                    "a claim cannot be passed in the header `{header}`"
+                )));
             }
             if seen.contains(&name) {
-                return Err(CheckError::Settings(format!("the header `{header}` has more than one claim")));
+                return Err(CheckError::Settings(format!(
+                    "the header `{header}` has more than one claim"
+                )));
             }
             seen.push(name);
         }
@@ -71,15 +88,22 @@ impl ClaimRules {
 
     /// Describes the first requirement that the claims do not meet. The text has no values, so clients may see it.
     pub(crate) fn unmet_by(&self, claims: &Claims) -> Option<String> {
-        self.required.iter().find_map(|requirement @ Requirement(name, _)| match find(claims, name) {
-            // Entra ID replaces a list of over 200 groups with a reference.
-            None if claims.get("_claim_names").is_some_and(|names| names.get(name).is_some()) => {
-                Some(format!("the identity provider has omitted the claim `{name}`, because it has too many values"))
-            }
-            None => Some(format!("the claim `{name}` is missing")),
-            Some(value) if requirement.is_met_by(value) => None,
-            Some(_) => Some(format!("the claim `{name}` does not have the required value")),
-        })
+        self.required
+            .iter()
+            .find_map(|requirement @ Requirement(name, _)| match find(claims, name) {
+                // Entra ID replaces a list of over 200 groups with a reference.
+                None if claims
+                    .get("_claim_names")
+                    .is_some_and(|names| names.get(name).is_some()) =>
+                {
+                    Some(format!(
+                        "the identity provider has omitted the claim `{name}`, because it has too many values"
+                    ))
+                }
+                None => Some(format!("the claim `{name}` is missing")),
+                Some(value) if requirement.is_met_by(value) => None,
+                Some(_) => Some(format!("the claim `{name}` does not have the required value")),
+            })
     }
 
     /// Returns the claims that the rules read.
@@ -105,7 +129,11 @@ impl ClaimRules {
     pub(crate) fn reduce(&self, claims: &mut Claims) {
         claims.retain(|claim, value| claim == "sub" || self.reads(claim) || text(value).len() <= MAX_UNUSED_BYTES);
         for (claim, value) in claims {
-            let requirements: Vec<_> = self.required.iter().filter(|Requirement(name, _)| name == claim).collect();
+            let requirements: Vec<_> = self
+                .required
+                .iter()
+                .filter(|Requirement(name, _)| name == claim)
+                .collect();
             if let Value::Array(items) = value
                 && !requirements.is_empty()
                 && !self.headers.iter().any(|(_, name)| name == claim)
@@ -122,7 +150,10 @@ impl ClaimRules {
         let edit = |(header, claim): &(String, String)| match find(claims, claim) {
             None => HeaderEdit::Remove(header.clone()),
             Some(Value::Array(items)) => {
-                let items: Vec<_> = items.iter().map(|item| escape(&text(item)).replace(',', "%2C")).collect();
+                let items: Vec<_> = items
+                    .iter()
+                    .map(|item| escape(&text(item)).replace(',', "%2C"))
+                    .collect();
                 HeaderEdit::Set(header.clone(), items.join(",").into())
             }
             Some(value) => HeaderEdit::Set(header.clone(), escape(&text(value)).into()),
@@ -159,7 +190,8 @@ impl Requirement {
 }
 
 fn is_within(path: &str, claim: &str) -> bool {
-    path.strip_prefix(claim).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    path.strip_prefix(claim)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Percent-encodes what a header cannot carry, so that two different names never arrive as the same one.

@@ -35,12 +35,21 @@ pub async fn diagnose(spec: &CheckSpec, origins: &BTreeSet<String>) -> Result<Ve
                 check_capabilities(&oidc, &snapshot.metadata, &snapshot.keys, &mut found);
             }
             let urls = |path: &str| join(origins.iter().map(|origin| format!("{origin}{path}")), ", ");
-            let central = oidc.redirect_host.as_ref().map(|host| format!("https://{host}{}", oidc.redirect_path));
+            let central = oidc
+                .redirect_host
+                .as_ref()
+                .map(|host| format!("https://{host}{}", oidc.redirect_path));
             let callbacks = central.unwrap_or_else(|| urls(&oidc.redirect_path));
             found.push(Observation::Works(format!("register the redirect URI {callbacks}")));
             if let Some(target) = &oidc.post_logout_url {
-                let target = if target.starts_with('/') { urls(target) } else { target.clone() };
-                found.push(Observation::Works(format!("register the post-logout redirect URI {target}")));
+                let target = if target.starts_with('/') {
+                    urls(target)
+                } else {
+                    target.clone()
+                };
+                found.push(Observation::Works(format!(
+                    "register the post-logout redirect URI {target}"
+                )));
             }
             if let Some(jwt) = &oidc.bearer {
                 check_tokens(jwt, &mut found).await;
@@ -89,8 +98,15 @@ fn check_token_keys(jwt: &Jwt, keys: &KeySet, found: &mut Vec<Observation>) {
         .filter(|algorithm| offered.contains(algorithm))
         .collect();
     found.push(if usable.is_empty() {
-        let problem = format!("no key fits {:?}; the keys are for [{}]", jwt.algorithms, join(&offered, ", "));
-        Observation::Failure(problem, "set `jwt-algorithms` to what the provider signs with".to_owned())
+        let problem = format!(
+            "no key fits {:?}; the keys are for [{}]",
+            jwt.algorithms,
+            join(&offered, ", ")
+        );
+        Observation::Failure(
+            problem,
+            "set `jwt-algorithms` to what the provider signs with".to_owned(),
+        )
     } else {
         Observation::Works(format!("the keys verify tokens with {}", usable.join(", ")))
     });
@@ -98,17 +114,33 @@ fn check_token_keys(jwt: &Jwt, keys: &KeySet, found: &mut Vec<Observation>) {
 
 fn key_algorithms(keys: &KeySet, found: &mut Vec<Observation>) -> BTreeSet<String> {
     let remedy = "replace it if the provider signs with it";
-    found.extend(keys.skipped.iter().map(|reason| Observation::Warning(reason.clone(), remedy.to_owned())));
+    found.extend(
+        keys.skipped
+            .iter()
+            .map(|reason| Observation::Warning(reason.clone(), remedy.to_owned())),
+    );
     keys.algorithms().map(|algorithm| format!("{algorithm:?}")).collect()
 }
 
 fn check_endpoints(oidc: &Oidc, metadata: &Metadata, found: &mut Vec<Observation>) {
-    for name in ["authorization_endpoint", "token_endpoint", "userinfo_endpoint", "revocation_endpoint"] {
+    for name in [
+        "authorization_endpoint",
+        "token_endpoint",
+        "userinfo_endpoint",
+        "revocation_endpoint",
+    ] {
         let is_needed = matches!(name, "authorization_endpoint" | "token_endpoint");
-        let observe = if is_needed { Observation::Failure } else { Observation::Warning };
+        let observe = if is_needed {
+            Observation::Failure
+        } else {
+            Observation::Warning
+        };
         match metadata.endpoint(name) {
             Err(error) if is_needed || metadata.has(name) => {
-                found.push(observe(error.to_string(), "correct the provider's public URL".to_owned()));
+                found.push(observe(
+                    error.to_string(),
+                    "correct the provider's public URL".to_owned(),
+                ));
             }
             Ok(url)
                 if name != "authorization_endpoint"
@@ -126,20 +158,40 @@ fn check_endpoints(oidc: &Oidc, metadata: &Metadata, found: &mut Vec<Observation
 
 /// Reports only what the document states. A provider may omit any of these lists.
 fn check_capabilities(oidc: &Oidc, metadata: &Metadata, keys: &KeySet, found: &mut Vec<Observation>) {
-    let method = if oidc.client.posts_secret(metadata) { "client_secret_post" } else { "client_secret_basic" };
-    let scopes = oidc.client.scopes.iter().map(|scope| ("scopes_supported", &**scope, "check `oidc-scopes`"));
+    let method = if oidc.client.posts_secret(metadata) {
+        "client_secret_post"
+    } else {
+        "client_secret_basic"
+    };
+    let scopes = oidc
+        .client
+        .scopes
+        .iter()
+        .map(|scope| ("scopes_supported", &**scope, "check `oidc-scopes`"));
     let wanted = [
         ("response_types_supported", "code", "enable the authorization code flow"),
-        ("token_endpoint_auth_methods_supported", method, "set `oidc-client-method`"),
+        (
+            "token_endpoint_auth_methods_supported",
+            method,
+            "set `oidc-client-method`",
+        ),
     ];
     for (list, value, remedy) in wanted.into_iter().chain(scopes) {
         if !metadata.list(list).is_empty() && !metadata.list(list).contains(&value) {
-            found.push(Observation::Warning(format!("`{list}` does not have {value}"), remedy.to_owned()));
+            found.push(Observation::Warning(
+                format!("`{list}` does not have {value}"),
+                remedy.to_owned(),
+            ));
         }
     }
     let mut usable = key_algorithms(keys, found);
     let signed = metadata.list("id_token_signing_alg_values_supported");
-    usable.extend(signed.iter().filter(|name| name.starts_with("HS")).map(|name| (*name).to_owned()));
+    usable.extend(
+        signed
+            .iter()
+            .filter(|name| name.starts_with("HS"))
+            .map(|name| (*name).to_owned()),
+    );
     usable.retain(|name| signed.is_empty() || signed.contains(&name.as_str()));
     found.push(if usable.is_empty() {
         let remedy = "give the provider an RSA key of at least 2,048 bits".to_owned();

@@ -18,7 +18,14 @@ use crate::trust;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BODY_BYTES: usize = 1 << 20;
 /// With these headers, a caller could reach another site behind an allowed address, or change the framing.
-const RESERVED_HEADERS: [&str; 6] = ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te"];
+const RESERVED_HEADERS: [&str; 6] = [
+    "host",
+    "content-length",
+    "transfer-encoding",
+    "connection",
+    "upgrade",
+    "te",
+];
 
 /// A client that follows no redirects. It uses a proxy only if `HAPTIC_REQUEST_PROXY` names one.
 #[derive(Clone, Debug)]
@@ -35,12 +42,18 @@ struct Pool {
     client: OnceLock<Result<Client, String>>,
 }
 
-static SHARED_POOL: Pool = Pool { private_cas: Vec::new(), client: OnceLock::new() };
+static SHARED_POOL: Pool = Pool {
+    private_cas: Vec::new(),
+    client: OnceLock::new(),
+};
 
 /// Returns whether `url` has the origin of one of the prefixes, and starts with its path segments.
 pub fn is_allowed(prefixes: &[String], url: &str) -> bool {
     parse_url(url).is_some_and(|url| {
-        prefixes.iter().filter_map(|prefix| parse_prefix(prefix)).any(|prefix| is_under(&prefix, &url))
+        prefixes
+            .iter()
+            .filter_map(|prefix| parse_prefix(prefix))
+            .any(|prefix| is_under(&prefix, &url))
     })
 }
 
@@ -58,14 +71,23 @@ impl HttpClient {
                 CheckError::Settings("an allowed URL must be an http or https URL without a user or a query".to_owned())
             })
         };
-        Ok(Self { prefixes: allowed_prefixes.iter().map(parse).collect::<Result<_, _>>()?, own_pool: None })
+        Ok(Self {
+            prefixes: allowed_prefixes.iter().map(parse).collect::<Result<_, _>>()?,
+            own_pool: None,
+        })
     }
 
     /// Also trusts the certificates in a PEM text.
     pub(crate) fn with_ca(self, pem: &str) -> Result<Self, CheckError> {
         let invalid = || CheckError::Settings("`ca.crt` is not a list of PEM certificates".to_owned());
-        let pool = Pool { private_cas: trust::parse_pem(pem.as_bytes()).ok_or_else(invalid)?, client: OnceLock::new() };
-        Ok(Self { own_pool: Some(Arc::new(pool)), ..self })
+        let pool = Pool {
+            private_cas: trust::parse_pem(pem.as_bytes()).ok_or_else(invalid)?,
+            client: OnceLock::new(),
+        };
+        Ok(Self {
+            own_pool: Some(Arc::new(pool)),
+            ..self
+        })
     }
 
     /// Sends a request. It fails after 10 s, or if the response's body is larger than 1 MiB.
@@ -82,12 +104,23 @@ impl HttpClient {
         let failed = |reason: &str| CheckError::Unavailable(format!("the request to {origin} failed: {reason}"));
         let transport_error = |error: reqwest::Error| failed(&root_cause(&error.without_url()));
 
-        let method = method.parse::<Method>().ok().filter(|method| !method.as_str().eq_ignore_ascii_case("CONNECT"));
+        let method = method
+            .parse::<Method>()
+            .ok()
+            .filter(|method| !method.as_str().eq_ignore_ascii_case("CONNECT"));
         let method = method.ok_or_else(|| failed("the method is not allowed"))?;
-        let mut request =
-            self.own_pool.as_deref().unwrap_or(&SHARED_POOL).client().map_err(failed)?.request(method, url);
+        let mut request = self
+            .own_pool
+            .as_deref()
+            .unwrap_or(&SHARED_POOL)
+            .client()
+            .map_err(failed)?
+            .request(method, url);
         for (name, value) in headers {
-            if RESERVED_HEADERS.iter().any(|reserved| reserved.eq_ignore_ascii_case(name)) {
+            if RESERVED_HEADERS
+                .iter()
+                .any(|reserved| reserved.eq_ignore_ascii_case(name))
+            {
                 return Err(failed(&format!("the header `{name}` cannot be set")));
             }
             request = request.header(name.as_str(), value.as_slice());
@@ -101,8 +134,15 @@ impl HttpClient {
             }
             body.extend_from_slice(&chunk);
         }
-        let headers = response.headers().iter().map(|(name, value)| (name.to_string(), value.as_bytes().to_vec()));
-        Ok(Response { status: response.status().as_u16(), headers: headers.collect(), body })
+        let headers = response
+            .headers()
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.as_bytes().to_vec()));
+        Ok(Response {
+            status: response.status().as_u16(),
+            headers: headers.collect(),
+            body,
+        })
     }
 
     /// Parses a URL that this client may request.
@@ -111,7 +151,10 @@ impl HttpClient {
         if self.prefixes.iter().any(|prefix| is_under(prefix, &url)) {
             return Ok(url);
         }
-        Err(format!("the URL at {} is not allowed by the operator", url.origin().ascii_serialization()))
+        Err(format!(
+            "the URL at {} is not allowed by the operator",
+            url.origin().ascii_serialization()
+        ))
     }
 }
 
@@ -119,7 +162,10 @@ impl HttpClient {
 
 impl Pool {
     fn client(&self) -> Result<&Client, &str> {
-        self.client.get_or_init(|| self.build()).as_ref().map_err(String::as_str)
+        self.client
+            .get_or_init(|| self.build())
+            .as_ref()
+            .map_err(String::as_str)
     }
 
     fn build(&self) -> Result<Client, String> {
@@ -129,10 +175,15 @@ impl Pool {
             .timeout(TIMEOUT)
             .pool_max_idle_per_host(16)
             .pool_idle_timeout(Duration::from_secs(4));
-        if let Some(url) = env::var("HAPTIC_REQUEST_PROXY").ok().filter(|url| !url.trim().is_empty()) {
+        if let Some(url) = env::var("HAPTIC_REQUEST_PROXY")
+            .ok()
+            .filter(|url| !url.trim().is_empty())
+        {
             // The library's message may quote the URL, and so a password.
             let proxy = Proxy::all(url.trim()).map_err(|_| "HAPTIC_REQUEST_PROXY is not a proxy's URL")?;
-            let exceptions = env::var("HAPTIC_REQUEST_NO_PROXY").ok().and_then(|list| NoProxy::from_string(&list));
+            let exceptions = env::var("HAPTIC_REQUEST_NO_PROXY")
+                .ok()
+                .and_then(|list| NoProxy::from_string(&list));
             builder = builder.proxy(proxy.no_proxy(exceptions));
         }
         builder.build().map_err(|error| root_cause(&error))
@@ -150,9 +201,15 @@ fn parse_prefix(text: &str) -> Option<Url> {
 
 fn is_under(prefix: &Url, url: &Url) -> bool {
     let base = prefix.path().trim_end_matches('/');
-    let Some(rest) = url.path().strip_prefix(base) else { return false };
+    let Some(rest) = url.path().strip_prefix(base) else {
+        return false;
+    };
     // The parser has resolved `/../`, but some servers also resolve `..%2f`, `..;` or doubly encoded dots.
-    let may_escape =
-        !base.is_empty() && rest.to_ascii_lowercase().replace("%25", "%").replace("%2e", ".").contains("..");
+    let may_escape = !base.is_empty()
+        && rest
+            .to_ascii_lowercase()
+            .replace("%25", "%")
+            .replace("%2e", ".")
+            .contains("..");
     prefix.origin() == url.origin() && (rest.is_empty() || rest.starts_with('/')) && !may_escape
 }

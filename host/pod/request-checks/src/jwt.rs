@@ -91,20 +91,33 @@ impl Jwt {
             (Some(json), None) => {
                 let keys =
                     KeySet::parse(json.as_bytes()).map_err(|reason| invalid(&format!("`jwks.json` {reason}")))?;
-                if algorithms.iter().all(|algorithm| keys.candidates(*algorithm, None).next().is_none()) {
+                if algorithms
+                    .iter()
+                    .all(|algorithm| keys.candidates(*algorithm, None).next().is_none())
+                {
                     return Err(invalid(&describe_mismatch(&keys, &algorithms)));
                 }
                 Keys::Secret(keys)
             }
             (None, _) if settings.has_key_secret => {
-                return Err(invalid("a Secret with keys beside a login needs edition v3 of the libraries"));
+                return Err(invalid(
+                    "a Secret with keys beside a login needs edition v3 of the libraries",
+                ));
             }
-            (None, _) if algorithms.iter().any(|algorithm| algorithm.family() == AlgorithmFamily::Hmac) => {
+            (None, _)
+                if algorithms
+                    .iter()
+                    .any(|algorithm| algorithm.family() == AlgorithmFamily::Hmac) =>
+            {
                 return Err(invalid("the keys for HS256, HS384 and HS512 must come from a Secret"));
             }
             (None, _) => {
                 let sources = spec.bearer_key_sources(json).into_iter();
-                Keys::Providers(sources.map(|source| providers.get_or_create(spec, source)).collect::<Result<_, _>>()?)
+                Keys::Providers(
+                    sources
+                        .map(|source| providers.get_or_create(spec, source))
+                        .collect::<Result<_, _>>()?,
+                )
             }
         };
         Ok(Self {
@@ -138,12 +151,19 @@ impl Jwt {
         let decision = if self.claim_rules.unmet_by(&claims).is_none() {
             let request_edits = self.claim_rules.header_edits(&claims);
             bytes += request_edits.iter().map(edit_bytes).sum::<usize>();
-            Decision::Continue { request_edits, response_edits: Vec::new(), claims: Some(Arc::new(claims)) }
+            Decision::Continue {
+                request_edits,
+                response_edits: Vec::new(),
+                claims: Some(Arc::new(claims)),
+            }
         } else {
             challenge(403, "insufficient_scope", "the token lacks a required claim")
         };
         let key = self.cache_key(token, keys);
-        let verified = VerifiedToken { decision: decision.clone(), valid_until };
+        let verified = VerifiedToken {
+            decision: decision.clone(),
+            valid_until,
+        };
         VERIFIED.lock().insert(key, Arc::new(verified), bytes);
         decision
     }
@@ -156,7 +176,11 @@ impl Check for Jwt {
         let value = values.next();
         // The backend could read another one than this check.
         if values.next().is_some() {
-            return Ok(challenge(400, "invalid_request", "the request has several Authorization headers"));
+            return Ok(challenge(
+                400,
+                "invalid_request",
+                "the request has several Authorization headers",
+            ));
         }
         if self.passes_preflight && is_preflight(request) {
             return Ok(anonymous(self.claim_rules.header_names()));
@@ -195,7 +219,9 @@ fn select_provider<'a>(providers: &'a [Arc<Provider>], token: &[u8]) -> Option<&
     let claims = unverified_claims(token);
     let issuer = claims.get("iss")?.as_str()?;
     let is_issuer = |name: &str| name == issuer || name.strip_prefix("https://") == Some(issuer);
-    providers.iter().find(|provider| provider.source.issuer.as_deref().is_some_and(is_issuer))
+    providers
+        .iter()
+        .find(|provider| provider.source.issuer.as_deref().is_some_and(is_issuer))
 }
 
 /// Explains why no key of a Secret fits one of the algorithms.
@@ -206,7 +232,10 @@ fn describe_mismatch(keys: &KeySet, algorithms: &[Algorithm]) -> String {
     causes.push(if offered.is_empty() {
         "add a key for signatures".to_owned()
     } else {
-        format!("add one, or set `jwt-algorithms` to what its keys are for: {}", join(&offered, ", "))
+        format!(
+            "add one, or set `jwt-algorithms` to what its keys are for: {}",
+            join(&offered, ", ")
+        )
     });
     let wanted = join(algorithms.iter().copied().map(name), ", ");
     format!("`jwks.json` has no key for {wanted}; {}", causes.join("; "))
@@ -220,7 +249,10 @@ fn parse_algorithms(names: &[String]) -> Result<Vec<Algorithm>, CheckError> {
         let known = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 or HS512";
         CheckError::Settings(format!("unknown algorithm `{name}`; use {known}"))
     };
-    names.iter().map(|name| name.parse().map_err(|_| unknown(name))).collect()
+    names
+        .iter()
+        .map(|name| name.parse().map_err(|_| unknown(name)))
+        .collect()
 }
 
 pub(crate) fn bearer_token(value: &[u8]) -> Option<&[u8]> {
@@ -236,7 +268,10 @@ fn challenge(status: u16, error: &str, description: &str) -> Decision {
 
 /// Estimates the memory of parsed claims, which can be many times that of their text.
 fn claims_bytes(claims: &Claims) -> usize {
-    claims.iter().map(|(name, value)| 64 + name.len() + value_bytes(value)).sum()
+    claims
+        .iter()
+        .map(|(name, value)| 64 + name.len() + value_bytes(value))
+        .sum()
 }
 
 fn value_bytes(value: &Value) -> usize {

@@ -122,8 +122,9 @@ impl Oidc {
     pub fn new(spec: &CheckSpec, providers: &mut Providers, store: Store) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
         let mut settings = OidcSettings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
-        settings.cookie_domain =
-            settings.cookie_domain.map(|domain| domain.trim_start_matches('.').to_ascii_lowercase());
+        settings.cookie_domain = settings
+            .cookie_domain
+            .map(|domain| domain.trim_start_matches('.').to_ascii_lowercase());
         settings.redirect_host = settings.redirect_host.map(|host| host.to_ascii_lowercase());
         settings.validate().map_err(invalid)?;
         let secret = |key: &str| spec.secrets.get(key).map(|value| value.trim_ascii());
@@ -131,17 +132,27 @@ impl Oidc {
         let client_secret = client_secret.ok_or_else(|| invalid("`client-secret` is missing or empty"))?;
         let session_secret = secret("session-secret").unwrap_or(client_secret);
         if session_secret.len() < MIN_SECRET_BYTES {
-            return Err(invalid("the Secret needs a `session-secret` of at least 32 random characters"));
+            return Err(invalid(
+                "the Secret needs a `session-secret` of at least 32 random characters",
+            ));
         }
         let (cookie_key, unshared_key) = settings.cookie_keys(spec, session_secret);
 
-        let source = spec.login_key_source().ok_or_else(|| invalid("the issuer is missing"))?;
+        let source = spec
+            .login_key_source()
+            .ok_or_else(|| invalid("the issuer is missing"))?;
         let provider = providers.get_or_create(spec, source)?;
-        let claim_rules = ClaimRules::new(settings.required_claims.split_off(0), settings.claim_headers.split_off(0))?;
+        let claim_rules = ClaimRules::new(
+            settings.required_claims.split_off(0),
+            settings.claim_headers.split_off(0),
+        )?;
         let client = Client::new(spec, &settings, trimmed(client_secret), claim_rules, provider)?;
         Ok(Self {
             client: Arc::new(client),
-            bearer: settings.bearer.map(|json| Jwt::with_settings(spec, &json, providers)).transpose()?,
+            bearer: settings
+                .bearer
+                .map(|json| Jwt::with_settings(spec, &json, providers))
+                .transpose()?,
             redirect_path: settings.redirect_path,
             redirect_host: settings.redirect_host,
             logout_path: settings.logout_path,
@@ -157,7 +168,11 @@ impl Oidc {
     /// Returns the request headers that only this check may set.
     fn identity_headers(&self) -> impl Iterator<Item = &str> {
         let bearer_headers = self.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names());
-        self.client.claim_rules.header_names().chain(self.client.id_token_header.as_deref()).chain(bearer_headers)
+        self.client
+            .claim_rules
+            .header_names()
+            .chain(self.client.id_token_header.as_deref())
+            .chain(bearer_headers)
     }
 }
 
@@ -165,13 +180,21 @@ impl Oidc {
 impl Check for Oidc {
     async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError> {
         let is_authority = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte);
-        let callback = Url::parse(&format!("{}://{}{}", request.scheme, request.authority, self.redirect_path)).ok();
+        let callback = Url::parse(&format!(
+            "{}://{}{}",
+            request.scheme, request.authority, self.redirect_path
+        ))
+        .ok();
         let is_valid = !request.authority.is_empty() && request.authority.bytes().all(is_authority);
         let Some(callback) = callback.filter(|_| is_valid) else {
             return Ok(respond(400, "The Host header is invalid.", Vec::new()));
         };
         let oidc_request = OidcRequest::new(self, request, callback);
-        let late = |_| Err(LoginError::Failed("the identity provider has not responded in time".to_owned()));
+        let late = |_| {
+            Err(LoginError::Failed(
+                "the identity provider has not responded in time".to_owned(),
+            ))
+        };
         timeout(self.time_limit, oidc_request.decide())
             .await
             .unwrap_or_else(late)
@@ -186,7 +209,12 @@ impl OidcSettings {
     /// too.
     fn cookie_keys(&self, spec: &CheckSpec, secret: &str) -> (CookieKey, Option<CookieKey>) {
         let key = |parts: &[&str]| {
-            let parts: Vec<_> = parts.iter().copied().chain(self.cookie_domain.as_deref()).map(str::as_bytes).collect();
+            let parts: Vec<_> = parts
+                .iter()
+                .copied()
+                .chain(self.cookie_domain.as_deref())
+                .map(str::as_bytes)
+                .collect();
             CookieKey::new(secret, &cache_key(&parts), self.cookie_domain.clone())
         };
         let own = key(&[&spec.tenant, &spec.owner, &self.issuer, &self.client_id]);
@@ -198,19 +226,38 @@ impl OidcSettings {
         let discovery_url = self.discovery_url.as_deref().unwrap_or_default();
         // Login parameters may request a stronger login, so only policies with the same parameters share a session.
         let parameters = self.login_parameters.trim_start_matches('?');
-        (key(&[&spec.tenant, &self.issuer, discovery_url, &self.client_id, secret, parameters]), Some(own))
+        (
+            key(&[
+                &spec.tenant,
+                &self.issuer,
+                discovery_url,
+                &self.client_id,
+                secret,
+                parameters,
+            ]),
+            Some(own),
+        )
     }
 
     fn validate(&self) -> Result<(), &'static str> {
-        let is_domain = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+        let is_domain = |name: &str| {
+            name.bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte))
+        };
         let is_in_cookie_domain = |authority: &String| {
             let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));
-            let is_covered = self.cookie_domain.as_ref().is_some_and(|domain| is_in_domain(host, domain));
+            let is_covered = self
+                .cookie_domain
+                .as_ref()
+                .is_some_and(|domain| is_in_domain(host, domain));
             is_domain(host) && is_covered && port.parse::<u16>().is_ok()
         };
         if self.client_id.is_empty() || self.session_seconds == 0 {
             Err("the client ID must not be empty, and the session must last at least 1 s")
-        } else if self.scopes.iter().any(|scope| scope.is_empty() || !scope.bytes().all(|byte| byte.is_ascii_graphic()))
+        } else if self
+            .scopes
+            .iter()
+            .any(|scope| scope.is_empty() || !scope.bytes().all(|byte| byte.is_ascii_graphic()))
         {
             Err("a scope must be one word")
         } else if !is_plain_path(&self.redirect_path)
@@ -218,7 +265,11 @@ impl OidcSettings {
             || self.redirect_path == self.logout_path
         {
             Err("the redirect path and the logout path must be two different paths, like `/a/b`")
-        } else if self.post_logout_url.as_ref().is_some_and(|url| !url.starts_with('/') && parse_url(url).is_none()) {
+        } else if self
+            .post_logout_url
+            .as_ref()
+            .is_some_and(|url| !url.starts_with('/') && parse_url(url).is_none())
+        {
             Err("the address after a logout must be a path, or an http or https URL")
         } else if self.post_logout_url.as_ref() == Some(&self.logout_path) {
             Err("the address after a logout must not be the logout path")

@@ -67,7 +67,9 @@ struct FetchState {
 
 impl FetchState {
     fn has_keys(&self) -> bool {
-        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.requested_at.elapsed() < MAX_AGE)
+        self.snapshot
+            .as_ref()
+            .is_some_and(|snapshot| snapshot.requested_at.elapsed() < MAX_AGE)
     }
 }
 
@@ -89,7 +91,9 @@ impl Provider {
             let state = self.state.borrow();
             (state.snapshot.clone(), state.failure.as_ref().map(|(at, _)| *at))
         };
-        let Some(snapshot) = snapshot else { return self.newer_than(None).await };
+        let Some(snapshot) = snapshot else {
+            return self.newer_than(None).await;
+        };
         let age = snapshot.requested_at.elapsed();
         if age >= MAX_AGE {
             return self.newer_than(Some(&snapshot)).await;
@@ -126,7 +130,9 @@ impl Provider {
             let bytes = request_bytes.max(MIN_REQUEST_BYTES).try_into().unwrap_or(u32::MAX);
             let newer = match self.waiting_bytes.try_acquire_many(bytes) {
                 Ok(_permit) => self.newer_than(Some(snapshot)).await,
-                Err(_) => Err(CheckError::Unavailable("too many tokens have an unknown key".to_owned())),
+                Err(_) => Err(CheckError::Unavailable(
+                    "too many tokens have an unknown key".to_owned(),
+                )),
             };
             match newer {
                 Ok(newer) => *snapshot = newer,
@@ -140,15 +146,23 @@ impl Provider {
     /// Uses the keys of an earlier process or another pod, with their age, unless it has keys.
     pub(crate) fn adopt(&self, fetched: &FetchedKeys) {
         let age = fetch::keys_age(fetched).filter(|age| *age < MAX_AGE);
-        let Some(requested_at) = age.and_then(|age| Instant::now().checked_sub(age)) else { return };
+        let Some(requested_at) = age.and_then(|age| Instant::now().checked_sub(age)) else {
+            return;
+        };
         if self.state.borrow().has_keys() {
             return;
         }
-        let Ok((keys, metadata)) = self.source.parse(fetched) else { return };
+        let Ok((keys, metadata)) = self.source.parse(fetched) else {
+            return;
+        };
         self.state.send_modify(|state| {
             // A fetch may have finished meanwhile.
             if !state.has_keys() {
-                state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
+                state.snapshot = Some(Arc::new(Snapshot {
+                    keys,
+                    metadata,
+                    requested_at,
+                }));
             }
         });
     }
@@ -157,7 +171,10 @@ impl Provider {
     pub(crate) fn is_due(&self) -> bool {
         let state = self.state.borrow();
         let backoff = if state.has_keys() { REFRESH_AGE } else { RETRY_INTERVAL };
-        let is_old = state.snapshot.as_ref().is_none_or(|snapshot| snapshot.requested_at.elapsed() >= IDLE_REFRESH_AGE);
+        let is_old = state
+            .snapshot
+            .as_ref()
+            .is_none_or(|snapshot| snapshot.requested_at.elapsed() >= IDLE_REFRESH_AGE);
         let may_retry = state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= backoff);
         state.attempted_at.is_none() || (is_old && may_retry && !state.is_fetching)
     }
@@ -174,7 +191,10 @@ impl Provider {
         let state = self.state.borrow();
         (!state.has_keys()).then(|| MissingKeys {
             source: self.source.id,
-            error: state.failure.as_ref().map(|(_, error)| haptic_util::truncate(&error.to_string(), MAX_ERROR_BYTES)),
+            error: state
+                .failure
+                .as_ref()
+                .map(|(_, error)| haptic_util::truncate(&error.to_string(), MAX_ERROR_BYTES)),
         })
     }
 
@@ -219,9 +239,10 @@ impl Provider {
             was_fetching = std::mem::replace(&mut state.is_fetching, true);
             start = match state.attempted_at.filter(|_| was_fetching) {
                 Some(running_since) => running_since,
-                None => {
-                    state.snapshot.as_ref().map_or(start, |snapshot| start.max(snapshot.requested_at + MIN_INTERVAL))
-                }
+                None => state
+                    .snapshot
+                    .as_ref()
+                    .map_or(start, |snapshot| start.max(snapshot.requested_at + MIN_INTERVAL)),
             };
             state.attempted_at = Some(start);
             false
@@ -236,18 +257,28 @@ impl Provider {
 async fn refresh(source: Arc<Source>, state: watch::Sender<FetchState>, start: Instant) {
     sleep_until(start).await;
     let requested_at = Instant::now();
-    let result = source.fetch().await.and_then(|fetched| Ok((source.parse(&fetched)?, fetched)));
+    let result = source
+        .fetch()
+        .await
+        .and_then(|fetched| Ok((source.parse(&fetched)?, fetched)));
     state.send_modify(|state| {
         state.is_fetching = false;
         match result {
             Ok(((keys, metadata), fetched)) => {
-                let is_new = state.snapshot.as_ref().is_none_or(|known| known.keys.digest != keys.digest);
+                let is_new = state
+                    .snapshot
+                    .as_ref()
+                    .is_none_or(|known| known.keys.digest != keys.digest);
                 for reason in keys.skipped.iter().filter(|_| is_new) {
                     let namespace = &source.tenant;
                     let provider = source.origin();
                     tracing::warn!(namespace, provider, reason, "skipping a key of the identity provider");
                 }
-                state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
+                state.snapshot = Some(Arc::new(Snapshot {
+                    keys,
+                    metadata,
+                    requested_at,
+                }));
                 state.failure = None;
                 state.unreported = Some(fetched);
             }

@@ -42,7 +42,10 @@ impl RateLimit {
         Ok(Self {
             tenant: spec.tenant.clone(),
             owner: spec.owner.clone(),
-            local: Mutex::new(LocalLimit::new(&rates, &store.local_budgets.tenant_budget(&spec.tenant))),
+            local: Mutex::new(LocalLimit::new(
+                &rates,
+                &store.local_budgets.tenant_budget(&spec.tenant),
+            )),
             store_timeout: Duration::from_millis(spec.timeout_ms) / 2,
             key,
             rates,
@@ -59,7 +62,13 @@ impl RateLimit {
             context.update(&(part.len() as u64).to_be_bytes());
             context.update(part);
         }
-        u128::from_be_bytes(*context.finish().as_ref().first_chunk().expect("the digest has 32 bytes"))
+        u128::from_be_bytes(
+            *context
+                .finish()
+                .as_ref()
+                .first_chunk()
+                .expect("the digest has 32 bytes"),
+        )
     }
 
     /// Counts the request, or returns the microseconds after which the client may send the next one.
@@ -71,7 +80,9 @@ impl RateLimit {
             return local;
         }
         let name = format!("{}:{client:032x}", self.tenant);
-        let Some(mut backlogs) = self.store.admit(&name, &self.rates, self.store_timeout).await else { return Ok(()) };
+        let Some(mut backlogs) = self.store.admit(&name, &self.rates, self.store_timeout).await else {
+            return Ok(());
+        };
         let shared = Rate::admit(&self.rates, &mut backlogs);
         match shared {
             Ok(()) => self.local.lock().raise(client, &backlogs, now),
@@ -85,12 +96,21 @@ impl RateLimit {
 #[async_trait]
 impl Check for RateLimit {
     async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError> {
-        let Err(wait) = self.admit(self.client(request)).await else { return Ok(Decision::UNCHANGED) };
+        let Err(wait) = self.admit(self.client(request)).await else {
+            return Ok(Decision::UNCHANGED);
+        };
         let headers = vec![
-            ("retry-after".to_owned(), wait.div_ceil(1_000_000).to_string().into_bytes()),
+            (
+                "retry-after".to_owned(),
+                wait.div_ceil(1_000_000).to_string().into_bytes(),
+            ),
             ("cache-control".to_owned(), b"no-store".to_vec()),
             ("content-type".to_owned(), b"text/plain".to_vec()),
         ];
-        Ok(Decision::Respond(Response { status: self.status, headers, body: b"Too many requests\n".to_vec() }))
+        Ok(Decision::Respond(Response {
+            status: self.status,
+            headers,
+            body: b"Too many requests\n".to_vec(),
+        }))
     }
 }

@@ -39,7 +39,16 @@ const SENTINEL_INTERVAL: Duration = Duration::from_millis(100);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// The rates for health probes. They admit every probe, so that each probe writes. There are two, so that a cluster
 /// rejects the probe unless its keys have a hash tag.
-const PROBE_RATES: [Rate; 2] = [Rate { interval: 1, tolerance: 1_000_000 }, Rate { interval: 2, tolerance: 1_000_000 }];
+const PROBE_RATES: [Rate; 2] = [
+    Rate {
+        interval: 1,
+        tolerance: 1_000_000,
+    },
+    Rate {
+        interval: 2,
+        tolerance: 1_000_000,
+    },
+];
 
 static ADMIT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("store/admit.lua")));
 
@@ -101,9 +110,16 @@ impl Store {
                 is_up: is_up.clone(),
                 failed_connections,
             });
-            store.server = Some(Arc::new(Server { monitor, task: OnceLock::new() }));
+            store.server = Some(Arc::new(Server {
+                monitor,
+                task: OnceLock::new(),
+            }));
         }
-        registry.register("haptic_rate_limit_store_up", "Whether the store of shared rate limits is in use", is_up);
+        registry.register(
+            "haptic_rate_limit_store_up",
+            "Whether the store of shared rate limits is in use",
+            is_up,
+        );
         registry.register(
             "haptic_rate_limit_fallbacks",
             "Requests that the limit per pod decided, because there is no store or it did not respond",
@@ -125,7 +141,12 @@ impl Store {
 
     /// Counts a request if all rates admit it, and returns their backlogs from before. Returns `None` if the store fails.
     pub(crate) async fn admit(&self, name: &str, rates: &[Rate], limit: Duration) -> Option<Vec<u64>> {
-        let backlogs = self.call(limit, |mut connection| async move { connection.admit(name, rates).await }).await;
+        let backlogs = self
+            .call(
+                limit,
+                |mut connection| async move { connection.admit(name, rates).await },
+            )
+            .await;
         let backlogs = backlogs.ok().filter(|backlogs| backlogs.len() == rates.len());
         if backlogs.is_none() {
             self.local_decisions.inc();
@@ -135,14 +156,21 @@ impl Store {
 
     /// Records that the local limit rejected a request. That is a fallback only if the store is down.
     pub(crate) fn skip(&self) {
-        if self.server.as_ref().is_none_or(|server| server.monitor.is_up.get() == 0) {
+        if self
+            .server
+            .as_ref()
+            .is_none_or(|server| server.monitor.is_up.get() == 0)
+        {
             self.local_decisions.inc();
         }
     }
 
     /// Runs a command that has one key.
     pub(crate) async fn query<T: FromRedisValue>(&self, command: &Cmd, limit: Duration) -> Result<T, StoreUnavailable> {
-        self.call(limit, |mut connection| async move { command.query_async(&mut connection).await }).await
+        self.call(limit, |mut connection| async move {
+            command.query_async(&mut connection).await
+        })
+        .await
     }
 
     async fn call<T, F: Future<Output = RedisResult<T>>>(
@@ -168,10 +196,16 @@ impl Store {
 
 impl Connection {
     async fn admit(&mut self, name: &str, rates: &[Rate]) -> RedisResult<Vec<u64>> {
-        let name = if self.has_slots { format!("{{{name}}}") } else { name.to_owned() };
+        let name = if self.has_slots {
+            format!("{{{name}}}")
+        } else {
+            name.to_owned()
+        };
         let mut call = ADMIT.prepare_invoke();
         for Rate { interval, tolerance } in rates {
-            call.key(format!("haptic:rate-limit:{name}:{interval}:{tolerance}")).arg(interval).arg(tolerance);
+            call.key(format!("haptic:rate-limit:{name}:{interval}:{tolerance}"))
+                .arg(interval)
+                .arg(tolerance);
         }
         call.invoke_async(self).await
     }
@@ -187,7 +221,13 @@ impl Connection {
 impl Monitor {
     /// Waits only for the first attempt to connect.
     async fn connection(&self) -> Option<Connection> {
-        match &*self.link.subscribe().wait_for(|link| !matches!(link, ConnectionState::Starting)).await.ok()? {
+        match &*self
+            .link
+            .subscribe()
+            .wait_for(|link| !matches!(link, ConnectionState::Starting))
+            .await
+            .ok()?
+        {
             ConnectionState::Up(connection) => Some(connection.clone()),
             ConnectionState::Starting | ConnectionState::Down => None,
         }
@@ -208,7 +248,10 @@ impl Monitor {
             self.failed_connections.inc();
             self.link.send_replace(ConnectionState::Down);
             if logged != error {
-                tracing::warn!(error, "the rate limit store is unavailable, so each pod limits on its own");
+                tracing::warn!(
+                    error,
+                    "the rate limit store is unavailable, so each pod limits on its own"
+                );
                 logged = error;
             }
             sleep(PROBE_INTERVAL).await;
@@ -219,7 +262,11 @@ impl Monitor {
     /// may not be the one that the other pods use.
     async fn serve(&self, mut connected: ProbedConnection) -> RedisResult<Infallible> {
         loop {
-            let ProbedConnection { connection, address, sentinel } = connected;
+            let ProbedConnection {
+                connection,
+                address,
+                sentinel,
+            } = connected;
             self.link.send_replace(ConnectionState::Up(connection.clone()));
             self.is_up.set(1);
             tracing::info!(url_number = address.position, "connected to the rate limit store");
@@ -241,7 +288,9 @@ impl Monitor {
     /// Returns a connection to the new primary after a failover. The old one accepts writes for several more seconds, and
     /// then loses them.
     async fn follow(&self, sentinel: Option<Sentinel>, address: &Address) -> RedisResult<ProbedConnection> {
-        let Some(mut sentinel) = sentinel else { return pending().await };
+        let Some(mut sentinel) = sentinel else {
+            return pending().await;
+        };
         loop {
             sleep(SENTINEL_INTERVAL).await;
             match sentinel.names_another_primary().await {

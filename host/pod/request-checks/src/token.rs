@@ -66,9 +66,16 @@ impl TokenRules {
             validation.leeway = LEEWAY_SECONDS;
             validation
         };
-        let client_ids =
-            audiences.iter().filter_map(|audience| audience.strip_prefix("client_id=")).map(str::to_owned).collect();
-        Self { validations: algorithms.iter().map(validation).collect(), client_ids, required_type: None }
+        let client_ids = audiences
+            .iter()
+            .filter_map(|audience| audience.strip_prefix("client_id="))
+            .map(str::to_owned)
+            .collect();
+        Self {
+            validations: algorithms.iter().map(validation).collect(),
+            client_ids,
+            required_type: None,
+        }
     }
 
     pub(crate) fn with_type(self, required_type: Option<String>) -> Self {
@@ -77,16 +84,26 @@ impl TokenRules {
 
     /// Accepts a token without `exp`, as a signed response of UserInfo is.
     pub(crate) fn without_expiry(mut self) -> Self {
-        self.validations.iter_mut().for_each(|validation| validation.set_required_spec_claims(&["iss"]));
+        self.validations
+            .iter_mut()
+            .for_each(|validation| validation.set_required_spec_claims(&["iss"]));
         self
     }
 
     /// Returns the token's claims. Keys and URLs in the token's own header are never used.
     pub(crate) fn verify(&self, token: &[u8], keys: &KeySet) -> Result<Claims, InvalidToken> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| InvalidToken::Malformed)?;
-        let validation = self.validations.iter().find(|validation| validation.algorithms == [header.alg]);
+        let validation = self
+            .validations
+            .iter()
+            .find(|validation| validation.algorithms == [header.alg]);
         let validation = validation.ok_or(InvalidToken::Algorithm)?;
-        let has_type = |name: &str| header.typ.as_deref().is_some_and(|actual| media_type(actual) == media_type(name));
+        let has_type = |name: &str| {
+            header
+                .typ
+                .as_deref()
+                .is_some_and(|actual| media_type(actual) == media_type(name))
+        };
         if has_type("logout+jwt") || self.required_type.as_deref().is_some_and(|name| !has_type(name)) {
             return Err(InvalidToken::Type);
         }
@@ -109,7 +126,11 @@ impl TokenRules {
         } else if get("events").get(LOGOUT_EVENT).is_some() {
             Err(InvalidToken::Type)
         } else if get("aud").is_null() && !self.client_ids.iter().any(|id| get("client_id") == id) {
-            Err(if self.client_ids.is_empty() { InvalidToken::Incomplete } else { InvalidToken::Audience })
+            Err(if self.client_ids.is_empty() {
+                InvalidToken::Incomplete
+            } else {
+                InvalidToken::Audience
+            })
         } else {
             Ok(claims)
         }
@@ -119,7 +140,10 @@ impl TokenRules {
     pub(crate) fn is_plausible(&self, token: &[u8]) -> bool {
         let claims = unverified_claims(token);
         let issuer = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
-        self.validations.iter().filter_map(|validation| validation.iss.as_ref()).any(|issuers| issuers.contains(issuer))
+        self.validations
+            .iter()
+            .filter_map(|validation| validation.iss.as_ref())
+            .any(|issuers| issuers.contains(issuer))
             && expiry(&claims).saturating_add(LEEWAY_SECONDS) >= jsonwebtoken::get_current_timestamp()
     }
 }
@@ -135,9 +159,16 @@ pub(crate) fn unverified_claims(token: &[u8]) -> Claims {
 }
 
 /// Returns `exp` in Unix seconds, or 0.
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+#[allow(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the cast saturates"
+)]
 pub(crate) fn expiry(claims: &Claims) -> u64 {
-    claims.get("exp").and_then(Value::as_f64).map_or(0, |seconds| seconds as u64)
+    claims
+        .get("exp")
+        .and_then(Value::as_f64)
+        .map_or(0, |seconds| seconds as u64)
 }
 
 impl From<ErrorKind> for InvalidToken {

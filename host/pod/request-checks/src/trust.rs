@@ -25,7 +25,10 @@ const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
 static PROCESS_CAS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
     let mut loaded = load_native_certs();
     // With one of the variables, the library reads nothing else.
-    if ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().any(|name| env::var_os(name).is_some()) {
+    if ["SSL_CERT_FILE", "SSL_CERT_DIR"]
+        .iter()
+        .any(|name| env::var_os(name).is_some())
+    {
         for error in &loaded.errors {
             tracing::warn!(%error, "cannot read the CAs in SSL_CERT_FILE or SSL_CERT_DIR");
         }
@@ -54,19 +57,39 @@ pub(crate) fn client_config(private_cas: &[CertificateDer<'static>]) -> Result<C
     let provider = crypto::ring::default_provider();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(
-        PROCESS_CAS.iter().chain(private_cas).map(|certificate| CertificateDer::from(&**certificate)),
+        PROCESS_CAS
+            .iter()
+            .chain(private_cas)
+            .map(|certificate| CertificateDer::from(&**certificate)),
     );
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = Arc::new(Verifier { roots, private_cas: private_cas.to_vec(), algorithms });
+    let verifier = Arc::new(Verifier {
+        roots,
+        private_cas: private_cas.to_vec(),
+        algorithms,
+    });
     let builder = ClientConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions()?;
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+    Ok(builder
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_no_client_auth())
 }
 
 /// Returns all CAs as one PEM text, for a library that accepts nothing else.
 pub(crate) fn pem_bundle(private_cas: &[CertificateDer<'static>]) -> Vec<u8> {
     let is_valid = |ca: &&CertificateDer<'_>| webpki::anchor_from_trusted_cert(ca).is_ok();
-    let block = |ca| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(ca));
-    PROCESS_CAS.iter().chain(private_cas).filter(is_valid).flat_map(|ca| block(ca).into_bytes()).collect()
+    let block = |ca| {
+        format!(
+            "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+            STANDARD.encode(ca)
+        )
+    };
+    PROCESS_CAS
+        .iter()
+        .chain(private_cas)
+        .filter(is_valid)
+        .flat_map(|ca| block(ca).into_bytes())
+        .collect()
 }
 
 // === impl Verifier ===

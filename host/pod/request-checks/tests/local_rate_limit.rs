@@ -45,7 +45,10 @@ fn request(client: &str, keys: &[&str]) -> CheckRequest {
         scheme: "http".to_owned(),
         authority: "shop.example".to_owned(),
         target: "/".to_owned(),
-        headers: keys.iter().map(|key| ("x-key".to_owned(), key.as_bytes().to_vec())).collect(),
+        headers: keys
+            .iter()
+            .map(|key| ("x-key".to_owned(), key.as_bytes().to_vec()))
+            .collect(),
         client: client.parse().unwrap(),
         route: "web".to_owned(),
         body: Vec::new(),
@@ -68,7 +71,9 @@ async fn the_strictest_rate_decides_and_sets_retry_after() {
     }
     // Rejected requests do not count, so they do not extend the wait.
     for _ in 0..3 {
-        let Decision::Respond(response) = limit.check(&request).await.unwrap() else { panic!("admitted") };
+        let Decision::Respond(response) = limit.check(&request).await.unwrap() else {
+            panic!("admitted")
+        };
         let (_, wait) = response.headers.iter().find(|(name, _)| name == "retry-after").unwrap();
         assert_eq!(response.status, 503);
         assert!((3000..=3600).contains(&str::from_utf8(wait).unwrap().parse().unwrap()));
@@ -102,7 +107,11 @@ async fn a_missing_empty_or_repeated_header_counts_under_the_address() {
         ("97.98.99.100", &[""], false),
         ("97.98.99.100", &["b", "c"], false),
     ] {
-        assert_eq!(admits(&limit, &request(client, keys)).await, is_new, "{client} {keys:?}");
+        assert_eq!(
+            admits(&limit, &request(client, keys)).await,
+            is_new,
+            "{client} {keys:?}"
+        );
     }
 }
 
@@ -116,7 +125,10 @@ async fn a_claim_may_be_nested_or_have_dots_in_its_name() {
         (json!({ "org": { "id": null } }), true),
         (json!({}), false),
     ] {
-        let request = CheckRequest { claims: claims.as_object().cloned().map(Arc::new), ..request("192.0.2.1", &[]) };
+        let request = CheckRequest {
+            claims: claims.as_object().cloned().map(Arc::new),
+            ..request("192.0.2.1", &[])
+        };
         assert_eq!(admits(&limit, &request).await, is_new, "{claims}");
     }
 }
@@ -127,7 +139,9 @@ async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
     let settings = json!({ "rates": [rate(1, HOUR_MS, 1)], "key": { "header": "x-key" } });
     let limit = limit_with("shop", settings.clone(), store.clone()).unwrap();
     // Another tenant's limits do not shrink the table.
-    let _others: Vec<_> = (0..300).map(|_| limit_with("other", settings.clone(), store.clone()).unwrap()).collect();
+    let _others: Vec<_> = (0..300)
+        .map(|_| limit_with("other", settings.clone(), store.clone()).unwrap())
+        .collect();
     let from = |key: &str| request("192.0.2.1", &[key]);
     assert!(admits(&limit, &from("idle")).await && admits(&limit, &from("active")).await);
     for number in 0..20_000 {
@@ -146,7 +160,10 @@ async fn metrics_report_that_there_is_no_store() {
     let request = request("192.0.2.1", &[]);
     assert!(admits(&limit, &request).await && !admits(&limit, &request).await);
     encode(&mut text, &registry).unwrap();
-    assert!(text.contains("store_up 0\n") && text.contains("fallbacks_total 2\n"), "{text}");
+    assert!(
+        text.contains("store_up 0\n") && text.contains("fallbacks_total 2\n"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -164,7 +181,10 @@ fn invalid_settings_are_rejected() {
     ] {
         assert!(limit(settings.clone()).is_err(), "{settings}");
     }
-    let settings = StoreSettings { urls: Some("http://:hunter@store".to_owned()), ..StoreSettings::default() };
+    let settings = StoreSettings {
+        urls: Some("http://:hunter@store".to_owned()),
+        ..StoreSettings::default()
+    };
     let error = Store::new(&settings, &mut Registry::default()).err().unwrap();
     assert!(!error.to_string().contains("hunter"));
 }

@@ -19,14 +19,24 @@ pub(crate) struct Networks(Vec<IpNet>);
 
 /// Returns the last address of a header such as `X-Forwarded-For`. It may have a port.
 pub(crate) fn last_address(header: &[u8]) -> Option<IpAddr> {
-    let last = header.trim_ascii_end().rsplit(|byte| b", ".contains(byte)).next()?.to_str().ok()?;
+    let last = header
+        .trim_ascii_end()
+        .rsplit(|byte| b", ".contains(byte))
+        .next()?
+        .to_str()
+        .ok()?;
     parse_address(last).as_ref().map(IpAddr::to_canonical)
 }
 
 /// Parses an entry of such a header. It may have a port, and an IPv6 address may have brackets.
 pub(crate) fn parse_address(entry: &str) -> Option<IpAddr> {
-    let bare = entry.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(entry);
-    bare.parse().or_else(|_| entry.parse().map(|socket: SocketAddr| socket.ip())).ok()
+    let bare = entry
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'))
+        .unwrap_or(entry);
+    bare.parse()
+        .or_else(|_| entry.parse().map(|socket: SocketAddr| socket.ip()))
+        .ok()
 }
 
 /// Parses a network or a single address.
@@ -40,7 +50,9 @@ impl Engine {
         if list == "all" {
             return Ok(true);
         }
-        let networks = self.networks.get(list, || Networks::parse(list).ok_or(EngineError::InvalidTarget))?;
+        let networks = self
+            .networks
+            .get(list, || Networks::parse(list).ok_or(EngineError::InvalidTarget))?;
         Ok(networks.contains(client.ok_or(EngineError::NoClientAddress)?))
     }
 
@@ -51,7 +63,9 @@ impl Engine {
         list: &str,
         client: Option<IpAddr>,
     ) -> Result<bool, Interrupt> {
-        let Some(reference) = ListReference::parse(list) else { return Ok(self.includes(list, client)?) };
+        let Some(reference) = ListReference::parse(list) else {
+            return Ok(self.includes(list, client)?);
+        };
         let client = client.ok_or(EngineError::NoClientAddress)?;
         let mut page = self.address_page(environment, reference.digest)?;
         for _ in 0..AddressPage::MAX_DEPTH {
@@ -69,7 +83,9 @@ impl Engine {
     fn address_page(&self, environment: &mut dyn Environment, digest: &str) -> Result<Rc<AddressPage>, Interrupt> {
         self.address_pages.get_sized(digest, || {
             let key = format!("@{digest}");
-            let text = environment.lookup(MapName::Routes, key.as_bytes())?.ok_or(EngineError::MissingFragment)?;
+            let text = environment
+                .lookup(MapName::Routes, key.as_bytes())?
+                .ok_or(EngineError::MissingFragment)?;
             let page = AddressPage::parse(&text).ok_or(EngineError::InvalidTarget)?;
             Ok((page, text.len() * PARSED_PAGE_FACTOR))
         })
@@ -78,7 +94,9 @@ impl Engine {
 
 impl Networks {
     fn parse(list: &str) -> Option<Self> {
-        Some(Self(IpNet::aggregate(&list.split(',').map(parse_network).collect::<Option<_>>()?)))
+        Some(Self(IpNet::aggregate(
+            &list.split(',').map(parse_network).collect::<Option<_>>()?,
+        )))
     }
 
     fn contains(&self, address: IpAddr) -> bool {

@@ -26,7 +26,14 @@ impl<T> Cache<T> {
     pub fn new(limit: usize) -> Self {
         let current = HashMap::default();
         let previous = HashMap::default();
-        Self { generations: RefCell::new(Generations { current, previous, current_bytes: 0 }), limit }
+        Self {
+            generations: RefCell::new(Generations {
+                current,
+                previous,
+                current_bytes: 0,
+            }),
+            limit,
+        }
     }
 
     pub fn get<E>(&self, text: &str, parse: impl FnOnce() -> Result<T, E>) -> Result<Rc<T>, E> {

@@ -76,25 +76,47 @@ impl Decision {
         if matches!(action, Action::Reply(_)) {
             response.edits.push(ResponseEdit::Origin);
         }
-        Self { action, response, hsts: None, is_silent: false, error: None }
+        Self {
+            action,
+            response,
+            hsts: None,
+            is_silent: false,
+            error: None,
+        }
     }
 }
 
 impl Reply {
     pub(crate) fn text(status: u16, body: &str) -> Self {
-        Self { status, headers: Vec::new(), body: ReplyBody::Text(body.into()) }
+        Self {
+            status,
+            headers: Vec::new(),
+            body: ReplyBody::Text(body.into()),
+        }
     }
 
     pub(crate) fn error_page(status: u16) -> Self {
-        Self { status, headers: Vec::new(), body: ReplyBody::ErrorPage }
+        Self {
+            status,
+            headers: Vec::new(),
+            body: ReplyBody::ErrorPage,
+        }
     }
 
     pub(crate) fn from_error(error: EngineError) -> Self {
         // HAProxy's rules have no page for 414.
-        if error == EngineError::KeyTooLong { Self::text(414, reason_phrase(414)) } else { Self::error_page(500) }
+        if error == EngineError::KeyTooLong {
+            Self::text(414, reason_phrase(414))
+        } else {
+            Self::error_page(500)
+        }
     }
 
     pub(crate) fn empty(status: u16, headers: Vec<Field>) -> Self {
-        Self { status, headers, body: ReplyBody::Text(Vec::new()) }
+        Self {
+            status,
+            headers,
+            body: ReplyBody::Text(Vec::new()),
+        }
     }
 }

@@ -232,8 +232,16 @@ pub struct CheckCall<'a> {
 
 #[derive(Debug)]
 pub enum CheckResult {
-    Continue { request: HeaderEdits, response: HeaderEdits, target: TargetEdit },
-    Respond { status: u16, headers: Vec<Field>, body: Vec<u8> },
+    Continue {
+        request: HeaderEdits,
+        response: HeaderEdits,
+        target: TargetEdit,
+    },
+    Respond {
+        status: u16,
+        headers: Vec<Field>,
+        body: Vec<u8>,
+    },
 }
 
 /// The path and the query that checks have set for the backend.
@@ -331,6 +339,9 @@ impl MapName {
     }
 
     pub fn is_prefix(self) -> bool {
-        matches!(self, Self::PathPrefix | Self::PathRegex | Self::ClosedPaths | Self::Routes | Self::AuthEndpoints)
+        matches!(
+            self,
+            Self::PathPrefix | Self::PathRegex | Self::ClosedPaths | Self::Routes | Self::AuthEndpoints
+        )
     }
 }

@@ -15,8 +15,16 @@ const USUAL_FIELDS: usize = 32;
 /// The size of a header's entry in the index of an HAProxy buffer.
 const INDEX_BYTES: usize = 8;
 /// The headers that concern only one connection or the framing.
-const HOP_HEADERS: [&str; 8] =
-    ["connection", "content-length", "expect", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
+const HOP_HEADERS: [&str; 8] = [
+    "connection",
+    "content-length",
+    "expect",
+    "host",
+    "keep-alive",
+    "te",
+    "transfer-encoding",
+    "upgrade",
+];
 
 /// Header fields in their order. They record how they differ from those that were parsed.
 #[derive(Clone, Default)]
@@ -57,7 +65,10 @@ pub(crate) fn is_same_name(one: &[u8], other: &[u8]) -> bool {
 
 /// Splits the value of `Host` into the name and the port. A number that is too large is no port.
 pub(crate) fn split_port(authority: &[u8]) -> (&[u8], Option<u16>) {
-    match authority.rsplit_once_str(":").filter(|(_, port)| port.iter().all(u8::is_ascii_digit)) {
+    match authority
+        .rsplit_once_str(":")
+        .filter(|(_, port)| port.iter().all(u8::is_ascii_digit))
+    {
         Some((name, port)) => (name, port.to_str().ok().and_then(|port| port.parse().ok())),
         None => (authority, None),
     }
@@ -66,7 +77,10 @@ pub(crate) fn split_port(authority: &[u8]) -> (&[u8], Option<u16>) {
 /// Returns whether a value of `X-Forwarded-Proto` stands for TLS. Some proxies send the scheme of a WebSocket.
 pub(crate) fn names_https(scheme: &[u8]) -> Option<bool> {
     const SCHEMES: [(&[u8], bool); 4] = [(b"https", true), (b"http", false), (b"wss", true), (b"ws", false)];
-    SCHEMES.iter().find(|(name, _)| scheme.eq_ignore_ascii_case(name)).map(|(_, is_https)| *is_https)
+    SCHEMES
+        .iter()
+        .find(|(name, _)| scheme.eq_ignore_ascii_case(name))
+        .map(|(_, is_https)| *is_https)
 }
 
 /// Escapes control characters. Decoded paths and arguments may contain line breaks, which must not end a header.
@@ -79,11 +93,18 @@ impl<'a> Headers<'a> {
     pub fn parse(text: &'a [u8]) -> Self {
         let field = |line: &'a [u8]| {
             let (name, value) = line.split_at(line.find_byte(b':')?);
-            Some(HeaderField { name: name.into(), value: value[1..].trim_ascii_start().into(), is_added: false })
+            Some(HeaderField {
+                name: name.into(),
+                value: value[1..].trim_ascii_start().into(),
+                is_added: false,
+            })
         };
         let mut fields = Vec::with_capacity(USUAL_FIELDS);
         fields.extend(text.lines().filter_map(field));
-        Self { fields, removed: Vec::new() }
+        Self {
+            fields,
+            removed: Vec::new(),
+        }
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
@@ -98,15 +119,22 @@ impl<'a> Headers<'a> {
             value: Cow::Borrowed(&field.value),
             is_added: field.is_added,
         }));
-        Headers { fields, removed: self.removed.clone() }
+        Headers {
+            fields,
+            removed: self.removed.clone(),
+        }
     }
 
     pub fn to_fields(&self) -> Vec<Field> {
-        self.iter().map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
+        self.iter()
+            .map(|(name, value)| (name.to_vec(), value.to_vec()))
+            .collect()
     }
 
     pub(crate) fn values(&self, name: impl AsRef<[u8]>) -> impl DoubleEndedIterator<Item = &[u8]> {
-        self.iter().filter(move |(own, _)| own.eq_ignore_ascii_case(name.as_ref())).map(|(_, value)| value)
+        self.iter()
+            .filter(move |(own, _)| own.eq_ignore_ascii_case(name.as_ref()))
+            .map(|(_, value)| value)
     }
 
     pub(crate) fn last(&self, name: &str) -> Option<&[u8]> {
@@ -115,7 +143,9 @@ impl<'a> Headers<'a> {
 
     /// Returns the comma-separated items of all values of a header.
     pub(crate) fn items<'s>(&'s self, name: &'s str) -> impl DoubleEndedIterator<Item = &'s [u8]> {
-        self.values(name).flat_map(|value| value.split(|byte| *byte == b',')).map(<[u8]>::trim_ascii)
+        self.values(name)
+            .flat_map(|value| value.split(|byte| *byte == b','))
+            .map(<[u8]>::trim_ascii)
     }
 
     pub(crate) fn last_item<'s>(&'s self, name: &'s str) -> Option<&'s [u8]> {
@@ -128,19 +158,31 @@ impl<'a> Headers<'a> {
 
     /// Returns all values of a header as one.
     pub(crate) fn joined(&self, name: impl AsRef<[u8]>) -> Option<Vec<u8>> {
-        let separator = if name.as_ref().eq_ignore_ascii_case(b"cookie") { "; " } else { ", " };
+        let separator = if name.as_ref().eq_ignore_ascii_case(b"cookie") {
+            "; "
+        } else {
+            ", "
+        };
         let mut values = self.values(name).peekable();
         values.peek().is_some().then(|| bstr::join(separator, values))
     }
 
     pub(crate) fn add(&mut self, name: impl AsRef<[u8]>, value: impl Into<Vec<u8>>) {
         let name = name.as_ref().to_ascii_lowercase().into();
-        self.fields.push(HeaderField { name, value: Cow::Owned(value.into()), is_added: true });
+        self.fields.push(HeaderField {
+            name,
+            value: Cow::Owned(value.into()),
+            is_added: true,
+        });
     }
 
     /// Like [`Self::add`], for a name that is in lower case.
     pub(crate) fn add_known(&mut self, name: &'static str, value: Vec<u8>) {
-        self.fields.push(HeaderField { name: name.as_bytes().into(), value: value.into(), is_added: true });
+        self.fields.push(HeaderField {
+            name: name.as_bytes().into(),
+            value: value.into(),
+            is_added: true,
+        });
     }
 
     pub(crate) fn remove(&mut self, name: impl AsRef<[u8]>) {
@@ -159,7 +201,11 @@ impl<'a> Headers<'a> {
 
     pub(crate) fn remove_where(&mut self, mut is_removed: impl FnMut(&[u8]) -> bool) {
         let removed = self.fields.extract_if(.., |field| is_removed(&field.name));
-        self.removed.extend(removed.filter(|field| !field.is_added).map(|field| field.name.into_owned()));
+        self.removed.extend(
+            removed
+                .filter(|field| !field.is_added)
+                .map(|field| field.name.into_owned()),
+        );
     }
 
     /// Replaces all spellings of a header. An empty value removes it, unless it is `Host`.
@@ -195,7 +241,10 @@ impl<'a> Headers<'a> {
         for field in self.fields.into_iter().filter(|field| field.is_added) {
             added.push((field.name.into_owned(), field.value.into_owned()));
         }
-        HeaderEdits { removed: self.removed, added }
+        HeaderEdits {
+            removed: self.removed,
+            added,
+        }
     }
 
     /// Clears the recorded edits, so that later edits are relative to the current fields.
@@ -213,6 +262,9 @@ impl HeaderEdits {
     }
 
     pub fn names(&self) -> impl Iterator<Item = &[u8]> {
-        self.removed.iter().chain(self.added.iter().map(|(name, _)| name)).map(Vec::as_slice)
+        self.removed
+            .iter()
+            .chain(self.added.iter().map(|(name, _)| name))
+            .map(Vec::as_slice)
     }
 }

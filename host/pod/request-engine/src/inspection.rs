@@ -10,13 +10,19 @@ pub fn needs_normalizing(path: &[u8]) -> bool {
 
 /// Returns the path in the normalized form of the map keys, or `None` if it has an invalid escape.
 pub fn normalize_path(path: &[u8]) -> Option<Vec<u8>> {
-    let is_escape = |rest: &[u8]| rest.get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
+    let is_escape = |rest: &[u8]| {
+        rest.get(..2)
+            .is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    };
     if !path.split_str("%").skip(1).all(is_escape) {
         return None;
     }
     // Each byte becomes one character, because a path need not be UTF-8.
     let characters: String = path.iter().copied().map(char::from).collect();
-    text::normalize_path(&characters).chars().map(|character| u8::try_from(character).ok()).collect()
+    text::normalize_path(&characters)
+        .chars()
+        .map(|character| u8::try_from(character).ok())
+        .collect()
 }
 
 /// Returns whether the URL of an HTTP/1 request is a path, or names the same host as the header `Host`.
@@ -29,7 +35,10 @@ pub fn agrees_with_host(url: &[u8], host: &[u8]) -> bool {
 }
 
 fn without_default_port(authority: &[u8]) -> &[u8] {
-    authority.strip_suffix(b":80").or_else(|| authority.strip_suffix(b":443")).unwrap_or(authority)
+    authority
+        .strip_suffix(b":80")
+        .or_else(|| authority.strip_suffix(b":443"))
+        .unwrap_or(authority)
 }
 
 #[cfg(test)]
@@ -60,10 +69,22 @@ mod tests {
 
     #[test]
     fn an_absolute_url_must_name_the_host() {
-        for url in ["/", "*", "http://A.test/x", "http://a.test:80?b/c", "https://a.test:443"] {
+        for url in [
+            "/",
+            "*",
+            "http://A.test/x",
+            "http://a.test:80?b/c",
+            "https://a.test:443",
+        ] {
             assert!(agrees_with_host(url.as_bytes(), b"a.test"), "{url}");
         }
-        for url in ["http://b.test/", "http://a.test:81/", "http://u@a.test/", "a.test:443", ""] {
+        for url in [
+            "http://b.test/",
+            "http://a.test:81/",
+            "http://u@a.test/",
+            "a.test:443",
+            "",
+        ] {
             assert!(!agrees_with_host(url.as_bytes(), b"a.test"), "{url}");
         }
     }

@@ -6,7 +6,9 @@ use route_model::text::resolve_segments;
 
 /// Splits a request's target into its path and its query.
 pub(crate) fn split_target(target: &[u8]) -> (&[u8], &[u8]) {
-    target.find_byte(b'?').map_or((target, &[]), |at| (&target[..at], &target[at + 1..]))
+    target
+        .find_byte(b'?')
+        .map_or((target, &[]), |at| (&target[..at], &target[at + 1..]))
 }
 
 pub(crate) fn decode(text: &[u8]) -> Vec<u8> {
@@ -16,14 +18,20 @@ pub(crate) fn decode(text: &[u8]) -> Vec<u8> {
 pub(crate) fn encode(text: &[u8], is_escaped: impl Fn(u8) -> bool) -> Vec<u8> {
     let mut encoded = Vec::with_capacity(text.len());
     for &byte in text {
-        if is_escaped(byte) { encoded.extend(percent_encode_byte(byte).bytes()) } else { encoded.push(byte) }
+        if is_escaped(byte) {
+            encoded.extend(percent_encode_byte(byte).bytes())
+        } else {
+            encoded.push(byte)
+        }
     }
     encoded
 }
 
 /// Escapes spaces, control characters, bytes above 127 and `others`.
 pub(crate) fn escape(text: &[u8], others: &str) -> Vec<u8> {
-    encode(text, |byte| !byte.is_ascii_graphic() || others.as_bytes().contains(&byte))
+    encode(text, |byte| {
+        !byte.is_ascii_graphic() || others.as_bytes().contains(&byte)
+    })
 }
 
 /// Escapes a decoded path.
@@ -61,11 +69,16 @@ pub(crate) fn other_interpretations(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> 
     let decoded = decode_path_characters(&path);
     let forward = path.replace("\\", "/");
     // A URL parser takes `//a/b` and `/\a/b` for the host `a`.
-    let authority = forward.starts_with(b"//").then(|| forward.trim_start_with(|c| c == '/'));
+    let authority = forward
+        .starts_with(b"//")
+        .then(|| forward.trim_start_with(|c| c == '/'));
     let without_host = authority.map(|rest| rest.find_byte(b'/').map(|at| rest[at..].to_vec()));
     let without_host =
         without_host.and_then(|rest| rest.or_else(|| forward.starts_with(b"///").then(|| forward[2..].to_vec())));
-    let bases = [decoded.replace("\\", "/"), decode_path_characters(&strip_parameters(&path))];
+    let bases = [
+        decoded.replace("\\", "/"),
+        decode_path_characters(&strip_parameters(&path)),
+    ];
     let mut interpretations = Vec::new();
     for base in [path, decoded].into_iter().chain(bases).chain(without_host) {
         for interpretation in [strip_parameters(&base), base].into_iter().rev() {
@@ -84,7 +97,10 @@ pub(crate) fn other_interpretations(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> 
 /// Returns the path's segments as the most lenient backend separates them.
 pub(crate) fn lenient_segments(path: &[u8]) -> Vec<Vec<u8>> {
     let bare = strip_parameters(&decode_path_characters(path));
-    bare.split(|byte| b"/\\".contains(byte)).skip(1).map(<[u8]>::to_vec).collect()
+    bare.split(|byte| b"/\\".contains(byte))
+        .skip(1)
+        .map(<[u8]>::to_vec)
+        .collect()
 }
 
 /// Decodes the escapes of those characters that a route's path can have.
@@ -93,7 +109,9 @@ fn decode_path_characters(path: &[u8]) -> Vec<u8> {
     let mut decoded = pieces.next().unwrap_or_default().to_vec();
     for piece in pieces {
         let digit = |index: usize| char::from(*piece.get(index)?).to_digit(16);
-        let byte = digit(0).zip(digit(1)).and_then(|(high, low)| u8::try_from(high * 16 + low).ok());
+        let byte = digit(0)
+            .zip(digit(1))
+            .and_then(|(high, low)| u8::try_from(high * 16 + low).ok());
         match byte.filter(|byte| byte.is_ascii_alphanumeric() || b"/\\;@:!$&'()*+,=._~^|[]-".contains(byte)) {
             Some(byte) => decoded.extend([&[byte], &piece[2..]].concat()),
             None => decoded.extend([b"%", piece].concat()),
@@ -104,5 +122,8 @@ fn decode_path_characters(path: &[u8]) -> Vec<u8> {
 
 fn strip_parameters(path: &[u8]) -> Vec<u8> {
     let segments = path.split(|byte| *byte == b'/');
-    bstr::join("/", segments.map(|segment| segment.split_once_str(";").map_or(segment, |(name, _)| name)))
+    bstr::join(
+        "/",
+        segments.map(|segment| segment.split_once_str(";").map_or(segment, |(name, _)| name)),
+    )
 }

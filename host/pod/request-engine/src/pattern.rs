@@ -13,7 +13,9 @@ const MAX_STEPS: usize = 100_000;
 const MAX_LINEAR_BYTES: usize = 1 << 27;
 const MAX_AUTOMATON_BYTES: usize = 1 << 16;
 /// The syntax that both engines accept with different meanings, such as possessive quantifiers.
-const AMBIGUOUS: [&str; 12] = ["++", "*+", "?+", "}+", "{,", "{ ", ", ", " }", r"\v", r"\<", r"\>", r"\b{"];
+const AMBIGUOUS: [&str; 12] = [
+    "++", "*+", "?+", "}+", "{,", "{ ", ", ", " }", r"\v", r"\<", r"\>", r"\b{",
+];
 
 /// The byte ranges of a match and of its groups.
 pub type GroupRanges = Vec<Option<Range<usize>>>;
@@ -32,9 +34,15 @@ pub(crate) fn find_groups(
     tenant: &str,
     search: Search<'_>,
 ) -> Result<Option<Groups>, Interrupt> {
-    let text =
-        |range: Option<Range<usize>>| range.and_then(|range| search.subject.get(range)).unwrap_or_default().to_vec();
-    Ok(environment.search(tenant, search)?.map(|ranges| ranges.into_iter().map(text).collect()))
+    let text = |range: Option<Range<usize>>| {
+        range
+            .and_then(|range| search.subject.get(range))
+            .unwrap_or_default()
+            .to_vec()
+    };
+    Ok(environment
+        .search(tenant, search)?
+        .map(|ranges| ranges.into_iter().map(text).collect()))
 }
 
 impl Search<'_> {
@@ -48,12 +56,17 @@ impl Search<'_> {
     pub fn in_linear_time(self) -> Result<Option<GroupRanges>, EngineError> {
         let size_limit = (MAX_LINEAR_BYTES / self.subject.len().max(1)).min(MAX_AUTOMATON_BYTES);
         let regex = RegexBuilder::new(self.pattern).size_limit(size_limit).build();
-        let regex = regex.ok().filter(|_| self.has_one_meaning()).ok_or(EngineError::Backtracking)?;
+        let regex = regex
+            .ok()
+            .filter(|_| self.has_one_meaning())
+            .ok_or(EngineError::Backtracking)?;
         // Each byte becomes one character, as in PCRE2 without UTF.
         let text: String = self.subject.iter().copied().map(char::from).collect();
         let offset = |position: usize| text[..position].chars().count();
         let range = |group: regex_lite::Match<'_>| offset(group.start())..offset(group.end());
-        Ok(regex.captures(&text).map(|groups| groups.iter().map(|group| group.map(range)).collect()))
+        Ok(regex
+            .captures(&text)
+            .map(|groups| groups.iter().map(|group| group.map(range)).collect()))
     }
 
     fn has_one_meaning(self) -> bool {
@@ -74,10 +87,21 @@ impl Search<'_> {
     pub fn source(self) -> String {
         let pattern = self.pattern;
         // A Unicode property costs several times as much for each byte.
-        let divisor = if [r"\p", r"\P", r"\X"].iter().any(|escape| pattern.contains(escape)) { 16 } else { 1 };
+        let divisor = if [r"\p", r"\P", r"\X"].iter().any(|escape| pattern.contains(escape)) {
+            16
+        } else {
+            1
+        };
         // PCRE applies its limit to each start position, so the expression itself does the search.
-        let start = if route_model::pattern::is_anchored(pattern) { "" } else { r"(?s:.*?)\K" };
-        format!(r"(*LIMIT_MATCH={})\A(?:{start}(?:{pattern}))", MAX_STEPS.min(self.max_steps() / divisor))
+        let start = if route_model::pattern::is_anchored(pattern) {
+            ""
+        } else {
+            r"(?s:.*?)\K"
+        };
+        format!(
+            r"(*LIMIT_MATCH={})\A(?:{start}(?:{pattern}))",
+            MAX_STEPS.min(self.max_steps() / divisor)
+        )
     }
 }
 
@@ -94,14 +118,29 @@ mod tests {
             r"\v",
         ];
         let mut compared = 0;
-        for pattern in parts.iter().flat_map(|a| parts.iter().flat_map(move |b| parts.map(|c| format!("{a}{b}{c}")))) {
+        for pattern in parts
+            .iter()
+            .flat_map(|a| parts.iter().flat_map(move |b| parts.map(|c| format!("{a}{b}{c}"))))
+        {
             let pcre = pcre2::bytes::Regex::new(&pattern).unwrap();
             for subject in [&b""[..], b"aab/B", b"/\xc3\xa4\xffab\x85", b"ab\n"] {
-                let Ok(linear) = (Search { pattern: &pattern, subject }).in_linear_time() else { continue };
-                let ranges = |all: pcre2::bytes::Captures| {
-                    (0..all.len()).map(|index| all.get(index).map(|found| found.start()..found.end())).collect()
+                let Ok(linear) = (Search {
+                    pattern: &pattern,
+                    subject,
+                })
+                .in_linear_time() else {
+                    continue;
                 };
-                assert_eq!(linear, pcre.captures(subject).unwrap().map(ranges), "{pattern} on {subject:?}");
+                let ranges = |all: pcre2::bytes::Captures| {
+                    (0..all.len())
+                        .map(|index| all.get(index).map(|found| found.start()..found.end()))
+                        .collect()
+                };
+                assert_eq!(
+                    linear,
+                    pcre.captures(subject).unwrap().map(ranges),
+                    "{pattern} on {subject:?}"
+                );
                 compared += 1;
             }
         }

@@ -83,7 +83,10 @@ type PolicyResult<T = ()> = Result<T, PolicyExit>;
 impl Engine {
     pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
         let reply = |reply| Action::Reply(grpc::adapt(reply, request));
-        let failure = |error| Decision { error: Some(error), ..Decision::new(reply(Reply::from_error(error))) };
+        let failure = |error| Decision {
+            error: Some(error),
+            ..Decision::new(reply(Reply::from_error(error)))
+        };
         let target = match self.target(request.parameters) {
             Ok(target) => target,
             Err(error) => return Ok(failure(error)),
@@ -95,7 +98,11 @@ impl Engine {
         };
         // HAProxy's rules send the route's HSTS header, unless only a policy's trusted proxies revealed that the client
         // used HTTPS.
-        let route_hsts = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
+        let route_hsts = evaluation
+            .filters
+            .hsts
+            .as_ref()
+            .filter(|_| evaluation.is_https && !request.is_https);
         let hsts = evaluation.response.hsts.take().or(route_hsts.cloned());
         let is_silent = target.model.policy.silent;
         let mut response = evaluation.response_plan();
@@ -111,7 +118,13 @@ impl Engine {
             Err(Interrupt::Pending) => return Err(Pending),
             Err(Interrupt::Failed(error)) => (reply(Reply::from_error(error)), Some(error)),
         };
-        Ok(Decision { action, response, hsts, is_silent, error })
+        Ok(Decision {
+            action,
+            response,
+            hsts,
+            is_silent,
+            error,
+        })
     }
 }
 
@@ -178,7 +191,15 @@ impl<'a> PolicyEvaluation<'a> {
         self.select_backend()?;
         let mirror = self.locate_mirror()?;
         self.edit_request()?;
-        self.run_firewalls(&self.target.route().firewalls.iter().map(String::as_str).collect::<Vec<_>>())?;
+        self.run_firewalls(
+            &self
+                .target
+                .route()
+                .firewalls
+                .iter()
+                .map(String::as_str)
+                .collect::<Vec<_>>(),
+        )?;
         self.finish_nginx_defaults()?;
         self.apply_filters()?;
         self.apply_target_edit()?;
@@ -197,7 +218,11 @@ impl<'a> PolicyEvaluation<'a> {
         self.entered = index + 1;
         self.reached = index + 1;
         self.rules.enter(level);
-        self.environment.note(format_args!("policy {} of {} applies", index + 1, self.target.levels.len()));
+        self.environment.note(format_args!(
+            "policy {} of {} applies",
+            index + 1,
+            self.target.levels.len()
+        ));
         let address = self.client_for(&level.policy, self.client)?;
         self.take_forwarded_scheme()?;
         self.hide_identity();
@@ -223,7 +248,8 @@ impl<'a> PolicyEvaluation<'a> {
         if status == 0 || self.is_https || self.request.target.starts_with(CHALLENGE_PATH) {
             return Ok(());
         }
-        self.environment.note(format_args!("the request is redirected to HTTPS"));
+        self.environment
+            .note(format_args!("the request is redirected to HTTPS"));
         let host = filters::without_port(self.best_host());
         let port = https_port.as_deref().unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), self.sent_target()].concat();
@@ -231,9 +257,15 @@ impl<'a> PolicyEvaluation<'a> {
     }
 
     fn respond_if_fixed(&mut self) -> PolicyResult {
-        let Some(response) = &self.level.policy.fixed_response else { return Ok(()) };
+        let Some(response) = &self.level.policy.fixed_response else {
+            return Ok(());
+        };
         self.environment.note(format_args!("the route has a fixed response"));
-        let body = if [204, 304].contains(&response.status) { "" } else { &response.body };
+        let body = if [204, 304].contains(&response.status) {
+            ""
+        } else {
+            &response.body
+        };
         let kind = response.content_type.as_deref().unwrap_or("text/plain; charset=utf-8");
         let headers = Vec::from_iter((!body.is_empty()).then(|| (b"content-type".to_vec(), kind.into())));
         Err(self.reply_with(response.status, headers, Some(body.into())))
@@ -249,7 +281,11 @@ impl<'a> PolicyEvaluation<'a> {
     }
 
     fn find(&mut self, pattern: &str, subject: &[u8]) -> PolicyResult<Option<Groups>> {
-        Ok(find_groups(self.environment, route_tenant(self.request.route), Search { pattern, subject })?)
+        Ok(find_groups(
+            self.environment,
+            route_tenant(self.request.route),
+            Search { pattern, subject },
+        )?)
     }
 
     /// Responds with the configuration's page for the status, or else with a short text.
@@ -284,7 +320,10 @@ impl<'a> PolicyEvaluation<'a> {
     }
 
     fn take_forward(&mut self) -> Forward {
-        Forward { headers: std::mem::take(&mut self.headers).into_edits(), ..std::mem::take(&mut self.forward) }
+        Forward {
+            headers: std::mem::take(&mut self.headers).into_edits(),
+            ..std::mem::take(&mut self.forward)
+        }
     }
 }
 

@@ -45,11 +45,18 @@ impl Protection {
         trusted_peers: &[String],
         fragment: FragmentReader<'_>,
     ) -> Self {
-        let Some(target) = ParsedTarget::parse(parameters) else { return Self::None };
-        let has_snippet_lists =
-            target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);
+        let Some(target) = ParsedTarget::parse(parameters) else {
+            return Self::None;
+        };
+        let has_snippet_lists = target
+            .levels
+            .iter()
+            .flat_map(|level| level.server.iter().chain(&level.location))
+            .any(has_address_list);
         // The peers that are trusted to state any client address. `None` if every peer is.
-        let mut proxies = trusted_peers.iter().try_fold(ClientSet::default(), |known, peer| known.with(peer, fragment));
+        let mut proxies = trusted_peers
+            .iter()
+            .try_fold(ClientSet::default(), |known, peer| known.with(peer, fragment));
         let mut admitted: Option<ClientSet> = None;
         for level in &target.levels {
             let policy = &level.policy;
@@ -57,8 +64,11 @@ impl Protection {
             let has_service = policy.auth.as_ref().is_some_and(|auth| !can_be_skipped(auth, path));
             let can_be_skipped = policy.satisfy_any && (has_snippet_lists || policy.auth.is_some() && !has_service);
             let has_login = !can_be_skipped && (policy.basic.is_some() || policy.api_key.is_some() || has_service);
-            let can_list_admit =
-                policy.satisfy_any && policy.addresses.iter().any(|(access, _)| *access == AddressAction::Allow);
+            let can_list_admit = policy.satisfy_any
+                && policy
+                    .addresses
+                    .iter()
+                    .any(|(access, _)| *access == AddressAction::Allow);
             if has_required_login(level) || has_login && !can_list_admit {
                 return Self::Login;
             }
@@ -72,7 +82,9 @@ impl Protection {
                 _ if can_be_skipped => None,
                 // No address is allowed, so a trusted proxy cannot get through by stating another one.
                 Some(allowed) if allowed.is_empty() => Some(allowed),
-                _ => proxies.clone().and_then(|proxies| proxies.with_allowed(policy, denies_others, fragment)),
+                _ => proxies
+                    .clone()
+                    .and_then(|proxies| proxies.with_allowed(policy, denies_others, fragment)),
             };
             admitted = match (admitted, own) {
                 (Some(outer), Some(own)) => Some(outer.intersection(own)),
@@ -85,19 +97,31 @@ impl Protection {
 
 /// Returns whether the level has a login that `satisfy_any` does not affect.
 fn has_required_login(level: &PolicyLevel) -> bool {
-    let mut logins = level.checks.iter().filter(|check| ["jwt", "oidc", "jwt-or-oidc"].contains(&&*check.name));
+    let mut logins = level
+        .checks
+        .iter()
+        .filter(|check| ["jwt", "oidc", "jwt-or-oidc"].contains(&&*check.name));
     logins.any(|check| !check.is_optional)
-        || level.policy.certificate.as_ref().is_some_and(|certificate| certificate.required)
+        || level
+            .policy
+            .certificate
+            .as_ref()
+            .is_some_and(|certificate| certificate.required)
 }
 
 /// Returns whether a request can pass without the service, by its path or by the `return` of a snippet.
 fn can_be_skipped(auth: &ExternalAuth, path: &str) -> bool {
-    auth.exempt.iter().any(|exempt| exempt.starts_with(path) || path.starts_with(exempt))
+    auth.exempt
+        .iter()
+        .any(|exempt| exempt.starts_with(path) || path.starts_with(exempt))
         || auth.block.iter().any(|block| any_block(block, &admits))
 }
 
 fn admits(block: &Block) -> bool {
-    block.rules.iter().any(|rule| matches!(rule, Rule::Return { status: 200..300, .. }))
+    block
+        .rules
+        .iter()
+        .any(|rule| matches!(rule, Rule::Return { status: 200..300, .. }))
 }
 
 fn has_address_list(block: &Block) -> bool {
@@ -124,7 +148,14 @@ impl ClientSet {
                 (AddressAction::Allow, _) => self = self.with(list, fragment)?,
                 (AddressAction::Deny, None) if list == "all" => return Some(self),
                 (AddressAction::Deny, Some(outside)) if outside.is_inverted => {
-                    return self.with(&ListReference { is_inverted: false, ..outside }.to_string(), fragment);
+                    return self.with(
+                        &ListReference {
+                            is_inverted: false,
+                            ..outside
+                        }
+                        .to_string(),
+                        fragment,
+                    );
                 }
                 (AddressAction::Deny, _) => {}
             }
@@ -135,16 +166,23 @@ impl ClientSet {
     /// Adds a list. Returns `None` if the result may have all addresses of a family.
     fn with(mut self, list: &str, fragment: FragmentReader<'_>) -> Option<Self> {
         match ListReference::parse(list) {
-            None => self.networks.extend(list.split(',').map(parse_network).collect::<Option<Vec<_>>>()?),
+            None => self
+                .networks
+                .extend(list.split(',').map(parse_network).collect::<Option<Vec<_>>>()?),
             Some(reference) if reference.is_inverted => return None,
             Some(reference) => match AddressPage::parse(&fragment(reference.digest)?)?.networks() {
-                Some(networks) => self.networks.extend(networks.iter().filter_map(|text| parse_network(text))),
+                Some(networks) => self
+                    .networks
+                    .extend(networks.iter().filter_map(|text| parse_network(text))),
                 None if may_span_a_family(reference.digest, fragment) => return None,
                 None => drop(self.stored_lists.insert(list.to_owned())),
             },
         }
         self.networks = IpNet::aggregate(&self.networks);
-        self.networks.iter().all(|network| network.prefix_len() > 0).then_some(self)
+        self.networks
+            .iter()
+            .all(|network| network.prefix_len() > 0)
+            .then_some(self)
     }
 
     fn is_empty(&self) -> bool {
@@ -164,11 +202,18 @@ impl ClientSet {
             inner.networks.iter().filter(is_inside).copied().collect()
         };
         let networks = IpNet::aggregate(&[within(&self, &other), within(&other, &self)].concat());
-        Self { networks, stored_lists: BTreeSet::new() }
+        Self {
+            networks,
+            stored_lists: BTreeSet::new(),
+        }
     }
 
     fn into_texts(self) -> Vec<String> {
-        self.networks.iter().map(IpNet::to_string).chain(self.stored_lists).collect()
+        self.networks
+            .iter()
+            .map(IpNet::to_string)
+            .chain(self.stored_lists)
+            .collect()
     }
 }
 
@@ -178,13 +223,17 @@ fn may_span_a_family(digest: &str, fragment: FragmentReader<'_>) -> bool {
         [Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::BROADCAST.into()],
         [Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::from_bits(u128::MAX).into()],
     ];
-    families.iter().any(|ends| ends.iter().all(|end| may_include(digest, *end, fragment)))
+    families
+        .iter()
+        .any(|ends| ends.iter().all(|end| may_include(digest, *end, fragment)))
 }
 
 fn may_include(digest: &str, address: IpAddr, fragment: FragmentReader<'_>) -> bool {
     let mut digest = digest.to_owned();
     for _ in 0..AddressPage::MAX_DEPTH {
-        let Some(page) = fragment(&digest).and_then(|text| AddressPage::parse(&text)) else { break };
+        let Some(page) = fragment(&digest).and_then(|text| AddressPage::parse(&text)) else {
+            break;
+        };
         match page.find(address) {
             PageResult::Included => break,
             PageResult::Excluded => return false,

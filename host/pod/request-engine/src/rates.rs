@@ -36,15 +36,28 @@ struct RateZone {
 
 impl RateLimiter {
     /// Counts a request against all rates and returns true, unless it exceeds one of them.
-    pub fn admit(&mut self, RateLimit { route, level, client, rates }: RateLimit<'_>, now: u64) -> bool {
+    pub fn admit(
+        &mut self,
+        RateLimit {
+            route,
+            level,
+            client,
+            rates,
+        }: RateLimit<'_>,
+        now: u64,
+    ) -> bool {
         if now.saturating_sub(self.swept_at) >= SWEEP_INTERVAL {
             self.swept_at = now;
             self.zones.retain(|_, zone| zone.expires_at >= now);
         }
         let mut admitted = Vec::new();
         for rate in rates.split(',') {
-            let numbers = rate.split_once(':').map(|(interval, burst)| (interval.parse::<u64>(), burst.parse()));
-            let Some((Ok(interval), Ok(burst))) = numbers else { return false };
+            let numbers = rate
+                .split_once(':')
+                .map(|(interval, burst)| (interval.parse::<u64>(), burst.parse()));
+            let Some((Ok(interval), Ok(burst))) = numbers else {
+                return false;
+            };
             let name = format!("{route} {level} {rate}");
             let tolerance = interval.saturating_mul(burst);
             let zone = self.zones.entry(name.clone()).or_default();
@@ -54,7 +67,11 @@ impl RateLimiter {
                 zone.started_at = now;
             }
             zone.expires_at = now.saturating_add(lifetime);
-            let due = zone.current.get(&client).or(zone.previous.get(&client)).map_or(now, |due| now.max(*due));
+            let due = zone
+                .current
+                .get(&client)
+                .or(zone.previous.get(&client))
+                .map_or(now, |due| now.max(*due));
             if due - now > tolerance {
                 return false;
             }

@@ -100,7 +100,12 @@ impl<'a> Forwarding<'a> {
             text.push(b'\r');
         }
         // Each proxy may have added a line of its own.
-        let earlier: Vec<_> = headers.values(Self::NAMES[0]).rev().skip(1).take(MAX_EARLIER_LINES).collect();
+        let earlier: Vec<_> = headers
+            .values(Self::NAMES[0])
+            .rev()
+            .skip(1)
+            .take(MAX_EARLIER_LINES)
+            .collect();
         for line in earlier.into_iter().rev() {
             text.push(b',');
             text.extend(line);
@@ -112,7 +117,11 @@ impl<'a> Forwarding<'a> {
     pub fn parse(text: &'a [u8]) -> Self {
         let mut parts = text.split(|byte| *byte == b'\r');
         let values = Self::NAMES.map(|_| parts.next().unwrap_or_default());
-        Self { values, earlier_addresses: parts.next().unwrap_or_default(), is_from_trusted_proxy: false }
+        Self {
+            values,
+            earlier_addresses: parts.next().unwrap_or_default(),
+            is_from_trusted_proxy: false,
+        }
     }
 
     /// Returns `None` for another header than those of [`Self::NAMES`].
@@ -126,5 +135,8 @@ impl<'a> Forwarding<'a> {
 }
 
 impl BodyState {
-    pub const NONE: Self = Self { known_bytes: 0, is_complete: true };
+    pub const NONE: Self = Self {
+        known_bytes: 0,
+        is_complete: true,
+    };
 }

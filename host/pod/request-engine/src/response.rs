@@ -83,7 +83,11 @@ impl ResponsePlan {
         status: u16,
         mut headers: Headers<'_>,
     ) -> Result<HeaderEdits, Interrupt> {
-        let origin = self.edits.iter().position(|edit| *edit == ResponseEdit::Origin).unwrap_or(0);
+        let origin = self
+            .edits
+            .iter()
+            .position(|edit| *edit == ResponseEdit::Origin)
+            .unwrap_or(0);
         apply(&self.edits[..origin], status, None, &mut headers);
         if let Some(backend) = &self.backend {
             backend.apply(environment, &mut headers)?;
@@ -100,19 +104,34 @@ impl ResponsePlan {
     /// Adds the edits of the [`Self::checks`], and returns their replacement of the response.
     pub fn apply_review(&mut self, review: Option<&Review>) -> Option<Reply> {
         let reply = |status, headers, body: &[u8]| {
-            let body = if body.is_empty() { reason_phrase(status).as_bytes() } else { body };
-            Reply { status, headers, body: ReplyBody::Text(body.to_vec()) }
+            let body = if body.is_empty() {
+                reason_phrase(status).as_bytes()
+            } else {
+                body
+            };
+            Reply {
+                status,
+                headers,
+                body: ReplyBody::Text(body.to_vec()),
+            }
         };
         let checks = self.checks.take()?;
-        let Some(review) = review else { return (!checks.are_optional).then(|| reply(503, Vec::new(), &[])) };
+        let Some(review) = review else {
+            return (!checks.are_optional).then(|| reply(503, Vec::new(), &[]));
+        };
         for (id, edits) in &review.edits {
-            if let Some(place) =
-                self.edits.iter().position(|edit| matches!(edit, ResponseEdit::CheckPlaceholder(own) if own == id))
+            if let Some(place) = self
+                .edits
+                .iter()
+                .position(|edit| matches!(edit, ResponseEdit::CheckPlaceholder(own) if own == id))
             {
                 self.edits.splice(place..=place, ResponseEdit::from_header_edits(edits));
             }
         }
-        review.replacement.as_ref().map(|(status, headers, body)| reply(*status, headers.clone(), body))
+        review
+            .replacement
+            .as_ref()
+            .map(|(status, headers, body)| reply(*status, headers.clone(), body))
     }
 
     pub fn replaces_errors(&self) -> bool {
@@ -122,8 +141,12 @@ impl ResponsePlan {
     /// Returns the request for the page that replaces a response with this status.
     pub fn error_page_request(&self, status: u16) -> Option<Subrequest> {
         let status = status.to_string();
-        let mut request =
-            self.error_service.as_ref().filter(|service| service.statuses.contains(&status))?.request.clone();
+        let mut request = self
+            .error_service
+            .as_ref()
+            .filter(|service| service.statuses.contains(&status))?
+            .request
+            .clone();
         request.headers.retain(|(name, _)| name != b"x-code");
         request.headers.push((b"x-code".to_vec(), status.into_bytes()));
         Some(request)
@@ -132,7 +155,11 @@ impl ResponsePlan {
     /// Returns the reply for the response to [`Self::error_page_request`], unless its body is incomplete.
     pub fn error_page(mut page: Subresponse) -> Option<Reply> {
         page.headers.retain(|(name, _)| !is_hop_header(name));
-        Some(Reply { status: page.status, headers: page.headers, body: ReplyBody::Text(page.body?) })
+        Some(Reply {
+            status: page.status,
+            headers: page.headers,
+            body: ReplyBody::Text(page.body?),
+        })
     }
 }
 
@@ -230,7 +257,9 @@ impl BackendEdits {
     ) -> Result<Vec<u8>, Interrupt> {
         let mut parts: Vec<_> = cookie.split_str(";").map(<[u8]>::to_vec).collect();
         for attribute in &mut parts[1..] {
-            let Some((name, value)) = attribute.split_once_str("=") else { continue };
+            let Some((name, value)) = attribute.split_once_str("=") else {
+                continue;
+            };
             let replacements = match &name.trim_ascii_start().to_ascii_lowercase()[..] {
                 b"path" => &replace.path,
                 b"domain" => &replace.domain,
@@ -249,7 +278,9 @@ impl BackendEdits {
         subject: &[u8],
     ) -> Result<Vec<u8>, Interrupt> {
         for [pattern, text] in replacements {
-            let Some(groups) = find_groups(environment, &self.tenant, Search { pattern, subject })? else { continue };
+            let Some(groups) = find_groups(environment, &self.tenant, Search { pattern, subject })? else {
+                continue;
+            };
             let mut expanded = Vec::new();
             for part in parts(text) {
                 expanded.extend(match part {

@@ -68,10 +68,18 @@ pub fn flag(is_set: bool) -> &'static [u8] {
 
 impl ResultVariable {
     const fn plain(name: &'static str, read: fn(&Variables) -> &[u8]) -> Self {
-        Self { name, is_escaped: false, read }
+        Self {
+            name,
+            is_escaped: false,
+            read,
+        }
     }
 
     const fn escaped(name: &'static str, read: fn(&Variables) -> &[u8]) -> Self {
-        Self { name, is_escaped: true, read }
+        Self {
+            name,
+            is_escaped: true,
+            read,
+        }
     }
 }

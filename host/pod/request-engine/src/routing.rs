@@ -87,13 +87,17 @@ impl Engine {
             Some(listener) => (router.find_on_listener(listener, path, request.found)?, 2),
             None => router.find_ingress(request.path, request.found)?,
         };
-        let Some(mut target) = found.target.clone().filter(|_| request.method.is_some()) else { return Ok(found) };
+        let Some(mut target) = found.target.clone().filter(|_| request.method.is_some()) else {
+            return Ok(found);
+        };
         let listener = found.listener.as_deref();
         if paths::is_ambiguous(path) && router.has_guards(listener)? {
             target = router.apply_interpretations(listener, path, request.path, target)?;
         }
         if router.is_closed(listener, TargetText::split(&target), request.path, hosts)? {
-            router.environment.note(format_args!("another object of the route's namespace has closed the path"));
+            router.environment.note(format_args!(
+                "another object of the route's namespace has closed the path"
+            ));
             target = [CLOSED_PATH_BACKEND, TargetText::split(&target).route].join("|").into();
         }
         found.target = Some(target);
@@ -142,7 +146,15 @@ impl<'a> Router<'a> {
         host: &'a [u8],
         headers: &'a Headers<'a>,
     ) -> Self {
-        Self { engine, environment, host, method: &[], query: &[], parameters: None, headers }
+        Self {
+            engine,
+            environment,
+            host,
+            method: &[],
+            query: &[],
+            parameters: None,
+            headers,
+        }
     }
 
     pub(crate) fn for_request(
@@ -152,11 +164,19 @@ impl<'a> Router<'a> {
     ) -> Self {
         let method = request.method;
         let query = paths::split_target(request.target).1;
-        Self { method, query, ..Self::new(engine, environment, request.host, &request.headers) }
+        Self {
+            method,
+            query,
+            ..Self::new(engine, environment, request.host, &request.headers)
+        }
     }
 
     pub(crate) fn with_query(self, query: &'a [u8]) -> Self {
-        Self { query, parameters: None, ..self }
+        Self {
+            query,
+            parameters: None,
+            ..self
+        }
     }
 
     fn lookup(&mut self, map: MapName, key: &[&[u8]]) -> Result<Option<Rc<str>>, Interrupt> {
@@ -164,7 +184,11 @@ impl<'a> Router<'a> {
     }
 
     fn has_any(&mut self, map: MapName, keys: impl IntoIterator<Item = Vec<u8>>) -> Result<bool, Interrupt> {
-        Ok(keys.into_iter().find_map(|key| self.environment.lookup(map, &key).transpose()).transpose()?.is_some())
+        Ok(keys
+            .into_iter()
+            .find_map(|key| self.environment.lookup(map, &key).transpose())
+            .transpose()?
+            .is_some())
     }
 
     /// Returns the hosts of the Ingresses' maps in their order: the name, its wildcard, and the empty one for any host.
@@ -183,11 +207,18 @@ impl<'a> Router<'a> {
     ) -> Result<bool, Interrupt> {
         // The backend of a route on a listener may be in another namespace than the route.
         let backend_namespace = target.backend.split('_').next().unwrap_or_default();
-        for owner in [backend_namespace].into_iter().chain(listener.map(|_| route_tenant(target.route))) {
+        for owner in [backend_namespace]
+            .into_iter()
+            .chain(listener.map(|_| route_tenant(target.route)))
+        {
             if self.lookup(MapName::ClosedNamespaces, &[owner.as_bytes()])?.is_none() {
                 continue;
             }
-            let paths = self.ingress_hosts().into_iter().take(hosts).map(|host| [&host, path].concat());
+            let paths = self
+                .ingress_hosts()
+                .into_iter()
+                .take(hosts)
+                .map(|host| [&host, path].concat());
             let scopes = paths.chain(listener.map(|name| format!("{name}|").into_bytes()));
             let keys = scopes.map(|scope| [owner.as_bytes(), b"|", &scope].concat().to_ascii_lowercase());
             if self.has_any(MapName::ClosedPaths, keys)? {
@@ -208,7 +239,11 @@ impl<'a> TargetText<'a> {
         };
         let (backend, rest) = split_first(text);
         let (route, parameters) = split_first(rest);
-        Self { backend, route, parameters }
+        Self {
+            backend,
+            route,
+            parameters,
+        }
     }
 
     /// Returns whether a parameter starts with `start`. Fragments need not be expanded first, because they replace only
@@ -237,6 +272,9 @@ impl<'a> TargetText<'a> {
 
     /// Returns the namespace in the route of an Ingress, or else in the name of its backend.
     fn namespace(self) -> &'a str {
-        self.route.split_once('/').or(self.backend.split_once('_')).map_or(self.backend, |(namespace, _)| namespace)
+        self.route
+            .split_once('/')
+            .or(self.backend.split_once('_'))
+            .map_or(self.backend, |(namespace, _)| namespace)
     }
 }

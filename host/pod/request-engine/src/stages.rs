@@ -162,15 +162,21 @@ impl Engine {
         request: &mut IncomingRequest<'_>,
         stages: RangeInclusive<Stage>,
     ) -> Result<Option<Decision>, Pending> {
-        let mut run = StageRun { engine: self, settings: &self.settings.stages, environment, request };
+        let mut run = StageRun {
+            engine: self,
+            settings: &self.settings.stages,
+            environment,
+            request,
+        };
         let mut selected = Stage::ALL.into_iter().filter(|stage| stages.contains(stage));
         match selected.try_for_each(|stage| run.pass(stage)) {
             Ok(()) => Ok(None),
             Err(StageExit::Decided(decision)) => Ok(Some(*decision)),
             Err(StageExit::Interrupt(Interrupt::Pending)) => Err(Pending),
-            Err(StageExit::Interrupt(Interrupt::Failed(error))) => {
-                Ok(Some(Decision { error: Some(error), ..Decision::new(Action::Reply(Reply::from_error(error))) }))
-            }
+            Err(StageExit::Interrupt(Interrupt::Failed(error))) => Ok(Some(Decision {
+                error: Some(error),
+                ..Decision::new(Action::Reply(Reply::from_error(error)))
+            })),
         }
     }
 
@@ -251,7 +257,11 @@ impl StageRun<'_, '_> {
         // some backends find a path, as in `http://a\admin\@host/`.
         let host = request.headers.last_item("host").unwrap_or_default();
         let is_valid = request.target.starts_with(b"/") && inspection::agrees_with_host(request.url, host);
-        if is_valid { Ok(()) } else { Err(StageExit::with_page(400)) }
+        if is_valid {
+            Ok(())
+        } else {
+            Err(StageExit::with_page(400))
+        }
     }
 
     fn normalize_target(&mut self) -> StageResult {
@@ -261,11 +271,14 @@ impl StageRun<'_, '_> {
             return Ok(());
         }
         let Some(mut normal) = inspection::normalize_path(path) else {
-            self.environment.note(format_args!("the path has an invalid escape, which is rejected before routing"));
+            self.environment.note(format_args!(
+                "the path has an invalid escape, which is rejected before routing"
+            ));
             return Err(StageExit::with_page(400));
         };
         if normal != path {
-            self.environment.note(format_args!("the path is normalized to {}", normal.as_bstr()));
+            self.environment
+                .note(format_args!("the path is normalized to {}", normal.as_bstr()));
             normal.extend(&request.target[path.len()..]);
             request.variables.sent_target = std::mem::replace(&mut request.target, normal.into()).into_owned();
         }
@@ -275,8 +288,16 @@ impl StageRun<'_, '_> {
     /// Removes a request to upgrade to h2c. HAProxy never accepts one, but may leave its headers in place, and a hop
     /// would treat them as an upgrade.
     fn remove_h2c_upgrade(&mut self) {
-        let offers_h2c = self.request.headers.values("upgrade").any(|value| value.eq_ignore_ascii_case(b"h2c"));
-        let names_upgrade = self.request.headers.items("connection").any(|item| item.eq_ignore_ascii_case(b"upgrade"));
+        let offers_h2c = self
+            .request
+            .headers
+            .values("upgrade")
+            .any(|value| value.eq_ignore_ascii_case(b"h2c"));
+        let names_upgrade = self
+            .request
+            .headers
+            .items("connection")
+            .any(|item| item.eq_ignore_ascii_case(b"upgrade"));
         if !(offers_h2c || names_upgrade) || !self.engine.needs_filters(self.request) {
             return;
         }
@@ -299,7 +320,10 @@ impl IncomingRequest<'_> {
 
     /// Returns the decision to continue with the header edits so far.
     pub fn forward(&self) -> Decision {
-        Decision::new(Action::Forward(Box::new(Forward { headers: self.headers.edits(), ..Forward::default() })))
+        Decision::new(Action::Forward(Box::new(Forward {
+            headers: self.headers.edits(),
+            ..Forward::default()
+        })))
     }
 }
 
@@ -315,7 +339,10 @@ impl Variables {
     }
 
     fn forwarding(&self) -> Forwarding<'_> {
-        Forwarding { is_from_trusted_proxy: self.is_from_trusted_proxy, ..Forwarding::parse(&self.sent_forwarding) }
+        Forwarding {
+            is_from_trusted_proxy: self.is_from_trusted_proxy,
+            ..Forwarding::parse(&self.sent_forwarding)
+        }
     }
 }
 

@@ -39,8 +39,13 @@ impl ParsedTarget {
     pub(crate) fn parse(parameters: &str) -> Option<Self> {
         let model = Target::decode_parameters(parameters)?;
         let outer_access = model.policy.guards.iter().cloned().map(Policy::from);
-        let policies = outer_access.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
-        let mut levels: Vec<_> = policies.map(|policy| PolicyLevel::new(policy, &model.filters)).collect();
+        let policies = outer_access.chain([Policy {
+            guards: Vec::new(),
+            ..model.policy.clone()
+        }]);
+        let mut levels: Vec<_> = policies
+            .map(|policy| PolicyLevel::new(policy, &model.filters))
+            .collect();
         let outer_count = model.levels.len();
         let route = levels.len() - 1;
         if outer_count > route {
@@ -71,11 +76,19 @@ impl ParsedTarget {
             levels[0].server = levels[route].server.take();
             levels[0].location = levels[route].location.take();
         }
-        let check_level = if outer_count > 0 { route } else { model.check_level().saturating_sub(1).min(route) };
+        let check_level = if outer_count > 0 {
+            route
+        } else {
+            model.check_level().saturating_sub(1).min(route)
+        };
         levels[check_level].claim_headers = inner_claims;
         levels[check_level].set_checks(inner_checks);
         levels[route].firewalls = take(&mut levels[check_level].firewalls);
-        Some(Self { model, levels, outer_count })
+        Some(Self {
+            model,
+            levels,
+            outer_count,
+        })
     }
 
     pub(crate) fn route(&self) -> &PolicyLevel {
@@ -100,11 +113,21 @@ impl ParsedTarget {
 
 impl PolicyLevel {
     fn new(mut policy: Policy, filters: &Filters) -> Self {
-        let block =
-            Block { request: take(&mut policy.request), response: take(&mut policy.response), ..Block::default() };
+        let block = Block {
+            request: take(&mut policy.request),
+            response: take(&mut policy.response),
+            ..Block::default()
+        };
         let [server, location] = [&mut policy.server, &mut policy.location]
             .map(|block| Some(take(block)).filter(|taken| *taken != Block::default()));
-        Self { policy, block, server, location, filters: filters.clone(), ..Self::default() }
+        Self {
+            policy,
+            block,
+            server,
+            location,
+            filters: filters.clone(),
+            ..Self::default()
+        }
     }
 
     fn set_checks(&mut self, checks: Vec<Check>) {

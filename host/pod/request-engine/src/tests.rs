@@ -61,24 +61,35 @@ fn field(name: &str, value: &str) -> Field {
 
 impl TestEnvironment {
     fn add(&mut self, map: MapName, key: &str, value: &str) {
-        self.entries.push((&map.file()["maps/".len()..], key.to_owned(), value.to_owned()));
+        self.entries
+            .push((&map.file()["maps/".len()..], key.to_owned(), value.to_owned()));
     }
 
     /// Adds a route's entries. Candidates of one line keep the order of the calls.
     fn declare(&mut self, route: Value) {
         let route: Route = serde_json::from_value(route).unwrap();
         let all = route.entries(&route.matching.lookup()).unwrap();
-        let plain = all
-            .entries
-            .into_iter()
-            .map(|entry| (entry.map, entry.key, entry.value.unwrap_or(all.value.clone()), entry.join));
+        let plain = all.entries.into_iter().map(|entry| {
+            (
+                entry.map,
+                entry.key,
+                entry.value.unwrap_or(all.value.clone()),
+                entry.join,
+            )
+        });
         let candidates = all
             .candidates
             .iter()
             .flat_map(|candidate| candidate.keys.iter().map(|key| (key.clone(), candidate.value.clone())));
-        let table_entries = candidates.chain(all.fragments).map(|(key, value)| ("routes.map", key, value, Some('^')));
+        let table_entries = candidates
+            .chain(all.fragments)
+            .map(|(key, value)| ("routes.map", key, value, Some('^')));
         for (map, key, value, join) in plain.chain(table_entries) {
-            match self.entries.iter_mut().find(|(own_map, own_key, _)| (*own_map, own_key) == (map, &key)) {
+            match self
+                .entries
+                .iter_mut()
+                .find(|(own_map, own_key, _)| (*own_map, own_key) == (map, &key))
+            {
                 Some((.., line)) if join.is_some() && !key.starts_with('@') => line.extend(["^", &value]),
                 Some(_) => {}
                 None => self.entries.push((map, key, value)),
@@ -89,7 +100,13 @@ impl TestEnvironment {
     fn entry(&self, map: MapName, key: &[u8]) -> Option<&(&'static str, String, String)> {
         // The keys of trusted proxies are the starts of their addresses.
         let is_prefix = map.is_prefix() || map == MapName::TrustedProxies;
-        let matches = |own: &str| if is_prefix { key.starts_with(own.as_bytes()) } else { key == own.as_bytes() };
+        let matches = |own: &str| {
+            if is_prefix {
+                key.starts_with(own.as_bytes())
+            } else {
+                key == own.as_bytes()
+            }
+        };
         self.entries
             .iter()
             .filter(|(file, own, _)| map.file().ends_with(&format!("/{file}")) && matches(own))
@@ -120,7 +137,10 @@ impl TestEnvironment {
             id: b"1",
             client_timeout_ms: 1000,
         };
-        let stages = StageSettings { hides_sessions: self.hides_sessions, ..StageSettings::default() };
+        let stages = StageSettings {
+            hides_sessions: self.hides_sessions,
+            ..StageSettings::default()
+        };
         Engine::new(EngineSettings { stages, ..settings() }).decide(self, &request)
     }
 }
@@ -134,15 +154,22 @@ impl Environment for TestEnvironment {
     }
 
     fn prefix_length(&mut self, key: &[u8], _: &str) -> Result<usize, Interrupt> {
-        Ok(self.entry(MapName::PathPrefix, key).map_or(0, |(_, found, _)| found.len()))
+        Ok(self
+            .entry(MapName::PathPrefix, key)
+            .map_or(0, |(_, found, _)| found.len()))
     }
 
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
-        let regex = pcre2::bytes::RegexBuilder::new().jit_if_available(true).build(&search.source());
+        let regex = pcre2::bytes::RegexBuilder::new()
+            .jit_if_available(true)
+            .build(&search.source());
         let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
         let groups = regex.captures(search.subject).map_err(|_| EngineError::Backtracking)?;
-        Ok(groups
-            .map(|all| (0..all.len()).map(|index| all.get(index).map(|found| found.start()..found.end())).collect()))
+        Ok(groups.map(|all| {
+            (0..all.len())
+                .map(|index| all.get(index).map(|found| found.start()..found.end()))
+                .collect()
+        }))
     }
 
     fn charge(&mut self, _: &str) -> Result<(), Interrupt> {
@@ -175,8 +202,14 @@ impl Environment for TestEnvironment {
     }
 
     fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
-        let StoredHash::Quick(hash) = attempt.hash else { return Ok(PasswordVerdict::Unavailable) };
-        Ok(if verify_quick(hash, attempt.password) { PasswordVerdict::Valid } else { PasswordVerdict::Invalid })
+        let StoredHash::Quick(hash) = attempt.hash else {
+            return Ok(PasswordVerdict::Unavailable);
+        };
+        Ok(if verify_quick(hash, attempt.password) {
+            PasswordVerdict::Valid
+        } else {
+            PasswordVerdict::Invalid
+        })
     }
 
     fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {

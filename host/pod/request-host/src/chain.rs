@@ -61,7 +61,11 @@ pub(crate) struct Admission {
 
 /// Returns a response without a body, for which HAProxy sends the configuration's error page.
 pub(crate) fn error_page(status: u16) -> Response {
-    Response { status, headers: Vec::new(), body: Vec::new() }
+    Response {
+        status,
+        headers: Vec::new(),
+        body: Vec::new(),
+    }
 }
 
 fn failure_response(failure: Failure) -> Response {
@@ -77,9 +81,15 @@ fn failure_response(failure: Failure) -> Response {
 impl Checks {
     pub(crate) async fn run(&self, mut call: Call, record: &mut Record) -> Verdict {
         if let Some(ticket) = &call.upload {
-            let body = if call.has_more { self.uploads.copy(ticket) } else { self.uploads.take(ticket) };
+            let body = if call.has_more {
+                self.uploads.copy(ticket)
+            } else {
+                self.uploads.take(ticket)
+            };
             // This host has replaced the one that got the body.
-            let Some(body) = body else { return Verdict::Respond(self.report_missing(record)) };
+            let Some(body) = body else {
+                return Verdict::Respond(self.report_missing(record));
+            };
             (call.request.body, call.request.is_body_complete) = body;
         }
         match call.request.response.take() {
@@ -99,9 +109,15 @@ impl Checks {
             let Some(id) = ids.next() else {
                 let response = NetEdits::for_response(Vec::new(), all_response_edits);
                 let claims = request.claims.clone().filter(|_| call.has_more);
-                return Verdict::Continue(Admission { response, claims, ..admission });
+                return Verdict::Continue(Admission {
+                    response,
+                    claims,
+                    ..admission
+                });
             };
-            let Some(check) = self.get(id) else { break self.report_missing(record) };
+            let Some(check) = self.get(id) else {
+                break self.report_missing(record);
+            };
             let CheckOutput { decision, effects } = match record.run(&check, &request, call.bytes).await {
                 Ok(decided) => decided,
                 Err(failure) => break failure_response(failure),
@@ -110,9 +126,15 @@ impl Checks {
                 record.contexts.push((id.to_owned(), effects.context));
             }
             match decision {
-                Decision::Continue { request_edits, response_edits, claims } => {
+                Decision::Continue {
+                    request_edits,
+                    response_edits,
+                    claims,
+                } => {
                     for edit in request_edits {
-                        admission.request.edit_request(&mut Arc::make_mut(&mut request).headers, edit);
+                        admission
+                            .request
+                            .edit_request(&mut Arc::make_mut(&mut request).headers, edit);
                     }
                     if claims.is_some() {
                         Arc::make_mut(&mut request).claims = claims;
@@ -135,12 +157,24 @@ impl Checks {
         for id in call.check_ids.split(',') {
             let decision = match self.get_for_response(id) {
                 Some(check) => {
-                    let context = record.contexts.iter().find(|(own, _)| own == id).map(|(_, context)| context.clone());
-                    let response = Some(ResponseHead { context: context.unwrap_or_default(), ..head.clone() });
-                    let request = Arc::new(CheckRequest { response, ..call.request.clone() });
+                    let context = record
+                        .contexts
+                        .iter()
+                        .find(|(own, _)| own == id)
+                        .map(|(_, context)| context.clone());
+                    let response = Some(ResponseHead {
+                        context: context.unwrap_or_default(),
+                        ..head.clone()
+                    });
+                    let request = Arc::new(CheckRequest {
+                        response,
+                        ..call.request.clone()
+                    });
                     let result = record.run(&check, &request, call.bytes).await;
-                    result
-                        .map_or_else(|failure| Decision::Respond(failure_response(failure)), |decided| decided.decision)
+                    result.map_or_else(
+                        |failure| Decision::Respond(failure_response(failure)),
+                        |decided| decided.decision,
+                    )
                 }
                 None => Decision::Respond(self.report_missing(record)),
             };
@@ -186,8 +220,15 @@ impl Record {
         let started = Instant::now();
         let mut result = check.decide(request, bytes, started).await;
         let outcome = check.report.record(&check.spec, &result, started.elapsed());
-        self.note(&check.report.name, if request.response.is_some() { ":response" } else { "" }, outcome);
-        for (name, value) in result.iter_mut().flat_map(|decided| decided.effects.log_fields.drain(..)) {
+        self.note(
+            &check.report.name,
+            if request.response.is_some() { ":response" } else { "" },
+            outcome,
+        );
+        for (name, value) in result
+            .iter_mut()
+            .flat_map(|decided| decided.effects.log_fields.drain(..))
+        {
             self.fields.retain(|(other, _)| *other != name);
             self.fields.push((name, value));
         }
@@ -198,6 +239,12 @@ impl Record {
     }
 
     fn note(&mut self, name: &str, phase: &str, outcome: Outcome) {
-        self.log.extend([if self.log.is_empty() { "" } else { "," }, name, phase, "=", outcome.as_str()]);
+        self.log.extend([
+            if self.log.is_empty() { "" } else { "," },
+            name,
+            phase,
+            "=",
+            outcome.as_str(),
+        ]);
     }
 }

@@ -49,7 +49,13 @@ impl LoadedCheck {
         runner: Result<Runner, Failure>,
         tenant: Arc<Tenant>,
     ) -> Self {
-        Self { spec, report, runner, tenant, queue: Semaphore::new(CHECK_QUEUE_BYTES) }
+        Self {
+            spec,
+            report,
+            runner,
+            tenant,
+            queue: Semaphore::new(CHECK_QUEUE_BYTES),
+        }
     }
 
     pub(crate) fn has_response_phase(&self) -> bool {
@@ -68,16 +74,22 @@ impl LoadedCheck {
             Runner::Plugin(_) => &self.tenant.plugins.queue,
         };
         let permits = |bytes: usize| u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
-        let _in_check = self.queue.try_acquire_many(permits(bytes)).map_err(|_| Failure::Overloaded)?;
+        let _in_check = self
+            .queue
+            .try_acquire_many(permits(bytes))
+            .map_err(|_| Failure::Overloaded)?;
         // An uploaded body is not part of the frame. Two of the largest would fill the queue of a check.
-        let _in_tenant =
-            tenant_queue.try_acquire_many(permits(bytes.max(request.body.len()))).map_err(|_| Failure::Overloaded)?;
+        let _in_tenant = tenant_queue
+            .try_acquire_many(permits(bytes.max(request.body.len())))
+            .map_err(|_| Failure::Overloaded)?;
         let deadline = now + Duration::from_millis(self.spec.timeout_ms);
         match runner {
             Runner::Plugin(plugin) => plugin.decide(request, deadline).await,
             Runner::Builtin(check) => {
                 let checking = AssertUnwindSafe(self.run_builtin(check, request)).catch_unwind();
-                let result = timeout_at(deadline.into(), checking).await.map_err(|_| Failure::Timeout)?;
+                let result = timeout_at(deadline.into(), checking)
+                    .await
+                    .map_err(|_| Failure::Timeout)?;
                 Ok(validated(result.map_err(|_| Failure::Panic)??)?.into())
             }
         }
@@ -91,7 +103,9 @@ impl LoadedCheck {
         let check = Arc::clone(check);
         let request = Arc::clone(request);
         let checking = Box::pin(async move { check.check(&request).await });
-        metered::run(&self.tenant.builtin, checking).await?.map_err(Failure::from)
+        metered::run(&self.tenant.builtin, checking)
+            .await?
+            .map_err(Failure::from)
     }
 }
 
@@ -99,7 +113,10 @@ impl LoadedCheck {
 
 impl From<Decision> for CheckOutput {
     fn from(decision: Decision) -> Self {
-        Self { decision, effects: Effects::default() }
+        Self {
+            decision,
+            effects: Effects::default(),
+        }
     }
 }
 

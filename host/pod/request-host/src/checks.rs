@@ -38,7 +38,13 @@ impl Checks {
     pub(crate) fn new(missing: Counter) -> Self {
         let by_id = RwLock::default();
         let removed = Mutex::default();
-        Self { by_id, removed, is_ready: AtomicBool::new(false), missing, uploads: Uploads::default() }
+        Self {
+            by_id,
+            removed,
+            is_ready: AtomicBool::new(false),
+            missing,
+            uploads: Uploads::default(),
+        }
     }
 
     pub(crate) fn get(&self, id: &str) -> Option<Arc<LoadedCheck>> {
@@ -46,7 +52,11 @@ impl Checks {
     }
 
     pub(crate) fn get_for_response(&self, id: &str) -> Option<Arc<LoadedCheck>> {
-        self.get(id).or_else(|| Some(Arc::clone(&self.removed.lock().iter().rfind(|removed| removed.id == id)?.check)))
+        self.get(id).or_else(|| {
+            Some(Arc::clone(
+                &self.removed.lock().iter().rfind(|removed| removed.id == id)?.check,
+            ))
+        })
     }
 
     /// Returns the previous check, so that its instances are freed outside the lock.
@@ -60,9 +70,16 @@ impl Checks {
             let mut removed = self.removed.lock();
             let is_of_tenant = |other: &RemovedCheck| other.check.spec.tenant == check.spec.tenant;
             if removed.iter().filter(|other| is_of_tenant(other)).count() >= MAX_REMOVED {
-                displaced = removed.iter().position(is_of_tenant).and_then(|oldest| removed.remove(oldest));
+                displaced = removed
+                    .iter()
+                    .position(is_of_tenant)
+                    .and_then(|oldest| removed.remove(oldest));
             }
-            removed.push_back(RemovedCheck { id: id.to_owned(), check, since: Instant::now() });
+            removed.push_back(RemovedCheck {
+                id: id.to_owned(),
+                check,
+                since: Instant::now(),
+            });
         }
         let check = self.by_id.write().remove(id);
         // Their instances are freed outside the locks.

@@ -116,7 +116,12 @@ impl Control {
 
     fn execute(&mut self, command: Command, input: &mut BufReader<&UnixStream>) -> io::Result<Reply> {
         let result = match command {
-            Command::AddModule { sha256, bytes, image_bytes, in_background } => {
+            Command::AddModule {
+                sha256,
+                bytes,
+                image_bytes,
+                in_background,
+            } => {
                 let mut module = Vec::new();
                 let mut image = Vec::new();
                 input.take(bytes).read_to_end(&mut module)?;
@@ -124,7 +129,11 @@ impl Control {
                 let engine = Arc::clone(&self.engine);
                 let thread = thread::Builder::new().name("compiler".to_owned());
                 self.compilation = Some(thread.spawn(move || compile(&engine, &sha256, &module, image))?);
-                if in_background { Ok(()) } else { self.finish_compilation() }
+                if in_background {
+                    Ok(())
+                } else {
+                    self.finish_compilation()
+                }
             }
             Command::PollModule if self.compilation.as_ref().is_some_and(|thread| !thread.is_finished()) => {
                 return Ok(Reply::Compiling);
@@ -168,10 +177,18 @@ impl Control {
     }
 
     fn set_check(&mut self, id: String, spec: Arc<CheckSpec>) -> Result<(), String> {
-        if self.checks.get(&id).is_some_and(|check| check.spec == spec && check.runner.is_ok()) {
+        if self
+            .checks
+            .get(&id)
+            .is_some_and(|check| check.spec == spec && check.runner.is_ok())
+        {
             return Ok(());
         }
-        let PluginRuntime { instances_per_check: threads, state_memory, .. } = &self.plugins;
+        let PluginRuntime {
+            instances_per_check: threads,
+            state_memory,
+            ..
+        } = &self.plugins;
         let tenant = self.tenants.entry(spec.tenant.clone());
         let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(&spec.tenant, *threads, state_memory))));
         let runner = self.runner(&spec, &tenant);
@@ -194,7 +211,11 @@ impl Control {
                     Ok((name.clone(), self.data.get(sha256).ok_or_else(missing)?.clone()))
                 };
                 let data = Arc::new(plugin.data.iter().map(file).collect::<Result<_, Failure>>()?);
-                let parts = PluginParts { module, data, store: self.store.clone() };
+                let parts = PluginParts {
+                    module,
+                    data,
+                    store: self.store.clone(),
+                };
                 let check = PluginCheck::start(&self.plugins, parts, Arc::clone(tenant), spec, plugin)?;
                 Ok(Runner::Plugin(Arc::new(check)))
             }

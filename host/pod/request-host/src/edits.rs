@@ -31,7 +31,12 @@ impl NetEdits {
         let (name, removes, value) = split(edit);
         // A client could otherwise make the next proxy drop the field.
         if let Some(options) = connection_without(headers, &name) {
-            self.apply(headers, "connection".to_owned(), true, Some(options).filter(|options| !options.is_empty()));
+            self.apply(
+                headers,
+                "connection".to_owned(),
+                true,
+                Some(options).filter(|options| !options.is_empty()),
+            );
         }
         self.apply(headers, name, removes, value);
     }
@@ -39,7 +44,12 @@ impl NetEdits {
     fn apply(&mut self, headers: &mut Headers, name: String, removes: bool, value: Option<Vec<u8>>) {
         if removes {
             let fields = headers.extract_if(.., |(header, _)| is_same_name(header.as_bytes(), &name));
-            self.remove(&name, fields.map(|(spelling, _)| spelling).chain(self.lists_absent.then(|| name.clone())));
+            self.remove(
+                &name,
+                fields
+                    .map(|(spelling, _)| spelling)
+                    .chain(self.lists_absent.then(|| name.clone())),
+            );
         }
         if let Some(value) = value {
             headers.push((name.clone(), value.clone()));
@@ -72,9 +82,16 @@ fn split(edit: HeaderEdit) -> (String, bool, Option<Vec<u8>>) {
 /// Returns the other options of the `connection` header, if it lists `name`.
 fn connection_without(headers: &Headers, name: &str) -> Option<Vec<u8>> {
     let values = headers.iter().filter(|(header, _)| header == "connection");
-    let options = values.flat_map(|(_, value)| value.split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
+    let options = values
+        .flat_map(|(_, value)| value.split(|byte| *byte == b','))
+        .map(<[u8]>::trim_ascii);
     options.clone().find(|option| is_same_name(option, name))?;
-    Some(options.filter(|option| !option.is_empty() && !is_same_name(option, name)).collect::<Vec<_>>().join(&b','))
+    Some(
+        options
+            .filter(|option| !option.is_empty() && !is_same_name(option, name))
+            .collect::<Vec<_>>()
+            .join(&b','),
+    )
 }
 
 /// Compares names as CGI does, which does not distinguish `-` from `_`.

@@ -52,8 +52,12 @@ type Delivery = Box<dyn FnOnce() + Send>;
 impl EventLoop {
     /// Starts the threads that drive `runtime`, which must be a current-thread runtime.
     pub(crate) fn start(runtime: Runtime) -> io::Result<Arc<Self>> {
-        let this =
-            Arc::new(Self { runtime, state: Mutex::default(), job_queued: Notify::new(), job_started: Condvar::new() });
+        let this = Arc::new(Self {
+            runtime,
+            state: Mutex::default(),
+            job_queued: Notify::new(),
+            job_started: Condvar::new(),
+        });
         for [first, second] in [[Self::lead, Self::stand_by], [Self::stand_by, Self::lead]] {
             let this = Arc::clone(&this);
             let take_turns = move || loop {
@@ -92,7 +96,13 @@ impl EventLoop {
             });
             let (number, standby) = self.start_job();
             let deliver = job(standby);
-            if self.state.lock().running.take_if(|running| *running == number).is_none() {
+            if self
+                .state
+                .lock()
+                .running
+                .take_if(|running| *running == number)
+                .is_none()
+            {
                 return deliver();
             }
             delivery = Some(deliver);

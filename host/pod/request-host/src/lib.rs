@@ -50,7 +50,10 @@ use crate::{
     plugin::{Memory, PluginRuntime},
 };
 
-const WATCH_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+const WATCH_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 100_000_000,
+};
 const WATCHES_PER_SWEEP: usize = 50;
 /// The threads for plugins and DNS lookups. The tenants' budgets keep their number far lower.
 const MAX_THREADS: usize = 1024;
@@ -82,8 +85,17 @@ impl RequestHost {
         let memory = MemoryLimit::apply(memory_bytes)?;
         let cores = haptic_util::cgroup::threads();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_all().max_blocking_threads(MAX_THREADS).thread_name("plugin").build()?;
-        Ok(Self { runtime, memory, cores, sandbox_gaps: confine_thread() })
+        let runtime = runtime
+            .enable_all()
+            .max_blocking_threads(MAX_THREADS)
+            .thread_name("plugin")
+            .build()?;
+        Ok(Self {
+            runtime,
+            memory,
+            cores,
+            sandbox_gaps: confine_thread(),
+        })
     }
 
     /// Serves until the agent closes its socket.
@@ -99,7 +111,11 @@ impl RequestHost {
 
         let mut registry = Registry::default();
         let is_sandboxed = ConstGauge::new(i64::from(self.sandbox_gaps.is_empty()));
-        registry.register("haptic_request_host_sandboxed", "Whether the whole sandbox applies", is_sandboxed);
+        registry.register(
+            "haptic_request_host_sandboxed",
+            "Whether the whole sandbox applies",
+            is_sandboxed,
+        );
         // The other half is for compiled code, the compiler, requests, data files and state.
         let instances = Arc::new(Memory::new(self.memory.bytes / 2, &mut registry));
         let event_loop = EventLoop::start(self.runtime)?;
@@ -111,9 +127,14 @@ impl RequestHost {
             instances_per_check: (self.cores / 2).clamp(1, MAX_INSTANCES_PER_CHECK),
         };
         let control = Control::new(RequestEngine::new().map_err(io::Error::other)?, plugins, registry);
-        tokio::spawn(server::serve(tokio::net::UnixListener::from_std(listener)?, Arc::clone(&control.checks)));
+        tokio::spawn(server::serve(
+            tokio::net::UnixListener::from_std(listener)?,
+            Arc::clone(&control.checks),
+        ));
         let commands = Arc::clone(&agent);
-        let control = thread::Builder::new().name("control".to_owned()).spawn(move || control.serve(&commands))?;
+        let control = thread::Builder::new()
+            .name("control".to_owned())
+            .spawn(move || control.serve(&commands))?;
 
         // A command can take minutes, so this thread watches for the agent's exit.
         for watch in (0..WATCHES_PER_SWEEP).cycle() {
@@ -121,11 +142,15 @@ impl RequestHost {
                 break;
             }
             if control.is_finished() {
-                let result = control.join().unwrap_or_else(|_| Err(io::Error::other("a command panicked")));
+                let result = control
+                    .join()
+                    .unwrap_or_else(|_| Err(io::Error::other("a command panicked")));
                 return result.map_err(RequestHostError::Control);
             }
             if self.memory.is_exceeded() {
-                return Err(RequestHostError::Memory { limit_bytes: self.memory.bytes });
+                return Err(RequestHostError::Memory {
+                    limit_bytes: self.memory.bytes,
+                });
             }
             if watch == 0 {
                 instances.drop_idle_instances();

@@ -27,14 +27,25 @@ pub(crate) struct MemoryLimit {
 impl MemoryLimit {
     /// Limits this process, and makes it the OOM killer's first choice.
     pub(crate) fn apply(bytes: Option<u64>) -> io::Result<Self> {
-        let bytes = bytes.or_else(haptic_util::cgroup::memory_budget).unwrap_or(DEFAULT_MEMORY_BYTES);
+        let bytes = bytes
+            .or_else(haptic_util::cgroup::memory_budget)
+            .unwrap_or(DEFAULT_MEMORY_BYTES);
         let _ = fs::write("/proc/self/oom_score_adj", "1000");
         let data = bytes.saturating_mul(2).saturating_add(RESERVED_BYTES);
         for (resource, limit) in [(Resource::Data, data), (Resource::Core, 0), (Resource::Nofile, 1 << 16)] {
             let limit = getrlimit(resource).maximum.map_or(limit, |hard| hard.min(limit));
-            setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
+            setrlimit(
+                resource,
+                Rlimit {
+                    current: Some(limit),
+                    maximum: Some(limit),
+                },
+            )?;
         }
-        Ok(Self { bytes, status: File::open("/proc/self/status").ok() })
+        Ok(Self {
+            bytes,
+            status: File::open("/proc/self/status").ok(),
+        })
     }
 
     pub(crate) fn is_exceeded(&self) -> bool {

@@ -14,12 +14,23 @@ use crate::{
 /// Reads a message. One with a `status` is for the response phase, and its headers are the response's. An argument that
 /// HAProxy could not fetch is null.
 pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) -> Result<(Call, Record), InvalidFrame> {
-    let value = |name: &str| arguments.iter().find(|(key, _)| *key == name.as_bytes()).map(|(_, value)| *value);
+    let value = |name: &str| {
+        arguments
+            .iter()
+            .find(|(key, _)| *key == name.as_bytes())
+            .map(|(_, value)| *value)
+    };
     let bytes = |name| match value(name) {
         Some(Value::Text(bytes) | Value::Binary(bytes)) => bytes,
         _ => &[],
     };
-    let number = |name| if let Some(Value::Integer(number)) = value(name) { Some(number) } else { None };
+    let number = |name| {
+        if let Some(Value::Integer(number)) = value(name) {
+            Some(number)
+        } else {
+            None
+        }
+    };
     let client = match value("client") {
         Some(Value::Address(address)) => address,
         _ => text(bytes("client")).parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
@@ -34,7 +45,10 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         headers: std::mem::take(&mut headers),
         context: Vec::new(),
     });
-    let host = headers.iter().find(|(name, _)| name == "host").map(|(_, host)| host.as_slice());
+    let host = headers
+        .iter()
+        .find(|(name, _)| name == "host")
+        .map(|(_, host)| host.as_slice());
     let request = CheckRequest {
         method: text(bytes("method")),
         scheme: text(bytes("scheme")),
@@ -55,23 +69,45 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         log: text(bytes("log")),
         time: Duration::from_micros(number("time_us").unwrap_or(0)),
         fields: text(bytes("fields")).split('&').filter_map(read_field).collect(),
-        contexts: if bytes("contexts").is_empty() { Vec::new() } else { spop::parse_headers(bytes("contexts"))? },
+        contexts: if bytes("contexts").is_empty() {
+            Vec::new()
+        } else {
+            spop::parse_headers(bytes("contexts"))?
+        },
     };
     let has_more = !bytes("more").is_empty();
     let upload = Some(text(bytes("upload"))).filter(|upload| !upload.is_empty());
-    Ok((Call { check_ids: text(bytes("checks")), request, bytes: frame_bytes, has_more, upload }, record))
+    Ok((
+        Call {
+            check_ids: text(bytes("checks")),
+            request,
+            bytes: frame_bytes,
+            has_more,
+            upload,
+        },
+        record,
+    ))
 }
 
 fn read_field(pair: &str) -> Option<(String, String)> {
     let (name, value) = pair.split_once('=')?;
-    Some((name.to_owned(), percent_decode_str(value).decode_utf8_lossy().into_owned()))
+    Some((
+        name.to_owned(),
+        percent_decode_str(value).decode_utf8_lossy().into_owned(),
+    ))
 }
 
 /// Encodes the result of the checks.
 pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ack {
     let mut ack = Ack::new(id);
     let result = match verdict {
-        Verdict::Continue(Admission { request, response, claims, path, query }) => {
+        Verdict::Continue(Admission {
+            request,
+            response,
+            claims,
+            path,
+            query,
+        }) => {
             if let Some(claims) = claims.as_deref().and_then(|claims| serde_json::to_vec(claims).ok()) {
                 ack.set("claims", Value::Binary(&claims));
             }
@@ -87,21 +123,37 @@ pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ac
             "continue"
         }
         Verdict::Respond(response) => set_response(&mut ack, response),
-        Verdict::Review { replacement: None, edits } if edits.is_empty() => "unchanged",
+        Verdict::Review {
+            replacement: None,
+            edits,
+        } if edits.is_empty() => "unchanged",
         Verdict::Review { replacement, edits } => {
-            let parts: Vec<_> =
-                edits.iter().flat_map(|(id, edit)| [id.clone().into(), removed(edit), added(edit)]).collect();
-            ack.set("edits", Value::Binary(&spop::string_list(parts.iter().map(Vec::as_slice))));
-            replacement.as_ref().map_or("continue", |response| set_response(&mut ack, response))
+            let parts: Vec<_> = edits
+                .iter()
+                .flat_map(|(id, edit)| [id.clone().into(), removed(edit), added(edit)])
+                .collect();
+            ack.set(
+                "edits",
+                Value::Binary(&spop::string_list(parts.iter().map(Vec::as_slice))),
+            );
+            replacement
+                .as_ref()
+                .map_or("continue", |response| set_response(&mut ack, response))
         }
     };
     ack.set("result", Value::Text(result.as_bytes()));
     ack.set("log", Value::Text(record.log.as_bytes()));
-    ack.set("time_us", Value::Integer(record.time.as_micros().try_into().unwrap_or(u64::MAX)));
+    ack.set(
+        "time_us",
+        Value::Integer(record.time.as_micros().try_into().unwrap_or(u64::MAX)),
+    );
     if !record.fields.is_empty() {
         let pair =
             |(name, value): &(String, String)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC));
-        ack.set("fields", Value::Text(record.fields.iter().map(pair).collect::<Vec<_>>().join("&").as_bytes()));
+        ack.set(
+            "fields",
+            Value::Text(record.fields.iter().map(pair).collect::<Vec<_>>().join("&").as_bytes()),
+        );
     }
     if !record.contexts.is_empty() && !matches!(verdict, Verdict::Review { .. }) {
         ack.set("contexts", Value::Binary(&spop::header_block(&record.contexts)));
@@ -111,7 +163,10 @@ pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ac
 
 /// Encodes a 503 for a message that cannot be read, or whose result cannot be sent.
 pub(crate) fn reject(id: FrameId) -> Vec<u8> {
-    let record = Record { log: "unknown=failed".to_owned(), ..Record::default() };
+    let record = Record {
+        log: "unknown=failed".to_owned(),
+        ..Record::default()
+    };
     acknowledge(id, &Verdict::Respond(chain::error_page(503)), &record).finish()
 }
 

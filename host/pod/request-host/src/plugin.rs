@@ -87,8 +87,16 @@ impl PluginCheck {
                 data,
                 ..InstanceOptions::for_plugin(format!("{}/{}", spec.tenant, plugin.name), plugin)
             },
-            services: Services { client, store, key_prefix },
-            max_instances: if may_block { WAITING_INSTANCES } else { runtime.instances_per_check },
+            services: Services {
+                client,
+                store,
+                key_prefix,
+            },
+            max_instances: if may_block {
+                WAITING_INSTANCES
+            } else {
+                runtime.instances_per_check
+            },
         };
         Ok(Self {
             pool: Pool::start(template, tenant, runtime)?,
@@ -111,20 +119,28 @@ impl PluginCheck {
             return result;
         }
         // Under overload, every call would otherwise start too late to finish.
-        let latest_start = deadline.checked_sub((*self.last_call.lock() * 2).min(self.timeout / 2)).unwrap_or(deadline);
-        let lease = timeout_at(latest_start.into(), self.pool.lease()).await.map_err(|_| Failure::Timeout)??;
+        let latest_start = deadline
+            .checked_sub((*self.last_call.lock() * 2).min(self.timeout / 2))
+            .unwrap_or(deadline);
+        let lease = timeout_at(latest_start.into(), self.pool.lease())
+            .await
+            .map_err(|_| Failure::Timeout)??;
         let mut lease = match self.try_inline(&request, Some(lease)).await {
             InlineAttempt::Finished(result) => return result,
             InlineAttempt::Declined(lease) => lease.expect("a declined attempt returns the lease"),
         };
-        let thread =
-            timeout_at(latest_start.into(), self.pool.tenant.plugins.thread()).await.map_err(|_| Failure::Timeout)?;
+        let thread = timeout_at(latest_start.into(), self.pool.tenant.plugins.thread())
+            .await
+            .map_err(|_| Failure::Timeout)?;
         let this = Arc::clone(self);
         let call = spawn_blocking(move || {
             lease.hold(thread);
             this.call(lease, &request).0
         });
-        timeout_at(deadline.into(), call).await.map_err(|_| Failure::Timeout)?.map_err(|_| Failure::Panic)?
+        timeout_at(deadline.into(), call)
+            .await
+            .map_err(|_| Failure::Timeout)?
+            .map_err(|_| Failure::Panic)?
     }
 
     /// Returns the request with as much of the body as the plugin reads.
@@ -134,7 +150,11 @@ impl PluginCheck {
             return Err(Failure::BodyTooLarge);
         }
         let is_uncut = request.body.len() <= self.body_bytes && request.is_body_complete == is_complete;
-        Ok(if is_uncut { Arc::clone(request) } else { Arc::new(request.with_body_limit(self.body_bytes)) })
+        Ok(if is_uncut {
+            Arc::clone(request)
+        } else {
+            Arc::new(request.with_body_limit(self.body_bytes))
+        })
     }
 
     fn is_quick(&self) -> bool {
@@ -152,7 +172,9 @@ impl PluginCheck {
             if standby == Standby::Absent || !this.is_quick() {
                 return InlineAttempt::Declined(lease);
             }
-            let Some(lease) = lease.or_else(|| this.pool.try_lease()) else { return InlineAttempt::Declined(None) };
+            let Some(lease) = lease.or_else(|| this.pool.try_lease()) else {
+                return InlineAttempt::Declined(None);
+            };
             let (result, time) = this.call(lease, &request);
             this.pool.tenant.plugins.charge_inline_time(time.min(MAX_STALL));
             InlineAttempt::Finished(result)

@@ -65,18 +65,32 @@ fn labels(namespace: &str, check: &str) -> Labels {
 }
 
 fn with_event(labels: &Labels, (name, label): &(String, String)) -> Labels {
-    labels.iter().cloned().chain([("event", name.clone()), ("label", label.clone())]).collect()
+    labels
+        .iter()
+        .cloned()
+        .chain([("event", name.clone()), ("label", label.clone())])
+        .collect()
 }
 
 fn with_outcome(labels: &Labels, outcome: Outcome) -> Labels {
-    labels.iter().cloned().chain([("outcome", outcome.as_str().to_owned())]).collect()
+    labels
+        .iter()
+        .cloned()
+        .chain([("outcome", outcome.as_str().to_owned())])
+        .collect()
 }
 
 // === impl Outcome ===
 
 impl Outcome {
     /// In the order of the declaration.
-    const OF_KNOWN_CHECKS: [Self; 5] = [Self::Continue, Self::Respond, Self::Timeout, Self::Overloaded, Self::Failed];
+    const OF_KNOWN_CHECKS: [Self; 5] = [
+        Self::Continue,
+        Self::Respond,
+        Self::Timeout,
+        Self::Overloaded,
+        Self::Failed,
+    ];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -100,18 +114,27 @@ impl Reports {
             events: Family::default(),
             by_labels: HashMap::new(),
         };
-        registry.register("haptic_request_checks", "Checks of requests by outcome", reports.outcomes.clone());
+        registry.register(
+            "haptic_request_checks",
+            "Checks of requests by outcome",
+            reports.outcomes.clone(),
+        );
         registry.register(
             "haptic_request_check_duration_seconds",
             "Duration of a check, including its time in the queue",
             reports.durations.clone(),
         );
-        registry.register("haptic_request_plugin_events", "The counters of request plugins", reports.events.clone());
+        registry.register(
+            "haptic_request_plugin_events",
+            "The counters of request plugins",
+            reports.events.clone(),
+        );
         reports
     }
 
     pub(crate) fn missing(&self) -> Counter {
-        self.outcomes.get_or_create_owned(&with_outcome(&labels("", UNKNOWN_CHECK), Outcome::Missing))
+        self.outcomes
+            .get_or_create_owned(&with_outcome(&labels("", UNKNOWN_CHECK), Outcome::Missing))
     }
 
     pub(crate) fn get_or_create(&mut self, spec: &CheckSpec) -> Arc<CheckReport> {
@@ -125,18 +148,21 @@ impl Reports {
         let plain = |text: &str| text.replace(|c| !matches!(c, 'a'..='z' | '0'..='9' | '.' | '-'), "-");
         let namespace = plain(&spec.tenant);
         let name = plain(name);
-        let report = self.by_labels.entry(labels(&namespace, &name)).or_insert_with_key(|labels| {
-            Arc::new(CheckReport {
-                name,
-                namespace,
-                outcomes: Outcome::OF_KNOWN_CHECKS
-                    .map(|outcome| self.outcomes.get_or_create_owned(&with_outcome(labels, outcome))),
-                durations: self.durations.get_or_create_owned(labels),
-                events: self.events.clone(),
-                event_series: Mutex::default(),
-                log_limit: LogLimit::new(),
-            })
-        });
+        let report = self
+            .by_labels
+            .entry(labels(&namespace, &name))
+            .or_insert_with_key(|labels| {
+                Arc::new(CheckReport {
+                    name,
+                    namespace,
+                    outcomes: Outcome::OF_KNOWN_CHECKS
+                        .map(|outcome| self.outcomes.get_or_create_owned(&with_outcome(labels, outcome))),
+                    durations: self.durations.get_or_create_owned(labels),
+                    events: self.events.clone(),
+                    event_series: Mutex::default(),
+                    log_limit: LogLimit::new(),
+                })
+            });
         Arc::clone(report)
     }
 
@@ -159,7 +185,11 @@ impl Reports {
 impl CheckReport {
     pub(crate) fn record(&self, spec: &CheckSpec, result: &Result<CheckOutput, Failure>, time: Duration) -> Outcome {
         if let (Ok(decided), CheckKind::Plugin(plugin)) = (result, &spec.kind) {
-            decided.effects.counts.iter().for_each(|count| self.count(count, plugin.grants.counters.into()));
+            decided
+                .effects
+                .counts
+                .iter()
+                .for_each(|count| self.count(count, plugin.grants.counters.into()));
         }
         let outcome = match result.as_ref().map(|decided| &decided.decision) {
             Ok(Decision::Continue { .. }) => Outcome::Continue,
@@ -179,7 +209,14 @@ impl CheckReport {
             let namespace = &self.namespace;
             let owner = &spec.owner;
             let check = &self.name;
-            tracing::warn!(namespace, owner, check, error, suppressed, "a check of a request failed");
+            tracing::warn!(
+                namespace,
+                owner,
+                check,
+                error,
+                suppressed,
+                "a check of a request failed"
+            );
         }
         outcome
     }
@@ -191,8 +228,10 @@ impl CheckReport {
         if series.len() >= max_series && !series.contains_key(&event) {
             event = (OTHER_EVENTS.to_owned(), String::new());
         }
-        let create =
-            |event: &_| self.events.get_or_create_owned(&with_event(&labels(&self.namespace, &self.name), event));
+        let create = |event: &_| {
+            self.events
+                .get_or_create_owned(&with_event(&labels(&self.namespace, &self.name), event))
+        };
         series.entry(event).or_insert_with_key(create).inc_by((*amount).into());
     }
 }

@@ -116,14 +116,23 @@ const CALLS: &[i64] = &[
 /// with the reason.
 pub fn confine_thread() -> Vec<String> {
     let none = CapabilitySet::empty();
-    let capabilities = set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none });
+    let capabilities = set_capabilities(
+        None,
+        CapabilitySets {
+            effective: none,
+            permitted: none,
+            inheritable: none,
+        },
+    );
     let landlock = match confine_files() {
         Ok(RulesetStatus::NotEnforced) => Some("the kernel does not support it".to_owned()),
         Ok(_) => None,
         Err(error) => Some(error.to_string()),
     };
     let errors = [
-        capabilities.err().map(|error| format!("dropping capabilities: {error}")),
+        capabilities
+            .err()
+            .map(|error| format!("dropping capabilities: {error}")),
         landlock.map(|reason| format!("Landlock: {reason}")),
         confine_calls().err().map(|error| format!("seccomp: {error}")),
     ];
@@ -154,10 +163,19 @@ fn confine_calls() -> io::Result<()> {
         let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, operation, value);
         SeccompRule::new(vec![condition.expect("the argument exists")]).expect("the rule has a condition")
     };
-    let allow_values =
-        |argument, values: &[i32]| values.iter().map(|value| rule(argument, SeccompCmpOp::Eq, *value)).collect();
-    let masked =
-        |argument, mask: i32, value| vec![rule(argument, SeccompCmpOp::MaskedEq(mask.cast_unsigned().into()), value)];
+    let allow_values = |argument, values: &[i32]| {
+        values
+            .iter()
+            .map(|value| rule(argument, SeccompCmpOp::Eq, *value))
+            .collect()
+    };
+    let masked = |argument, mask: i32, value| {
+        vec![rule(
+            argument,
+            SeccompCmpOp::MaskedEq(mask.cast_unsigned().into()),
+            value,
+        )]
+    };
     let writing = libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC;
     let requests = [libc::FIONBIO, libc::FIONREAD].map(|request| i32::try_from(request).unwrap_or_default());
 

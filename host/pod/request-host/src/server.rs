@@ -82,7 +82,14 @@ impl Connection {
         }
         let stream = pipe::Receiver::from_owned_fd_unchecked(stream.into_std()?.into())?;
         let (acks, pending) = mpsc::channel(PENDING_ACKS);
-        Self { stream, checks, max_frame_bytes: 0, acks }.run(start.to_vec(), pending).await
+        Self {
+            stream,
+            checks,
+            max_frame_bytes: 0,
+            acks,
+        }
+        .run(start.to_vec(), pending)
+        .await
     }
 
     async fn run(mut self, mut input: Vec<u8>, mut pending: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {

@@ -75,12 +75,16 @@ struct Reader<'a>(&'a [u8]);
 
 /// Parses the first frame of `input`, and returns it with its length. Returns `None` if it is incomplete.
 pub(crate) fn parse(input: &[u8]) -> Result<Option<(Frame<'_>, usize)>, InvalidFrame> {
-    let Some((length, rest)) = input.split_first_chunk() else { return Ok(None) };
+    let Some((length, rest)) = input.split_first_chunk() else {
+        return Ok(None);
+    };
     let length = u32::from_be_bytes(*length) as usize;
     if length > MAX_FRAME_BYTES {
         return Err(InvalidFrame("it is too large"));
     }
-    let Some(frame) = rest.get(..length) else { return Ok(None) };
+    let Some(frame) = rest.get(..length) else {
+        return Ok(None);
+    };
     Ok(Some((Reader(frame).frame()?, LENGTH_BYTES + length)))
 }
 
@@ -125,7 +129,10 @@ pub(crate) fn hello(max_frame_bytes: usize) -> Vec<u8> {
 }
 
 pub(crate) fn disconnect() -> Vec<u8> {
-    connection_frame(AGENT_DISCONNECT, &[("status-code", Value::Integer(0)), ("message", Value::Text(b"normal"))])
+    connection_frame(
+        AGENT_DISCONNECT,
+        &[("status-code", Value::Integer(0)), ("message", Value::Text(b"normal"))],
+    )
 }
 
 fn connection_frame(kind: u8, items: &[(&str, Value<'_>)]) -> Vec<u8> {
@@ -222,7 +229,10 @@ impl<'a> Reader<'a> {
     fn frame(mut self) -> Result<Frame<'a>, InvalidFrame> {
         let [kind] = self.array()?;
         let flags = self.array()?;
-        let id = FrameId { stream: self.integer()?, frame: self.integer()? };
+        let id = FrameId {
+            stream: self.integer()?,
+            frame: self.integer()?,
+        };
         match kind {
             HAPROXY_HELLO => self.hello(),
             HAPROXY_DISCONNECT => Ok(Frame::Disconnect),

@@ -84,7 +84,10 @@ impl Budget {
     }
 
     pub(crate) async fn thread(&self) -> OwnedSemaphorePermit {
-        Arc::clone(&self.threads).acquire_owned().await.expect("the semaphore is never closed")
+        Arc::clone(&self.threads)
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed")
     }
 
     pub(crate) fn has_inline_time(&self) -> bool {

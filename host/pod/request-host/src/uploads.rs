@@ -26,11 +26,22 @@ impl Uploads {
         let mut stream = BufReader::new(stream);
         let mut line = Vec::new();
         stream.read_until(b'\n', &mut line).await?;
-        let Upload { ticket, bytes, is_complete } = serde_json::from_slice(&line)?;
+        let Upload {
+            ticket,
+            bytes,
+            is_complete,
+        } = serde_json::from_slice(&line)?;
         let mut content = vec![0; bytes];
         stream.read_exact(&mut content).await?;
         let (connection, taken) = oneshot::channel();
-        self.0.lock().insert(ticket.clone(), StoredBody { content, is_complete, _connection: connection });
+        self.0.lock().insert(
+            ticket.clone(),
+            StoredBody {
+                content,
+                is_complete,
+                _connection: connection,
+            },
+        );
         if stream.write_u8(0).await.is_ok() {
             tokio::select! {
                 _ = taken => {}
@@ -43,11 +54,17 @@ impl Uploads {
 
     /// Returns a body, and whether it is complete.
     pub(crate) fn take(&self, ticket: &str) -> Option<(Vec<u8>, bool)> {
-        self.0.lock().remove(ticket).map(|body| (body.content, body.is_complete))
+        self.0
+            .lock()
+            .remove(ticket)
+            .map(|body| (body.content, body.is_complete))
     }
 
     /// Like [`Self::take`], but keeps the body for later checks.
     pub(crate) fn copy(&self, ticket: &str) -> Option<(Vec<u8>, bool)> {
-        self.0.lock().get(ticket).map(|body| (body.content.clone(), body.is_complete))
+        self.0
+            .lock()
+            .get(ticket)
+            .map(|body| (body.content.clone(), body.is_complete))
     }
 }

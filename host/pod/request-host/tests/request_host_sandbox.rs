@@ -34,7 +34,12 @@ fn confined_thread_reaches_servers_but_no_key() -> io::Result<()> {
             if gaps.is_empty() {
                 let key = key.display();
                 let descriptor = format!("/proc/self/fd/{}", open_key.as_raw_fd());
-                for path in [key.to_string(), format!("/proc/self/root{key}"), descriptor, "/proc/self/mem".into()] {
+                for path in [
+                    key.to_string(),
+                    format!("/proc/self/root{key}"),
+                    descriptor,
+                    "/proc/self/mem".into(),
+                ] {
                     let error = fs::File::open(&path).err().map(|error| error.kind());
                     assert_eq!(error, Some(ErrorKind::PermissionDenied), "{path}");
                 }
@@ -51,5 +56,8 @@ fn confined_thread_reaches_servers_but_no_key() -> io::Result<()> {
         });
         attempts.join()
     };
-    thread::spawn(confined).join().and_then(|inner| inner).expect("the assertions hold")
+    thread::spawn(confined)
+        .join()
+        .and_then(|inner| inner)
+        .expect("the assertions hold")
 }

@@ -73,7 +73,9 @@ fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSess
             return Ok(Wait::Sleep(TICK));
         }
         let mut host = EngineHost::new(lua, worker, Some(txn), session);
-        let Some(decision) = stages::run(&mut host, txn)? else { return Ok(host.wait) };
+        let Some(decision) = stages::run(&mut host, txn)? else {
+            return Ok(host.wait);
+        };
         if decision.is_silent {
             txn.0.call_method::<()>("set_loglevel", SILENT)?;
         }
@@ -81,14 +83,22 @@ fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSess
             return Ok(Wait::Close);
         }
         // The rest of the session is freed now, because Lua's collector does not know its size.
-        *session = EngineSession { decided: Some(DecidedRequest::new(decision)), ..EngineSession::new([]) };
+        *session = EngineSession {
+            decided: Some(DecidedRequest::new(decision)),
+            ..EngineSession::new([])
+        };
     }
-    session.decided.as_mut().map_or(Ok(Wait::None), |decided| decided.take_body(lua, worker, txn))
+    session
+        .decided
+        .as_mut()
+        .map_or(Ok(Wait::None), |decided| decided.take_body(lua, worker, txn))
 }
 
 /// Sets the variables from which the rules apply a decision.
 pub(crate) fn publish(txn: &Txn, decision: &Decision, variables: &[Variable], text: &[u8]) -> Result<()> {
-    variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+    variables
+        .iter()
+        .try_for_each(|(name, value)| txn.set_text(name, value))?;
     if let Action::Upload { bytes } = decision.action {
         upload::prepare(txn, bytes)?;
     }
@@ -103,7 +113,13 @@ impl DecidedRequest {
             Action::Reply(reply) => (Some(reply), false, Vec::new()),
             Action::Close | Action::Upload { .. } => (None, false, Vec::new()),
         };
-        Self { response: decision.response, reply, buffers_body, mirrors, waits_since: None }
+        Self {
+            response: decision.response,
+            reply,
+            buffers_body,
+            mirrors,
+            waits_since: None,
+        }
     }
 
     /// Waits for the body if it is needed, and then sends one copy of the request after the other.
@@ -135,8 +151,9 @@ impl DecidedRequest {
     /// after its timeout, but only that rule answers `Expect: 100-continue`.
     fn await_body(&mut self, worker: &WorkerThread, txn: &Txn) -> Result<Option<Wait>> {
         let size = txn.buffer_bytes()?;
-        let reserve =
-            size.saturating_sub(worker.settings.max_header_bytes).clamp(NEARLY_FULL_BYTES.0, NEARLY_FULL_BYTES.1);
+        let reserve = size
+            .saturating_sub(worker.settings.max_header_bytes)
+            .clamp(NEARLY_FULL_BYTES.0, NEARLY_FULL_BYTES.1);
         if txn.is_complete()? || txn.sample("internal_htx_free_data", ())? <= Some(reserve) {
             return Ok(None);
         }
@@ -146,7 +163,11 @@ impl DecidedRequest {
             txn.set("txn.waits", "body")?;
             return Ok(Some(Wait::None));
         }
-        let timeout = if self.buffers_body { BUFFER_TIMEOUT } else { MIRROR_TIMEOUT };
+        let timeout = if self.buffers_body {
+            BUFFER_TIMEOUT
+        } else {
+            MIRROR_TIMEOUT
+        };
         Ok((elapsed < timeout).then(|| Wait::Sleep((elapsed / 8).min(Duration::from_millis(100)))))
     }
 }

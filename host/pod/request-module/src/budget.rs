@@ -48,11 +48,19 @@ pub(crate) struct WorkMeter {
 
 impl Budgets {
     pub(crate) fn for_patterns() -> Self {
-        Self { busy_until: RefCell::default(), divisor: 4, max_wait: Duration::from_secs(2) }
+        Self {
+            busy_until: RefCell::default(),
+            divisor: 4,
+            max_wait: Duration::from_secs(2),
+        }
     }
 
     pub(crate) fn for_passwords() -> Self {
-        Self { busy_until: RefCell::default(), divisor: 5, max_wait: Duration::from_secs(3) }
+        Self {
+            busy_until: RefCell::default(),
+            divisor: 5,
+            max_wait: Duration::from_secs(3),
+        }
     }
 
     pub(crate) fn charge(&self, tenant: &str, work: Duration) {
@@ -66,7 +74,9 @@ impl Budgets {
     pub(crate) fn delay(&self, tenant: &str, deadline: &mut Option<Instant>) -> Result<Option<Duration>, EngineError> {
         let until = self.busy_until.borrow().get(tenant).copied();
         let now = Instant::now();
-        let Some(until) = until.filter(|until| *until > now + TICK) else { return Ok(None) };
+        let Some(until) = until.filter(|until| *until > now + TICK) else {
+            return Ok(None);
+        };
         if until < *deadline.get_or_insert(now + self.max_wait) {
             Ok(Some(until - now))
         } else {
@@ -111,13 +121,24 @@ impl WorkMeter {
         let cached = Duration::ZERO;
         let is_slow = false;
         let deadline = None;
-        Self { measured_until: Instant::now(), total, uncharged, cached, slice: FIRST_SLICE, is_slow, deadline }
+        Self {
+            measured_until: Instant::now(),
+            total,
+            uncharged,
+            cached,
+            slice: FIRST_SLICE,
+            is_slow,
+            deadline,
+        }
     }
 
     /// Starts a run of the engine, and returns the current time. The slice grows to cover the work that this run must
     /// repeat.
     pub(crate) fn start_run(&mut self, clock: &CpuClock) -> Instant {
-        self.slice = self.slice.max(self.total.saturating_sub(self.cached) * 2).min(MAX_SLICE);
+        self.slice = self
+            .slice
+            .max(self.total.saturating_sub(self.cached) * 2)
+            .min(MAX_SLICE);
         self.measured_until = clock.start();
         self.total = Duration::ZERO;
         self.cached = Duration::ZERO;

@@ -9,7 +9,10 @@ use crate::{Txn, blocks::field_block, upload};
 /// Sets the variables of the message `check`, and returns the step of the rules.
 pub(crate) fn prepare_call(txn: &Txn, call: CheckCall<'_>) -> Result<&'static str> {
     txn.set("txn.check_ids", call.ids.join(","))?;
-    txn.set("txn.check_client", call.client.map(|client| client.to_string()).unwrap_or_default())?;
+    txn.set(
+        "txn.check_client",
+        call.client.map(|client| client.to_string()).unwrap_or_default(),
+    )?;
     txn.set_text("txn.check_headers", &field_block(call.headers.iter()))?;
     if call.is_outer {
         txn.set("txn.check_more", "1")?;
@@ -26,7 +29,14 @@ pub(crate) fn prepare_call(txn: &Txn, call: CheckCall<'_>) -> Result<&'static st
 /// Returns the variables that the messages `reply` and `response` share.
 pub(crate) fn review_variables(checks: &ResponseChecks) -> [(&'static str, Vec<u8>); 5] {
     [
-        ("txn.check_client", checks.client.map(|client| client.to_string()).unwrap_or_default().into()),
+        (
+            "txn.check_client",
+            checks
+                .client
+                .map(|client| client.to_string())
+                .unwrap_or_default()
+                .into(),
+        ),
         ("txn.check_method", checks.method.clone()),
         ("txn.check_authority", checks.authority.clone()),
         ("txn.check_target", checks.target.clone()),
@@ -36,7 +46,9 @@ pub(crate) fn review_variables(checks: &ResponseChecks) -> [(&'static str, Vec<u
 
 /// Reads the result of the message `check`, and removes what must not reach the next one.
 pub(crate) fn read_result(txn: &Txn) -> Result<Option<CheckResult>> {
-    ["txn.check_more", "txn.check_upload", "txn.check_body_bytes"].into_iter().try_for_each(|name| txn.unset(name))?;
+    ["txn.check_more", "txn.check_upload", "txn.check_body_bytes"]
+        .into_iter()
+        .try_for_each(|name| txn.unset(name))?;
     let take = |name: &str| txn.take(&format!("txn.checks.{name}"));
     Ok(match &take("result")?[..] {
         b"continue" => Some(CheckResult::Continue {
@@ -68,13 +80,22 @@ pub(crate) fn read_review(txn: &Txn) -> Result<Option<Review>> {
         |[id, removed, added]: &[&[u8]; 3]| Ok((String::from_utf8_lossy(id).into_owned(), edits(removed, added)?));
     Ok(Some(Review {
         replacement,
-        edits: texts(&block)?.as_chunks().0.iter().map(parse_check_edits).collect::<Result<_>>()?,
+        edits: texts(&block)?
+            .as_chunks()
+            .0
+            .iter()
+            .map(parse_check_edits)
+            .collect::<Result<_>>()?,
     }))
 }
 
 fn read_response(txn: &Txn) -> Result<(u16, Vec<Field>, Vec<u8>)> {
     let status = txn.get("txn.checks.status")?.unwrap_or(500);
-    Ok((status, fields(&txn.take("txn.checks.response_add")?)?, txn.take("txn.checks.body")?))
+    Ok((
+        status,
+        fields(&txn.take("txn.checks.response_add")?)?,
+        txn.take("txn.checks.body")?,
+    ))
 }
 
 fn texts(block: &[u8]) -> Result<Vec<&[u8]>> {
@@ -84,10 +105,19 @@ fn texts(block: &[u8]) -> Result<Vec<&[u8]>> {
 fn fields(block: &[u8]) -> Result<Vec<Field>> {
     let texts = texts(block)?;
     let pairs = texts.as_chunks().0.iter().filter(|[name, _]| !name.is_empty());
-    Ok(pairs.map(|[name, value]| (name.to_ascii_lowercase(), value.to_vec())).collect())
+    Ok(pairs
+        .map(|[name, value]| (name.to_ascii_lowercase(), value.to_vec()))
+        .collect())
 }
 
 fn edits(removed: &[u8], added: &[u8]) -> Result<HeaderEdits> {
-    let removed = texts(removed)?.into_iter().filter(|name| !name.is_empty()).map(<[u8]>::to_vec).collect();
-    Ok(HeaderEdits { removed, added: fields(added)? })
+    let removed = texts(removed)?
+        .into_iter()
+        .filter(|name| !name.is_empty())
+        .map(<[u8]>::to_vec)
+        .collect();
+    Ok(HeaderEdits {
+        removed,
+        added: fields(added)?,
+    })
 }

@@ -24,7 +24,11 @@ pub(crate) fn outcome(action: &Action) -> Cow<'static, str> {
 }
 
 pub(crate) fn outcome_of_reply(reply: &Reply) -> String {
-    let kind = if reply.body == ReplyBody::ErrorPage { "page" } else { "reply" };
+    let kind = if reply.body == ReplyBody::ErrorPage {
+        "page"
+    } else {
+        "reply"
+    };
     format!("{kind}={}", reply.status)
 }
 

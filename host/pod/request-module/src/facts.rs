@@ -67,20 +67,37 @@ pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
     let server_name = lines.counted()?;
     let url = lines.next().filter(|url| url.len() == url_length)?;
     let target = lines.next()?;
-    lines.number()?.filter(|header_bytes: &usize| *header_bytes == lines.0.len())?;
+    lines
+        .number()?
+        .filter(|header_bytes: &usize| *header_bytes == lines.0.len())?;
     let request = IncomingRequest {
-        connection: Connection { socket, protocol, is_tls, server_name, has_ingresses },
+        connection: Connection {
+            socket,
+            protocol,
+            is_tls,
+            server_name,
+            has_ingresses,
+        },
         method,
         version,
         url,
         target: target.into(),
         headers: lines.headers()?,
-        body: BodyState { known_bytes, is_complete },
+        body: BodyState {
+            known_bytes,
+            is_complete,
+        },
         client_timeout_ms,
         variables,
         found: FoundRoute::default(),
     };
-    Some(EngineCall { stages, has_uploads, source, target, request })
+    Some(EngineCall {
+        stages,
+        has_uploads,
+        source,
+        target,
+        request,
+    })
 }
 
 /// Returns the whole text for [`read`].

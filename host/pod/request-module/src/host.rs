@@ -100,7 +100,16 @@ impl<'a> EngineHost<'a> {
         session: &'a mut EngineSession,
     ) -> Self {
         worker.age_caches(session.meter.start_run(&worker.clock));
-        Self { lua, worker, txn, session, random: Rng::with_seed(0), used: 0, has_had_turn: false, wait: Wait::None }
+        Self {
+            lua,
+            worker,
+            txn,
+            session,
+            random: Rng::with_seed(0),
+            used: 0,
+            has_had_turn: false,
+            wait: Wait::None,
+        }
     }
 
     /// Calls HAProxy, which only an action can.
@@ -154,7 +163,9 @@ impl<'a> EngineHost<'a> {
         }
         self.has_had_turn = true;
         let delay = self.worker.budgets.delay(tenant, &mut self.session.meter.deadline)?;
-        delay.map_or(Ok(()), |delay| Err(self.sleep(delay, SleepReason::PatternTurn(tenant.to_owned()))))
+        delay.map_or(Ok(()), |delay| {
+            Err(self.sleep(delay, SleepReason::PatternTurn(tenant.to_owned())))
+        })
     }
 
     pub(crate) fn sleep(&mut self, time: Duration, sleep_reason: SleepReason) -> Interrupt {
@@ -163,7 +174,9 @@ impl<'a> EngineHost<'a> {
     }
 
     fn record(&mut self, tenant: &str) -> Duration {
-        self.session.meter.record(&self.worker.clock, &self.worker.budgets, tenant)
+        self.session
+            .meter
+            .record(&self.worker.clock, &self.worker.budgets, tenant)
     }
 }
 
@@ -172,14 +185,23 @@ const OUT_OF_ORDER: Interrupt = Interrupt::Failed(EngineError::Proxy);
 
 impl Environment for EngineHost<'_> {
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
-        if let Some((.., value)) = self.session.lookups.iter().find(|(name, own, _)| *name == map && own == key) {
+        if let Some((.., value)) = self
+            .session
+            .lookups
+            .iter()
+            .find(|(name, own, _)| *name == map && own == key)
+        {
             return Ok(value.clone());
         }
         // HAProxy copies the key into a buffer. It cuts one that does not fit, or reports that the map lacks it.
         if key.len() >= SHORT_TEXT_BYTES && key.len() >= self.call(Txn::buffer_bytes)? {
             return Err(EngineError::KeyTooLong.into());
         }
-        let value = self.worker.maps.lookup(self.lua, map, key).map_err(|error| self.failure(error))?;
+        let value = self
+            .worker
+            .maps
+            .lookup(self.lua, map, key)
+            .map_err(|error| self.failure(error))?;
         if map == MapName::Credentials {
             self.session.lookups.push((map, key.to_vec(), value.clone()));
         }
@@ -187,12 +209,17 @@ impl Environment for EngineHost<'_> {
     }
 
     fn prefix_length(&mut self, key: &[u8], value: &str) -> Result<usize, Interrupt> {
-        self.worker.maps.prefix_length(self.lua, key, value).map_err(|error| self.failure(error))
+        self.worker
+            .maps
+            .prefix_length(self.lua, key, value)
+            .map_err(|error| self.failure(error))
     }
 
     fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
         let key = || {
-            let digest = Sha256::new().chain_update(search.pattern.len().to_le_bytes()).chain_update(search.pattern);
+            let digest = Sha256::new()
+                .chain_update(search.pattern.len().to_le_bytes())
+                .chain_update(search.pattern);
             <[u8; 32]>::from(digest.chain_update(search.subject).finalize())
         };
         if !self.session.searches.is_empty()
@@ -201,15 +228,18 @@ impl Environment for EngineHost<'_> {
             return Ok(result.clone());
         }
         self.take_turn(tenant, search.subject.len() > SHORT_SUBJECT_BYTES)?;
-        let compiled = self.worker.patterns.get_sized(&format!("{} {}", search.max_steps(), search.pattern), || {
-            let regex = RegexBuilder::new().jit_if_available(true).build(&search.source());
-            let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
-            let locations = RefCell::new(regex.capture_locations());
-            Ok::<_, EngineError>((
-                CompiledPattern(regex, locations),
-                search.pattern.len() * PATTERN_BYTES.0 + PATTERN_BYTES.1,
-            ))
-        });
+        let compiled = self
+            .worker
+            .patterns
+            .get_sized(&format!("{} {}", search.max_steps(), search.pattern), || {
+                let regex = RegexBuilder::new().jit_if_available(true).build(&search.source());
+                let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
+                let locations = RefCell::new(regex.capture_locations());
+                Ok::<_, EngineError>((
+                    CompiledPattern(regex, locations),
+                    search.pattern.len() * PATTERN_BYTES.0 + PATTERN_BYTES.1,
+                ))
+            });
         let result = compiled.and_then(|compiled| {
             let mut groups = compiled.1.borrow_mut();
             let Ok(found) = compiled.0.captures_read(&mut groups, search.subject) else {
@@ -267,10 +297,16 @@ impl Environment for EngineHost<'_> {
     }
 
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
-        let prepare =
-            |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]).map(|()| "connections");
+        let prepare = |txn: &Txn| {
+            txn.set_text("txn.connection_key", &Sha256::digest(key)[..20])
+                .map(|()| "connections")
+        };
         let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Connections, prepare))?;
-        if let ServiceResult::Connections(count) = service_result { Ok(count) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Connections(count) = service_result {
+            Ok(count)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn admit(&mut self, limit: RateLimit<'_>) -> Result<bool, Interrupt> {
@@ -278,15 +314,26 @@ impl Environment for EngineHost<'_> {
             // The action after a converter would count the request again.
             host.txn.ok_or(Interrupt::Pending)?;
             let mut limiter = RATES.1.lock();
-            Ok(ServiceResult::Rate(limiter.admit(limit, RATES.0.elapsed().as_micros().try_into().unwrap_or(u64::MAX))))
+            Ok(ServiceResult::Rate(limiter.admit(
+                limit,
+                RATES.0.elapsed().as_micros().try_into().unwrap_or(u64::MAX),
+            )))
         })?;
-        if let ServiceResult::Rate(is_admitted) = service_result { Ok(is_admitted) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Rate(is_admitted) = service_result {
+            Ok(is_admitted)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
         let service_result =
             self.service_result(|host| host.worker.passwords.verify(host, attempt).map(ServiceResult::Password))?;
-        if let ServiceResult::Password(verdict) = service_result { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Password(verdict) = service_result {
+            Ok(verdict)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
@@ -294,14 +341,22 @@ impl Environment for EngineHost<'_> {
             let (wait, awaited) = host.call(|txn| subrequest::fetch(host.lua, host.worker, txn, request))?;
             Err(host.pause(wait, Some(awaited)))
         })?;
-        if let ServiceResult::Response(response) = service_result { Ok(response) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Response(response) = service_result {
+            Ok(response)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
         let service_result = self.service_result(|host| {
             host.wait_for_rules(AwaitedService::Checks, |txn| checks::prepare_call(txn, call))
         })?;
-        if let ServiceResult::Checks(result) = service_result { Ok(result) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Checks(result) = service_result {
+            Ok(result)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn may_upload(&mut self) -> Result<bool, Interrupt> {
@@ -310,13 +365,19 @@ impl Environment for EngineHost<'_> {
 
     fn review(&mut self, checks: &ResponseChecks, reply: &Reply) -> Result<Option<Rc<Review>>, Interrupt> {
         let prepare = |txn: &Txn| {
-            checks::review_variables(checks).iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+            checks::review_variables(checks)
+                .iter()
+                .try_for_each(|(name, value)| txn.set_text(name, value))?;
             let headers = reply.headers.iter().map(|(name, value)| (&name[..], &value[..]));
             txn.set_text("txn.check_headers", &field_block(headers))?;
             txn.set("txn.check_status", reply.status).map(|()| "review")
         };
         let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Review, prepare))?;
-        if let ServiceResult::Review(result) = service_result { Ok(result) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Review(result) = service_result {
+            Ok(result)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 
     fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
@@ -324,10 +385,15 @@ impl Environment for EngineHost<'_> {
             let lines = headers.iter().flat_map(|(name, value)| [name, b": ", value, b"\r\n"]);
             txn.set_text("txn.firewall_headers", &bstr::concat(lines.chain([&b"\r\n"[..]])))?;
             txn.set_text("txn.firewall_target", target)?;
-            txn.set("txn.firewalls", format!(",{},", names.join(","))).map(|()| "firewall")
+            txn.set("txn.firewalls", format!(",{},", names.join(",")))
+                .map(|()| "firewall")
         };
         let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Firewall, prepare))?;
-        if let ServiceResult::Firewall(verdict) = service_result { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Firewall(verdict) = service_result {
+            Ok(verdict)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
     }
 }
 
@@ -347,7 +413,11 @@ pub(crate) fn read_tls_session(txn: &Txn) -> mlua::Result<TlsSession> {
         issuer: txn.fetch("ssl_c_i_dn", ("", 0, "rfc2253"))?,
         common_name: txn.fetch("ssl_c_s_dn", "cn")?,
         serial: binary("ssl_c_serial")?,
-        verified_cas: if is_verified { Some([ca("sess.client_ca")?, ca("sess.wildcard_ca")?]) } else { None },
+        verified_cas: if is_verified {
+            Some([ca("sess.client_ca")?, ca("sess.wildcard_ca")?])
+        } else {
+            None
+        },
         is_verified_by_listener: txn.get::<i64>("sess.gateway_client")?.is_some(),
     })
 }

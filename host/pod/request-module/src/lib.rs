@@ -107,7 +107,10 @@ fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Ta
         ("convert", bind(lua, &worker, stages::convert)?),
         ("decide", bind(lua, &worker, action::step)?),
         ("route_connection", bind(lua, &worker, connections::step)?),
-        ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
+        (
+            "scan_sockets",
+            lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?,
+        ),
         ("resume_upload", bind(lua, &worker, upload::resume)?),
         ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),
@@ -171,6 +174,8 @@ impl WorkerThread {
 
     fn warn(&self, message: impl std::fmt::Display) {
         // There is no other place to report a failure to log.
-        let _ = self.core.call_function::<()>("Warning", format!("request engine: {message}"));
+        let _ = self
+            .core
+            .call_function::<()>("Warning", format!("request engine: {message}"));
     }
 }

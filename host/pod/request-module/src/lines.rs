@@ -13,7 +13,13 @@ pub(crate) struct FactLines<'a>(pub(crate) &'a [u8]);
 pub(crate) fn complete(txn: &Txn, cut: &[u8], short_count: usize, long: &[Vec<u8>]) -> mlua::Result<Vec<u8>> {
     let end = cut.find_iter("\n").nth(short_count - 1).ok_or_else(incomplete)?;
     let headers = txn.fetch("req_hdrs", ())?;
-    Ok(bstr::join("\n", [&cut[..end]].into_iter().chain(long.iter().map(Vec::as_slice)).chain([&headers[..]])))
+    Ok(bstr::join(
+        "\n",
+        [&cut[..end]]
+            .into_iter()
+            .chain(long.iter().map(Vec::as_slice))
+            .chain([&headers[..]]),
+    ))
 }
 
 pub(crate) fn incomplete() -> mlua::Error {
@@ -48,7 +54,11 @@ impl<'a> FactLines<'a> {
     /// Reads `LENGTH:TEXT`, which is the form of a text that may contain a line break.
     pub(crate) fn counted(&mut self) -> Option<&'a [u8]> {
         let (length, rest) = self.0.split_at(self.0.iter().position(|byte| *byte == b':')?);
-        let length = if length.is_empty() { 0 } else { str::from_utf8(length).ok()?.parse().ok()? };
+        let length = if length.is_empty() {
+            0
+        } else {
+            str::from_utf8(length).ok()?.parse().ok()?
+        };
         let (text, rest) = rest[1..].split_at_checked(length)?;
         self.0 = rest.strip_prefix(b"\n")?;
         Some(text)

@@ -44,8 +44,12 @@ impl Maps {
 
     /// A map that is not loaded is empty.
     pub(crate) fn lookup(&self, lua: &Lua, name: MapName, key: &[u8]) -> Result<Option<Rc<str>>> {
-        let Some((_, map)) = self.loaded.iter().find(|(loaded, _)| *loaded == name) else { return Ok(None) };
-        Ok(self.lookup_in(lua, map, key)?.map(|value| Rc::from(value.as_bytes().to_str_lossy())))
+        let Some((_, map)) = self.loaded.iter().find(|(loaded, _)| *loaded == name) else {
+            return Ok(None);
+        };
+        Ok(self
+            .lookup_in(lua, map, key)?
+            .map(|value| Rc::from(value.as_bytes().to_str_lossy())))
     }
 
     fn lookup_in(&self, lua: &Lua, map: &Map, key: &[u8]) -> Result<Option<LuaString>> {
@@ -74,7 +78,11 @@ impl Maps {
         let mut longest = key.len();
         while shortest < longest {
             let middle = shortest.midpoint(longest);
-            if has_value(middle)? { longest = middle } else { shortest = middle + 1 }
+            if has_value(middle)? {
+                longest = middle
+            } else {
+                shortest = middle + 1
+            }
         }
         Ok(longest)
     }
@@ -86,6 +94,9 @@ impl Map {
     fn load(lua: &Lua, name: MapName, kind: &str) -> Result<Self> {
         let class: Table = lua.globals().get("Map")?;
         let object: Table = class.call_function("new", (name.file(), class.get::<i64>(kind)?))?;
-        Ok(Self { lookup: object.get("lookup")?, object })
+        Ok(Self {
+            lookup: object.get("lookup")?,
+            object,
+        })
     }
 }

@@ -48,7 +48,11 @@ enum AttemptState {
 impl PasswordVerifier {
     pub(crate) fn new() -> Self {
         let has_agent = std::env::var_os("HAPTIC_PASSWORD_SOCKET").is_some();
-        Self { attempts: RefCell::default(), budgets: Budgets::for_passwords(), has_agent }
+        Self {
+            attempts: RefCell::default(),
+            budgets: Budgets::for_passwords(),
+            has_agent,
+        }
     }
 
     pub(crate) fn verify(
@@ -58,7 +62,12 @@ impl PasswordVerifier {
     ) -> Result<PasswordVerdict, Interrupt> {
         let PasswordAttempt { tenant, hash, password } = attempt;
         let (StoredHash::Quick(name) | StoredHash::Slow { user: name, .. }) = hash;
-        let key = Sha256::new().chain_update(name).chain_update("\n").chain_update(password).finalize().into();
+        let key = Sha256::new()
+            .chain_update(name)
+            .chain_update("\n")
+            .chain_update(password)
+            .finalize()
+            .into();
         if let Some(AttemptState::Done(verdict)) = self.attempts.borrow().get(&key) {
             return Ok(*verdict);
         }
@@ -89,7 +98,11 @@ impl PasswordVerifier {
         self.budgets.charge(tenant, host.worker.clock.lap(&mut start));
         // This work has its own budget.
         host.session.meter.start_run(&host.worker.clock);
-        let verdict = if is_valid { PasswordVerdict::Valid } else { PasswordVerdict::Invalid };
+        let verdict = if is_valid {
+            PasswordVerdict::Valid
+        } else {
+            PasswordVerdict::Invalid
+        };
         self.remember(key, AttemptState::Done(verdict));
         Ok(verdict)
     }
@@ -123,14 +136,24 @@ impl PasswordVerifier {
 }
 
 fn is_too_costly(hash: &str, password: &[u8]) -> bool {
-    let rounds = hash.split('$').find_map(|field| field.strip_prefix("rounds=")?.parse::<usize>().ok());
+    let rounds = hash
+        .split('$')
+        .find_map(|field| field.strip_prefix("rounds=")?.parse::<usize>().ok());
     rounds.is_some_and(|rounds| rounds.saturating_mul((120 + 2 * password.len()) / 64) > MAX_SHA_BLOCKS)
 }
 
 /// HAProxy reads the credentials from the request, so its header is replaced for a moment.
 fn verify_in_userlist(txn: &Txn, user: &str, password: &[u8]) -> mlua::Result<bool> {
     let name = b"authorization".to_vec();
-    let replace = |added| txn.edit(Message::Request, &HeaderEdits { removed: vec![name.clone()], added });
+    let replace = |added| {
+        txn.edit(
+            Message::Request,
+            &HeaderEdits {
+                removed: vec![name.clone()],
+                added,
+            },
+        )
+    };
     let mut original = Headers::parse(&txn.fetch("req_hdrs", ())?).to_fields();
     original.retain(|(own, _)| *own == name);
     let credentials = BASE64_STANDARD.encode([user.as_bytes(), b":", password].concat());

@@ -18,7 +18,8 @@ pub(crate) struct RandomSource {
 
 impl RandomSource {
     pub(crate) fn next(&self) -> u64 {
-        self.key.hash_one(self.counter.replace(self.counter.get().wrapping_add(1)))
+        self.key
+            .hash_one(self.counter.replace(self.counter.get().wrapping_add(1)))
     }
 
     /// Returns a UUID of version 4.

@@ -53,13 +53,19 @@ pub(crate) fn replace_error(lua: &Lua, worker: &WorkerThread, (txn, _, result): 
     let decided = session.decided.as_mut().ok_or_else(undecided)?;
     if let Some(AwaitedService::Response(name)) = awaited {
         decided.reply = subrequest::read_response(worker, name, &result)?.and_then(ResponsePlan::error_page);
-        return decided.reply.iter().try_for_each(|reply| replace_response(&txn, reply)).map(|()| Wait::None);
+        return decided
+            .reply
+            .iter()
+            .try_for_each(|reply| replace_response(&txn, reply))
+            .map(|()| Wait::None);
     }
     // A plugin has replaced the response.
     if decided.reply.is_some() {
         return Ok(Wait::None);
     }
-    let Some(request) = decided.response.error_page_request(response_status(&txn)?) else { return Ok(Wait::None) };
+    let Some(request) = decided.response.error_page_request(response_status(&txn)?) else {
+        return Ok(Wait::None);
+    };
     let (wait, awaited) = subrequest::fetch(lua, worker, &txn, &request)?;
     session.awaited = Some(awaited);
     Ok(wait)
@@ -71,18 +77,20 @@ pub(crate) fn edit_response(lua: &Lua, worker: &WorkerThread, txn: Txn) -> Resul
     let decided = session.decided.as_mut().ok_or_else(undecided)?;
     let plan = std::mem::take(&mut decided.response);
     let reply = decided.reply.take();
-    let edits = match reply.map(|reply| plan.edits_of_reply(&reply)).or_else(|| plan.fixed_edits()) {
+    let edits = match reply
+        .map(|reply| plan.edits_of_reply(&reply))
+        .or_else(|| plan.fixed_edits())
+    {
         Some(edits) => edits,
         None => {
             let status = response_status(&txn)?;
             let headers = txn.fetch("res_hdrs", ())?;
             let mut host = EngineHost::new(lua, worker, Some(&txn), &mut session);
-            plan.edits_of_response(&mut host, status, Headers::parse(&headers)).map_err(
-                |interrupt| match interrupt {
+            plan.edits_of_response(&mut host, status, Headers::parse(&headers))
+                .map_err(|interrupt| match interrupt {
                     Interrupt::Failed(error) => mlua::Error::runtime(error),
                     Interrupt::Pending => undecided(),
-                },
-            )?
+                })?
         }
     };
     txn.edit(Message::Response, &edits)?;

@@ -51,7 +51,11 @@ pub(crate) fn for_converter(
     if effects::needs_action(decision) || !effects::variables(decision, &call.request.target).is_empty() {
         return None;
     }
-    let request_edits = if let Action::Forward(forward) = &decision.action { Some(&forward.headers) } else { None };
+    let request_edits = if let Action::Forward(forward) = &decision.action {
+        Some(&forward.headers)
+    } else {
+        None
+    };
     let edits = EncodedEdits::new(call, decision, request_edits, settings);
     if edits.remaining.is_some() || edits.needs_response_action {
         return None;
@@ -107,7 +111,11 @@ pub(crate) fn with_filters(outcome: &str) -> String {
 fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision, needs: RouteNeeds) {
     let request = &call.request;
     let last = *call.stages.end();
-    let forward = if let Action::Forward(forward) = &decision.action { Some(forward) } else { None };
+    let forward = if let Action::Forward(forward) = &decision.action {
+        Some(forward)
+    } else {
+        None
+    };
     if forward.is_some() && last != Stage::Decision {
         text.extend(b"after-");
         text.extend(last.name().as_bytes());
@@ -128,7 +136,11 @@ fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision
 /// Writes the variables, and returns their number.
 fn write_variables(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision) -> usize {
     let variables = &call.request.variables;
-    let later = if *call.stages.end() == Stage::Decision { &[][..] } else { &LATER_VARIABLES[..] };
+    let later = if *call.stages.end() == Stage::Decision {
+        &[][..]
+    } else {
+        &LATER_VARIABLES[..]
+    };
 
     for variable in VARIABLES.iter().chain(later) {
         let value = match chosen_backend(decision) {
@@ -150,7 +162,9 @@ fn write_variables(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decisio
 pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'static str, &[u8])> {
     let listed = VARIABLES.into_iter().chain(LATER_VARIABLES);
     let named = listed.map(move |variable| (variable.name, (variable.read)(variables)));
-    named.chain([("txn.filters", variables.filters.as_bytes())]).filter(|(_, value)| !value.is_empty())
+    named
+        .chain([("txn.filters", variables.filters.as_bytes())])
+        .filter(|(_, value)| !value.is_empty())
 }
 
 /// Returns whether a request has a body, and would cross the hop of `haptic-metered` with HTTP/1.
@@ -172,13 +186,21 @@ pub(crate) fn action_variables(call: &EngineCall<'_>, decision: &Decision, edits
         variables.push(effects::flag("txn.metered"));
     }
     variables.extend(chosen_backend(decision).map(|backend| ("txn.backend", backend.into())));
-    variables.extend(edits.needs_response_action.then(|| effects::flag(effects::EDITS_RESPONSE)));
+    variables.extend(
+        edits
+            .needs_response_action
+            .then(|| effects::flag(effects::EDITS_RESPONSE)),
+    );
     variables.push(("txn.edits", edits.encoded));
     variables
 }
 
 fn chosen_backend(decision: &Decision) -> Option<&str> {
-    if let Action::Forward(forward) = &decision.action { forward.backend.as_deref() } else { None }
+    if let Action::Forward(forward) = &decision.action {
+        forward.backend.as_deref()
+    } else {
+        None
+    }
 }
 
 fn write_field(text: &mut Vec<u8>, value: &[u8]) {
@@ -210,19 +232,37 @@ impl<'a> EncodedEdits<'a> {
             if encoded.is_empty() {
                 encoded.resize(NAMED_HEADERS.len(), b'\n');
             }
-            return Self { encoded, remaining, needs_response_action: response.is_none_or(|edits| !edits.is_empty()) };
+            return Self {
+                encoded,
+                remaining,
+                needs_response_action: response.is_none_or(|edits| !edits.is_empty()),
+            };
         }
         let remaining = request.filter(|edits| !write_blocks(&mut encoded, edits, REQUEST_FIELDS, RESPONSE_NAMES));
         if encoded.is_empty() {
             encoded.resize(REQUEST_FIELDS + EMPTY_FIELDS.len(), 0);
         }
-        let Some(response) = response else { return Self { encoded, remaining, needs_response_action: true } };
+        let Some(response) = response else {
+            return Self {
+                encoded,
+                remaining,
+                needs_response_action: true,
+            };
+        };
         if response.is_empty() {
-            return Self { encoded, remaining, needs_response_action: false };
+            return Self {
+                encoded,
+                remaining,
+                needs_response_action: false,
+            };
         }
         encoded.resize(RESPONSE_NAMES, 0);
         let is_written = write_blocks(&mut encoded, &response, RESPONSE_FIELDS, SHORT_TEXT_BYTES);
-        Self { encoded, remaining, needs_response_action: !is_written }
+        Self {
+            encoded,
+            remaining,
+            needs_response_action: !is_written,
+        }
     }
 }
 
@@ -250,7 +290,10 @@ fn write_named_headers(encoded: &mut Vec<u8>, edits: &HeaderEdits, call: &Engine
     };
     let mut values = [&[][..]; NAMED_HEADERS.len()];
     for (name, value) in blocks::pairs(&edits.added) {
-        match NAMED_HEADERS.iter().position(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
+        match NAMED_HEADERS
+            .iter()
+            .position(|known| known.as_bytes().eq_ignore_ascii_case(name))
+        {
             Some(index) if values[index].is_empty() && !value.is_empty() => values[index] = value,
             _ => return false,
         }

@@ -110,9 +110,11 @@ impl EngineSession {
     pub(crate) fn remaining_sleep(&mut self, worker: &WorkerThread) -> Option<Wait> {
         let time = match self.sleep_reason.as_ref()? {
             SleepReason::PatternTurn(tenant) => worker.budgets.delay(tenant, &mut self.meter.deadline).unwrap_or(None),
-            SleepReason::PasswordTurn(tenant) => {
-                worker.passwords.budgets.delay(tenant, &mut self.password_deadline).unwrap_or(None)
-            }
+            SleepReason::PasswordTurn(tenant) => worker
+                .passwords
+                .budgets
+                .delay(tenant, &mut self.password_deadline)
+                .unwrap_or(None),
             SleepReason::SamePassword(key) => worker.passwords.poll_delay(key),
         };
         self.sleep_reason.take_if(|_| time.is_none());

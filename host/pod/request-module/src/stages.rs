@@ -33,7 +33,10 @@ pub(crate) fn convert(lua: &Lua, worker: &WorkerThread, facts: LuaString) -> Res
 
 fn try_convert(lua: &Lua, worker: &WorkerThread, facts: &[u8], seed: u64) -> Option<Vec<u8>> {
     let mut call = facts::read(facts)?;
-    let mut session = EngineSession { seed, ..EngineSession::new([]) };
+    let mut session = EngineSession {
+        seed,
+        ..EngineSession::new([])
+    };
     let mut host = EngineHost::new(lua, worker, None, &mut session);
     let reply = run_stages(&mut host, &mut call)?;
     let (decision, needs) = finish(&mut host, &call, reply).ok()?;
@@ -47,7 +50,10 @@ pub(crate) fn start(worker: &WorkerThread, txn: &Txn) -> Result<EngineSession> {
     let seed = result::read_seed(&txn.text("txn.decision")?).unwrap_or_else(|| worker.random.next());
     // The converter has written no edits, or these are the ones of an earlier call.
     txn.unset("txn.edits")?;
-    Ok(EngineSession { seed, ..EngineSession::new(facts::fetch(txn)?) })
+    Ok(EngineSession {
+        seed,
+        ..EngineSession::new(facts::fetch(txn)?)
+    })
 }
 
 /// Runs the engine once, and [publishes](action::publish) the decision. Returns `None` if the engine must wait.
@@ -58,7 +64,9 @@ pub(crate) fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decisio
     if let Some(routed) = &host.session.routed {
         routed.restore(&mut call);
     } else {
-        let Some(outcome) = run_stages(host, &mut call) else { return Ok(None) };
+        let Some(outcome) = run_stages(host, &mut call) else {
+            return Ok(None);
+        };
         reply = outcome;
         set_variables(txn, &call)?;
         host.session.routed = Some(RoutedRequest::save(&call));
@@ -74,7 +82,10 @@ pub(crate) fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decisio
 #[expect(clippy::option_option, reason = "a stage may wait or respond")]
 fn run_stages(host: &mut EngineHost<'_>, call: &mut EngineCall<'_>) -> Option<Option<Decision>> {
     host.random = Rng::with_seed(host.session.seed);
-    host.worker.engine.run_stages(host, &mut call.request, call.stages.clone()).ok()
+    host.worker
+        .engine
+        .run_stages(host, &mut call.request, call.stages.clone())
+        .ok()
 }
 
 /// Returns the decision of a call whose other stages have run.
@@ -87,7 +98,13 @@ fn finish(
     if let Some(reply) = reply {
         // The rules that give a reply its headers are in the hook `filters`.
         let has_headers = matches!(&reply.action, Action::Reply(own) if !own.headers.is_empty());
-        return Ok((reply, RouteNeeds { filters: has_headers, timed_hop: false }));
+        return Ok((
+            reply,
+            RouteNeeds {
+                filters: has_headers,
+                timed_hop: false,
+            },
+        ));
     }
     if *call.stages.end() < Stage::Route {
         return Ok((call.request.forward(), RouteNeeds::default()));
@@ -110,7 +127,11 @@ fn set_variables(txn: &Txn, call: &EngineCall<'_>) -> Result<()> {
     if call.has_uploads && !request.body.is_complete {
         txn.set("txn.may_upload", 1)?;
     }
-    if *request.target == *call.target { Ok(()) } else { txn.set_path(request.path()) }
+    if *request.target == *call.target {
+        Ok(())
+    } else {
+        txn.set_path(request.path())
+    }
 }
 
 fn apply(
@@ -144,7 +165,11 @@ fn apply(
 impl RoutedRequest {
     fn save(call: &EngineCall<'_>) -> Self {
         let request = &call.request;
-        Self { variables: request.variables.clone(), target: request.target.to_vec(), edits: request.headers.edits() }
+        Self {
+            variables: request.variables.clone(),
+            target: request.target.to_vec(),
+            edits: request.headers.edits(),
+        }
     }
 
     fn restore(&self, call: &mut EngineCall<'_>) {

@@ -33,7 +33,9 @@ pub(crate) fn token(txn: &Txn) -> Result<&'static str> {
     if let Some(token) = TOKEN.get() {
         return Ok(token);
     }
-    let token = txn.get("proc.mirror_token")?.ok_or_else(|| mlua::Error::runtime("proc.mirror_token is not set"))?;
+    let token = txn
+        .get("proc.mirror_token")?
+        .ok_or_else(|| mlua::Error::runtime("proc.mirror_token is not set"))?;
     Ok(TOKEN.get_or_init(|| token))
 }
 
@@ -55,17 +57,30 @@ pub(crate) fn fetch(
     let Subrequest { backend, method, .. } = request;
     let route = txn.get::<String>("txn.route")?.unwrap_or_default();
     let filters = if request.reads_body { "page=1" } else { "-" };
-    let internal =
-        format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, route_tenant(&route), max_subrequests(worker)?);
-    let unresolved = request.remote.as_ref().filter(|remote| resolve_address(worker, remote).is_none());
+    let internal = format!(
+        "{}|{backend}|{method}|{filters}|{}/|{}",
+        token(txn)?,
+        route_tenant(&route),
+        max_subrequests(worker)?
+    );
+    let unresolved = request
+        .remote
+        .as_ref()
+        .filter(|remote| resolve_address(worker, remote).is_none());
     let argument = client_argument(lua, worker, request, ("x-haptic-internal", internal))?;
-    Ok((Wait::Fetch(argument), AwaitedService::Response(unresolved.map(|remote| remote.name.clone()))))
+    Ok((
+        Wait::Fetch(argument),
+        AwaitedService::Response(unresolved.map(|remote| remote.name.clone())),
+    ))
 }
 
 pub(crate) fn mirror(lua: &Lua, worker: &WorkerThread, txn: &Txn, request: &Subrequest, body: &[u8]) -> Result<Wait> {
     let internal = format!("{}|{}|{}", token(txn)?, request.backend, request.method);
     let argument = client_argument(lua, worker, request, ("x-haptic-mirror", internal))?;
-    argument.raw_set("tenant", route_tenant(&txn.get::<String>("txn.route")?.unwrap_or_default()))?;
+    argument.raw_set(
+        "tenant",
+        route_tenant(&txn.get::<String>("txn.route")?.unwrap_or_default()),
+    )?;
     argument.raw_set("body", (!body.is_empty()).then(|| LuaString::wrap(body)))?;
     Ok(Wait::Mirror(argument))
 }
@@ -74,7 +89,9 @@ fn client_argument(lua: &Lua, worker: &WorkerThread, request: &Subrequest, inter
     let count = request.headers.len() + 2;
     // HAProxy copies them into an array of this size, and not every version checks their number.
     if count >= worker.max_headers {
-        return Err(mlua::Error::runtime(format!("a subrequest has {count} headers, which exceeds tune.http.maxhdr")));
+        return Err(mlua::Error::runtime(format!(
+            "a subrequest has {count} headers, which exceeds tune.http.maxhdr"
+        )));
     }
     let headers = lua.create_table_with_capacity(0, count)?;
     for (position, (name, _)) in request.headers.iter().enumerate() {
@@ -88,12 +105,20 @@ fn client_argument(lua: &Lua, worker: &WorkerThread, request: &Subrequest, inter
     }
     let remote = request.remote.as_ref();
     let remote = remote.map(|remote| {
-        [format!("{}|{}|{}", remote.name, remote.port, resolve_address(worker, remote).unwrap_or_default())]
+        [format!(
+            "{}|{}|{}",
+            remote.name,
+            remote.port,
+            resolve_address(worker, remote).unwrap_or_default()
+        )]
     });
     headers.raw_set("x-haptic-remote", remote)?;
     headers.raw_set(internal.0, [internal.1])?;
     let argument = lua.create_table_from([("headers", headers)])?;
-    argument.raw_set("url", LuaString::wrap([b"http://127.0.0.1", &request.target[..]].concat()))?;
+    argument.raw_set(
+        "url",
+        LuaString::wrap([b"http://127.0.0.1", &request.target[..]].concat()),
+    )?;
     Ok(argument)
 }
 
@@ -116,21 +141,32 @@ pub(crate) fn read_response(
     unresolved: Option<String>,
     response: &Value,
 ) -> Result<Option<Subresponse>> {
-    let Some(response) = response.as_table() else { return Ok(None) };
+    let Some(response) = response.as_table() else {
+        return Ok(None);
+    };
     if response.get::<Option<u16>>("status")? != Some(200) {
         return Ok(None);
     }
-    let Some(summary) = response.get::<Table>("headers")?.get::<Option<Table>>("x-haptic-result")? else {
+    let Some(summary) = response
+        .get::<Table>("headers")?
+        .get::<Option<Table>>("x-haptic-result")?
+    else {
         return Ok(None);
     };
     let summary: String = summary.get(0)?;
     let words: Vec<_> = summary.split_whitespace().collect();
-    let [status, ref address @ .., is_complete] = words[..] else { return Ok(None) };
+    let [status, ref address @ .., is_complete] = words[..] else {
+        return Ok(None);
+    };
     if let Some(name) = unresolved {
         known_address(worker, &name).replace(Some((address.concat(), Instant::now() + ADDRESS_LIFETIME)));
     }
     let text: Vec<u8> = percent_encoding::percent_decode(&response.get::<BString>("body")?).collect();
     let (headers, body) = text.rsplit_once_str("\n").unwrap_or_default();
     let body = BASE64_STANDARD.decode(body).ok().filter(|_| is_complete == "1");
-    Ok(status.parse().ok().map(|status| Subresponse { status, headers: Headers::parse(headers).to_fields(), body }))
+    Ok(status.parse().ok().map(|status| Subresponse {
+        status,
+        headers: Headers::parse(headers).to_fields(),
+        body,
+    }))
 }

@@ -40,7 +40,11 @@ impl Txn {
 
     pub(crate) fn set(&self, name: &str, value: impl IntoLua) -> Result<()> {
         let is_set = self.0.call_method("set_var", (name, value))?;
-        if is_set { Ok(()) } else { Err(mlua::Error::runtime(format!("HAProxy cannot set the variable {name}"))) }
+        if is_set {
+            Ok(())
+        } else {
+            Err(mlua::Error::runtime(format!("HAProxy cannot set the variable {name}")))
+        }
     }
 
     /// Sets a text that the rules will read. They would silently cut one that exceeds a buffer.
@@ -59,7 +63,11 @@ impl Txn {
 
     /// Returns a sample as text, which is empty if there is none.
     pub(crate) fn fetch(&self, name: &str, arguments: impl IntoLuaMulti) -> Result<Vec<u8>> {
-        Ok(self.0.raw_get::<Table>("sf")?.call_method::<BString>(name, arguments)?.into())
+        Ok(self
+            .0
+            .raw_get::<Table>("sf")?
+            .call_method::<BString>(name, arguments)?
+            .into())
     }
 
     /// Returns a sample with its own type. Only this keeps binary samples whole.
@@ -78,8 +86,15 @@ impl Txn {
 
     /// Replaces the request's path, and keeps its query.
     pub(crate) fn set_path(&self, path: &[u8]) -> Result<()> {
-        let is_set = self.0.raw_get::<Table>("http")?.call_method("req_set_path", LuaString::wrap(path))?;
-        if is_set { Ok(()) } else { Err(mlua::Error::runtime("HAProxy cannot set the normalized path")) }
+        let is_set = self
+            .0
+            .raw_get::<Table>("http")?
+            .call_method("req_set_path", LuaString::wrap(path))?;
+        if is_set {
+            Ok(())
+        } else {
+            Err(mlua::Error::runtime("HAProxy cannot set the normalized path"))
+        }
     }
 
     pub(crate) fn edit(&self, message: Message, edits: &HeaderEdits) -> Result<()> {
@@ -95,11 +110,17 @@ impl Txn {
             return Ok(());
         }
         // HAProxy does not report that the buffer is full.
-        let expected = self.sample::<usize>(count, ())?.map(|before| before + edits.added.len());
+        let expected = self
+            .sample::<usize>(count, ())?
+            .map(|before| before + edits.added.len());
         for (name, value) in &edits.added {
             http.call_method::<()>(add, (LuaString::wrap(name), LuaString::wrap(value)))?;
         }
         let has_all = expected.is_some() && self.sample(count, ())? == expected;
-        if has_all { Ok(()) } else { Err(mlua::Error::runtime("a route's headers do not fit into the buffer")) }
+        if has_all {
+            Ok(())
+        } else {
+            Err(mlua::Error::runtime("a route's headers do not fit into the buffer"))
+        }
     }
 }

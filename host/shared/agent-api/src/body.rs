@@ -52,12 +52,17 @@ impl ApplyBody {
         }
         let manifest: ApplyManifest = serde_json::from_slice(&body.split_to(length))
             .map_err(|error| MalformedBody(format!("its manifest is not valid: {error}")))?;
-        let sizes: BTreeMap<_, _> =
-            manifest.listed_files().iter().map(|file| (&file.path, file.part_length())).collect();
+        let sizes: BTreeMap<_, _> = manifest
+            .listed_files()
+            .iter()
+            .map(|file| (&file.path, file.part_length()))
+            .collect();
         let mut parts = BTreeMap::new();
         for path in &manifest.parts {
             let Some(size) = sizes.get(path) else {
-                return Err(MalformedBody(format!("part `{path}` is not listed in the manifest's files")));
+                return Err(MalformedBody(format!(
+                    "part `{path}` is not listed in the manifest's files"
+                )));
             };
             let size = usize::try_from(*size).unwrap_or(usize::MAX);
             if body.len() < size {

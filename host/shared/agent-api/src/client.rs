@@ -47,7 +47,11 @@ pub struct ClientTimeouts {
 impl Default for ClientTimeouts {
     /// Returns 5 s to connect, 10 s to read and 90 s to apply.
     fn default() -> Self {
-        Self { connect: Duration::from_secs(5), read: Duration::from_secs(10), apply: Duration::from_secs(90) }
+        Self {
+            connect: Duration::from_secs(5),
+            read: Duration::from_secs(10),
+            apply: Duration::from_secs(90),
+        }
     }
 }
 
@@ -61,7 +65,10 @@ impl AgentClient {
 
     /// Creates a Unix socket client with custom timeouts.
     pub fn with_timeouts(socket: &Path, timeouts: ClientTimeouts) -> Self {
-        Self { pool: Pool::new(Transport::Unix(socket.to_owned()), timeouts.connect), timeouts }
+        Self {
+            pool: Pool::new(Transport::Unix(socket.to_owned()), timeouts.connect),
+            timeouts,
+        }
     }
 
     /// Creates an mTLS client with the default timeouts. It connects on the first request. The agent is identified by
@@ -72,7 +79,10 @@ impl AgentClient {
 
     /// Creates an mTLS client with custom timeouts.
     pub fn tls_with_timeouts(address: SocketAddr, identity: Arc<ClientIdentity>, timeouts: ClientTimeouts) -> Self {
-        Self { pool: Pool::new(Transport::Tls(address, identity), timeouts.connect), timeouts }
+        Self {
+            pool: Pool::new(Transport::Tls(address, identity), timeouts.connect),
+            timeouts,
+        }
     }
 
     /// Returns the agent's address.
@@ -115,7 +125,9 @@ impl AgentClient {
     ///
     /// Fails if the agent is unreachable.
     pub async fn ready(&self) -> Result<bool, ClientError> {
-        let (status, _) = self.request(&Method::GET, "/readyz", "", Bytes::new(), self.timeouts.read).await?;
+        let (status, _) = self
+            .request(&Method::GET, "/readyz", "", Bytes::new(), self.timeouts.read)
+            .await?;
         Ok(status == StatusCode::OK)
     }
 
@@ -127,12 +139,16 @@ impl AgentClient {
     pub async fn apply(&self, manifest: &ApplyManifest, parts: &[Bytes]) -> Result<ApplyResult, ApplyError> {
         let body = ApplyBody::encode(manifest, parts).map_err(ClientError::Encode)?;
         let path = "/v1/apply";
-        let (status, response) =
-            self.request(&Method::POST, path, APPLY_CONTENT_TYPE, body, self.timeouts.apply).await?;
+        let (status, response) = self
+            .request(&Method::POST, path, APPLY_CONTENT_TYPE, body, self.timeouts.apply)
+            .await?;
         match status {
             StatusCode::OK => Ok(decode("POST", path, &response)?),
             StatusCode::CONFLICT => Err(ApplyError::Conflict(Box::new(decode("POST", path, &response)?))),
-            status => Err(ApplyError::Rejected { status: status.as_u16(), error: error_message(&response) }),
+            status => Err(ApplyError::Rejected {
+                status: status.as_u16(),
+                error: error_message(&response),
+            }),
         }
     }
 
@@ -144,8 +160,9 @@ impl AgentClient {
     /// Fails if the agent is unreachable or rejects the document.
     pub async fn put_plan(&self, plan_id: PlanId, document: Bytes) -> Result<bool, ClientError> {
         let path = format!("/v1/plan?plan_id={plan_id}");
-        let (status, response) =
-            self.request(&Method::PUT, &path, "application/json", document, self.timeouts.read).await?;
+        let (status, response) = self
+            .request(&Method::PUT, &path, "application/json", document, self.timeouts.read)
+            .await?;
         match status {
             StatusCode::OK | StatusCode::NO_CONTENT => Ok(true),
             StatusCode::CONFLICT => Ok(false),
@@ -160,7 +177,10 @@ impl AgentClient {
     /// Fails if the agent is unreachable or rejects the module.
     pub async fn put_module(&self, digest: Digest, module: Bytes) -> Result<(), ClientError> {
         let path = format!("/v1/modules/{digest}");
-        match self.request(&Method::PUT, &path, "application/wasm", module, self.timeouts.apply).await? {
+        match self
+            .request(&Method::PUT, &path, "application/wasm", module, self.timeouts.apply)
+            .await?
+        {
             (StatusCode::NO_CONTENT, _) => Ok(()),
             (status, response) => Err(unexpected("PUT", &path, status, &response)),
         }
@@ -173,7 +193,16 @@ impl AgentClient {
     /// Fails if the agent is unreachable or too old for it.
     pub async fn put_module_image(&self, digest: Digest, image: Bytes) -> Result<(), ClientError> {
         let path = format!("/v1/modules/{digest}/image");
-        match self.request(&Method::PUT, &path, "application/octet-stream", image, self.timeouts.apply).await? {
+        match self
+            .request(
+                &Method::PUT,
+                &path,
+                "application/octet-stream",
+                image,
+                self.timeouts.apply,
+            )
+            .await?
+        {
             (StatusCode::NO_CONTENT, _) => Ok(()),
             (status, response) => Err(unexpected("PUT", &path, status, &response)),
         }
@@ -187,7 +216,10 @@ impl AgentClient {
     pub async fn exchange_keys(&self, request: &KeyExchange) -> Result<Option<KeyExchange>, ClientError> {
         let path = "/v1/keys";
         let body = serde_json::to_vec(request).expect("a digest is a valid key");
-        match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
+        match self
+            .request(&Method::POST, path, "application/json", body.into(), self.timeouts.read)
+            .await?
+        {
             (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
             (StatusCode::NOT_FOUND, _) => Ok(None),
             (status, response) => Err(unexpected("POST", path, status, &response)),
@@ -211,7 +243,10 @@ impl AgentClient {
     pub async fn backend_traffic(&self, names: &[String]) -> Result<Option<Vec<BackendTraffic>>, ClientError> {
         let path = "/v1/backends";
         let body = serde_json::Value::from(names).to_string();
-        match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
+        match self
+            .request(&Method::POST, path, "application/json", body.into(), self.timeouts.read)
+            .await?
+        {
             (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
             (StatusCode::NOT_FOUND, _) => Ok(None),
             (status, response) => Err(unexpected("POST", path, status, &response)),
@@ -238,7 +273,9 @@ impl AgentClient {
         if !content_type.is_empty() {
             request = request.header(CONTENT_TYPE, content_type);
         }
-        let request = request.body(Full::new(body)).expect("the method, path and headers above are valid");
+        let request = request
+            .body(Full::new(body))
+            .expect("the method, path and headers above are valid");
         let response = timeout(limit, async {
             let _permit = self.pool.acquire().await;
             let (conn, age) = self.pool.take().await?;
@@ -255,7 +292,11 @@ impl AgentClient {
             }
         });
         let description = || format!("{method} {path}");
-        let expired = |_| ClientError::Timeout { request: description(), agent: self.address(), limit };
+        let expired = |_| ClientError::Timeout {
+            request: description(),
+            agent: self.address(),
+            limit,
+        };
         response.await.map_err(expired)?
     }
 
@@ -284,7 +325,11 @@ impl AgentClient {
         let agent = self.address();
         let error = match conn.rejection(&failure).await {
             Some(source) => ClientError::Handshake { agent, source },
-            None => ClientError::Exchange { request: description, agent, source: failure },
+            None => ClientError::Exchange {
+                request: description,
+                agent,
+                source: failure,
+            },
         };
         Err(FailedRequest { unsent, error })
     }
@@ -298,12 +343,18 @@ struct FailedRequest {
 }
 
 fn decode<T: DeserializeOwned>(method: &str, path: &str, response: &[u8]) -> Result<T, ClientError> {
-    serde_json::from_slice(response)
-        .map_err(|source| ClientError::Decode { request: format!("{method} {path}"), source })
+    serde_json::from_slice(response).map_err(|source| ClientError::Decode {
+        request: format!("{method} {path}"),
+        source,
+    })
 }
 
 fn unexpected(method: &str, path: &str, status: StatusCode, response: &[u8]) -> ClientError {
-    ClientError::Status { request: format!("{method} {path}"), status: status.as_u16(), error: error_message(response) }
+    ClientError::Status {
+        request: format!("{method} {path}"),
+        status: status.as_u16(),
+        error: error_message(response),
+    }
 }
 
 fn error_message(response: &[u8]) -> String {

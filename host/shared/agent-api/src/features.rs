@@ -8,8 +8,15 @@ use thiserror::Error;
 use crate::{AgentState, RequestEngine};
 
 /// The features that every agent reports.
-const BASE_FEATURES: [&str; 7] =
-    ["file_patch", "crt_list_del_entry", "file_delta", "guards", "request_host", "chunks", "map_retain"];
+const BASE_FEATURES: [&str; 7] = [
+    "file_patch",
+    "crt_list_del_entry",
+    "file_delta",
+    "guards",
+    "request_host",
+    "chunks",
+    "map_retain",
+];
 /// The further features of an agent whose HAProxy loads the request engine.
 const ENGINE_FEATURES: [&str; 2] = ["engine_interface_2", "engine_interface_3"];
 /// The 5 in 0.5.0.
@@ -51,7 +58,9 @@ impl AgentState {
         if has_all_features(&self.features, self.request_engine.as_ref()) && !is_too_old(&self.agent_version) {
             return None;
         }
-        Some(OutdatedAgent { version: self.agent_version.clone() })
+        Some(OutdatedAgent {
+            version: self.agent_version.clone(),
+        })
     }
 }
 
@@ -60,7 +69,9 @@ fn has_all_features(reported: &[String], engine: Option<&RequestEngine>) -> bool
 }
 
 fn is_too_old(version: &str) -> bool {
-    let Some((minor, _)) = version.strip_prefix("0.").and_then(|rest| rest.split_once('.')) else { return false };
+    let Some((minor, _)) = version.strip_prefix("0.").and_then(|rest| rest.split_once('.')) else {
+        return false;
+    };
     minor.parse::<u32>().is_ok_and(|minor| minor < OLDEST_MINOR_VERSION)
 }
 

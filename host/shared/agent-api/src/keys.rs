@@ -101,7 +101,10 @@ impl KeyRing {
             bytes += keys.bytes();
             bytes <= BATCH_BYTES
         });
-        KeyExchange { keys: batch.cloned().collect(), known: self.known() }
+        KeyExchange {
+            keys: batch.cloned().collect(),
+            known: self.known(),
+        }
     }
 
     fn known(&self) -> BTreeMap<Digest, u64> {
@@ -129,7 +132,11 @@ mod tests {
         let mut ring = KeyRing::default();
         let newest = keys("shop", 1, 60, 0);
         assert!(ring.merge(vec![keys("shop", 1, 600, 0)]) && ring.merge(vec![newest.clone()]));
-        assert!(!ring.merge(vec![keys("shop", 1, 120, 0), keys("shop", 1, -120, 0), keys("shop", 2, 25 * 3600, 0)]));
+        assert!(!ring.merge(vec![
+            keys("shop", 1, 120, 0),
+            keys("shop", 1, -120, 0),
+            keys("shop", 2, 25 * 3600, 0)
+        ]));
         assert_eq!(ring.message(|_| true).keys, [newest]);
     }
 
@@ -137,7 +144,14 @@ mod tests {
     fn a_tenant_displaces_only_its_own_oldest_keys() {
         let mut ring = KeyRing::default();
         ring.merge(vec![keys("shop", 0, 3600, 10)]);
-        ring.merge((1..10).map(|source| keys("noisy", source, 60 * i64::from(source), 400 << 10)).collect());
-        assert_eq!(ring.all().map(|keys| keys.source.as_bytes()[0]).collect::<Vec<_>>(), [0, 1, 2]);
+        ring.merge(
+            (1..10)
+                .map(|source| keys("noisy", source, 60 * i64::from(source), 400 << 10))
+                .collect(),
+        );
+        assert_eq!(
+            ring.all().map(|keys| keys.source.as_bytes()[0]).collect::<Vec<_>>(),
+            [0, 1, 2]
+        );
     }
 }

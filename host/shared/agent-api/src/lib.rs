@@ -416,7 +416,10 @@ pub struct ErrorBody {
 impl AgentState {
     /// Returns the version of the pod's HAProxy, if it is known.
     pub fn haproxy_minor(&self) -> Option<MinorVersion> {
-        self.haproxy.as_ref().map(|haproxy| haproxy.minor).or(self.haproxy_binary)
+        self.haproxy
+            .as_ref()
+            .map(|haproxy| haproxy.minor)
+            .or(self.haproxy_binary)
     }
 }
 
@@ -434,13 +437,28 @@ impl ApplyManifest {
 impl ManifestFile {
     /// Returns all ranges that the file's part replaces. There are none if the part is the whole content.
     pub fn ranges(&self) -> impl Iterator<Item = PatchRange> {
-        self.patch.into_iter().flat_map(move |FilePatch { offset, replaced, length, .. }| {
-            std::iter::once(PatchRange { offset, replaced, length }).chain(self.further_ranges.iter().copied())
-        })
+        self.patch.into_iter().flat_map(
+            move |FilePatch {
+                      offset,
+                      replaced,
+                      length,
+                      ..
+                  }| {
+                std::iter::once(PatchRange {
+                    offset,
+                    replaced,
+                    length,
+                })
+                .chain(self.further_ranges.iter().copied())
+            },
+        )
     }
 
     /// Returns the length of the file's part.
     pub fn part_length(&self) -> u64 {
-        self.ranges().map(|range| range.length).reduce(u64::saturating_add).unwrap_or(self.size)
+        self.ranges()
+            .map(|range| range.length)
+            .reduce(u64::saturating_add)
+            .unwrap_or(self.size)
     }
 }

@@ -76,13 +76,20 @@ where
         return Ok(());
     }
     if let Some((file, _)) = files.clone().nth(MAX_FILES) {
-        return Err(LimitError::TooManyFiles { count: files.len(), file: file.clone() });
+        return Err(LimitError::TooManyFiles {
+            count: files.len(),
+            file: file.clone(),
+        });
     }
     let bytes = files.clone().fold(0_u64, |sum, (_, size)| sum.saturating_add(size));
     if bytes > MAX_SET_BYTES as u64
         && let Some((file, file_bytes)) = files.clone().max_by_key(|(_, size)| *size)
     {
-        return Err(LimitError::TooLarge { bytes, file: file.clone(), file_bytes });
+        return Err(LimitError::TooLarge {
+            bytes,
+            file: file.clone(),
+            file_bytes,
+        });
     }
     let mut paths = BTreeSet::new();
     if let Some((path, _)) = files.clone().find(|(path, _)| !paths.insert(path.as_str())) {
@@ -91,10 +98,17 @@ where
     for (file, _) in files {
         let mut directories = file.as_str().match_indices('/').map(|(end, _)| &file.as_str()[..end]);
         if let Some(directory) = directories.find(|directory| paths.contains(directory)) {
-            return Err(LimitError::FileIsDirectory { directory: directory.to_owned(), file: file.clone() });
+            return Err(LimitError::FileIsDirectory {
+                directory: directory.to_owned(),
+                file: file.clone(),
+            });
         }
     }
-    if paths.contains(CONFIG_PATH) { Ok(()) } else { Err(LimitError::NoConfig) }
+    if paths.contains(CONFIG_PATH) {
+        Ok(())
+    } else {
+        Err(LimitError::NoConfig)
+    }
 }
 
 /// Returns whether the files are sorted and meet every limit, in one pass and without allocating.
@@ -143,9 +157,16 @@ impl fmt::Display for LimitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooManyFiles { count, file } => {
-                write!(f, "the set has {count} files, over the limit of {MAX_FILES}; `{file}` is the first over it")
+                write!(
+                    f,
+                    "the set has {count} files, over the limit of {MAX_FILES}; `{file}` is the first over it"
+                )
             }
-            Self::TooLarge { bytes, file, file_bytes } => write!(
+            Self::TooLarge {
+                bytes,
+                file,
+                file_bytes,
+            } => write!(
                 f,
                 "the set has {bytes} bytes, over the limit of {} MiB; its largest file is `{file}` with {file_bytes} bytes",
                 MAX_SET_BYTES >> 20
@@ -176,7 +197,9 @@ mod tests {
 
     fn set(names: impl IntoIterator<Item = String>) -> FileSet {
         let names = names.into_iter().chain([CONFIG_PATH.to_owned()]);
-        names.map(|name| (path(&name), File::new(path(&name), FileKind::General, ""))).collect()
+        names
+            .map(|name| (path(&name), File::new(path(&name), FileKind::General, "")))
+            .collect()
     }
 
     #[test]
@@ -184,7 +207,13 @@ mod tests {
         let numbered = |count| set((0..count).map(|number| format!("ssl/{number:05}.pem")));
         assert_eq!(check(&numbered(MAX_FILES - 1)), Ok(()));
         let file = path(&format!("ssl/{}.pem", MAX_FILES - 1));
-        assert_eq!(check(&numbered(MAX_FILES)), Err(LimitError::TooManyFiles { count: MAX_FILES + 1, file }));
+        assert_eq!(
+            check(&numbered(MAX_FILES)),
+            Err(LimitError::TooManyFiles {
+                count: MAX_FILES + 1,
+                file
+            })
+        );
     }
 
     #[test]
@@ -194,7 +223,14 @@ mod tests {
         let file_bytes = MAX_SET_BYTES as u64;
         assert_eq!(check_sizes([(&config, 0), (&file, file_bytes)].into_iter()), Ok(()));
         let error = check_sizes([(&config, 1), (&file, file_bytes)].into_iter());
-        assert_eq!(error, Err(LimitError::TooLarge { bytes: file_bytes + 1, file, file_bytes }));
+        assert_eq!(
+            error,
+            Err(LimitError::TooLarge {
+                bytes: file_bytes + 1,
+                file,
+                file_bytes
+            })
+        );
     }
 
     #[test]
@@ -202,7 +238,10 @@ mod tests {
         let error = check(&set(["general/a", "general/a.b", "general/a/b/c"].map(str::to_owned)));
         assert_eq!(
             error,
-            Err(LimitError::FileIsDirectory { directory: "general/a".into(), file: path("general/a/b/c") })
+            Err(LimitError::FileIsDirectory {
+                directory: "general/a".into(),
+                file: path("general/a/b/c")
+            })
         );
     }
 
@@ -213,14 +252,23 @@ mod tests {
             let chosen = names.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
             let files: Vec<_> = chosen.map(|(_, name)| (name, 1)).collect();
             let unsorted = check_sizes(files.iter().rev().copied());
-            assert_eq!(is_sorted_and_valid(files.iter().copied()), unsorted.is_ok(), "{files:?}");
+            assert_eq!(
+                is_sorted_and_valid(files.iter().copied()),
+                unsorted.is_ok(),
+                "{files:?}"
+            );
         }
     }
 
     #[test]
     fn the_largest_set_fits_one_apply_body() {
         let digest = Digest::compute(b"");
-        let patch = Some(FilePatch { base: digest, offset: u64::MAX, replaced: u64::MAX, length: u64::MAX });
+        let patch = Some(FilePatch {
+            base: digest,
+            offset: u64::MAX,
+            replaced: u64::MAX,
+            length: u64::MAX,
+        });
         let path = path(&"a".repeat(FilePath::MAX_BYTES));
         let entry = ManifestFile {
             path,

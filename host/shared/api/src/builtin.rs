@@ -37,13 +37,20 @@ pub fn validate(object: &Value) -> Vec<Violation> {
     let metadata = schemas::for_metadata();
     let mut validator = SchemaValidator::new(Dialect::Builtin(metadata), Vec::new());
     let is_gateway_api = api_version.starts_with(gateway::GROUP_PREFIX);
-    let intended =
-        if is_gateway_api { gateway::misspelt_kind(kind) } else { schemas::misspelt_kind(api_version, kind) };
+    let intended = if is_gateway_api {
+        gateway::misspelt_kind(kind)
+    } else {
+        schemas::misspelt_kind(api_version, kind)
+    };
     if let Some(intended) = intended {
         let predicate = format!("is `{kind}`, which {api_version} does not have");
-        validator.within("kind", |validator| validator.reject(&predicate, &format!("write `{intended}`")));
+        validator.within("kind", |validator| {
+            validator.reject(&predicate, &format!("write `{intended}`"))
+        });
     }
-    validator.within("metadata", |validator| validator.value(metadata.root(), &object["metadata"]));
+    validator.within("metadata", |validator| {
+        validator.value(metadata.root(), &object["metadata"])
+    });
 
     if is_gateway_api && let Some(schema) = gateway::for_kind(kind) {
         validator.dialect = Dialect::GatewayApi;
@@ -53,8 +60,10 @@ pub fn validate(object: &Value) -> Vec<Violation> {
 }
 
 /// Decodes as Go does, which ignores unused bits in the last character.
-const BASE64: GeneralPurpose =
-    GeneralPurpose::new(&alphabet::STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
+);
 
 // === impl SchemaValidator ===
 
@@ -66,7 +75,10 @@ impl<'a> SchemaValidator<'a> {
 
         for name in rules::required_fields(expected) {
             let allowed = rules::allowed_values(expected.name, name);
-            if fields.get(name).is_none_or(|value| value.is_null() || (value == "" && !allowed.is_empty())) {
+            if fields
+                .get(name)
+                .is_none_or(|value| value.is_null() || (value == "" && !allowed.is_empty()))
+            {
                 let hint = match allowed {
                     [] => format!("add `{name}`"),
                     _ => format!("set `{name}` to one of {}", allowed.join(", ")),
@@ -76,10 +88,16 @@ impl<'a> SchemaValidator<'a> {
         }
 
         if let Some([first, second]) = rules::alternatives(expected.name) {
-            let is_set =
-                |name: &str| fields.get(name).is_some_and(|value| !value.is_null() && value != "" && value != 0);
+            let is_set = |name: &str| {
+                fields
+                    .get(name)
+                    .is_some_and(|value| !value.is_null() && value != "" && value != 0)
+            };
             if is_set(first) == is_set(second) {
-                self.reject(&format!("must have either `{first}` or `{second}`"), "set exactly one of the two");
+                self.reject(
+                    &format!("must have either `{first}` or `{second}`"),
+                    "set exactly one of the two",
+                );
             }
         }
     }
@@ -88,7 +106,14 @@ impl<'a> SchemaValidator<'a> {
         let Type { schema, allowed, .. } = expected;
         if !allowed.is_empty() && !text.is_empty() && !allowed.contains(&text) {
             let hint = suggest(text, allowed).unwrap_or_else(|| "use one of these values".to_owned());
-            self.reject(&format!("is `{}`, but must be one of {}", text.escape_debug(), allowed.join(", ")), &hint);
+            self.reject(
+                &format!(
+                    "is `{}`, but must be one of {}",
+                    text.escape_debug(),
+                    allowed.join(", ")
+                ),
+                &hint,
+            );
         }
 
         match schema["format"].as_str() {
@@ -107,8 +132,14 @@ impl<'a> SchemaValidator<'a> {
 
     pub(crate) fn builtin_integer(&mut self, schema: &Value, number: &Number) {
         let bits = if schema["format"] == "int32" { 32 } else { 64 };
-        if !number.as_i64().is_some_and(|number| bits == 64 || i32::try_from(number).is_ok()) {
-            self.reject(&format!("must be a {bits}-bit integer, but is {number}"), "correct the number");
+        if !number
+            .as_i64()
+            .is_some_and(|number| bits == 64 || i32::try_from(number).is_ok())
+        {
+            self.reject(
+                &format!("must be a {bits}-bit integer, but is {number}"),
+                "correct the number",
+            );
         }
     }
 
@@ -118,7 +149,10 @@ impl<'a> SchemaValidator<'a> {
             ("boolean", Value::String(text)) => self.quoted_boolean(text),
             ("string", Value::Bool(_) | Value::Number(_)) => {
                 let found = if value.is_boolean() { "Boolean" } else { "number" };
-                self.reject(&format!("must be a string, but is an unquoted {found}"), "put the value in quotes");
+                self.reject(
+                    &format!("must be a string, but is an unquoted {found}"),
+                    "put the value in quotes",
+                );
             }
             ("string", _) => self.wrong_type("a string", value),
             ("integer", _) => self.wrong_type("a number", value),
@@ -128,31 +162,47 @@ impl<'a> SchemaValidator<'a> {
 
     fn quoted_integer(&mut self, text: &str) {
         if text.len() == 1 || !text.starts_with('0') {
-            return self.reject(&format!("must be a number, but is the quoted string \"{text}\""), "remove the quotes");
+            return self.reject(
+                &format!("must be a number, but is the quoted string \"{text}\""),
+                "remove the quotes",
+            );
         }
         // kubectl reads YAML 1.1, where 0644 is an octal number. File modes are usually written that way.
         if !matches!(self.path.last(), Some(Step::Field(name)) if name == "mode" || name == "defaultMode") {
-            self.reject(&format!("must be a number, but is `{text}`"), "write it without quotes and leading zeros");
+            self.reject(
+                &format!("must be a number, but is `{text}`"),
+                "write it without quotes and leading zeros",
+            );
         }
     }
 
     fn quoted_boolean(&mut self, text: &str) {
         if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
-            self.reject(&format!("must be true or false, but is the quoted string \"{text}\""), "remove the quotes");
+            self.reject(
+                &format!("must be true or false, but is the quoted string \"{text}\""),
+                "remove the quotes",
+            );
         } else {
-            self.reject("must be true or false, but is a string", "write `true` or `false`, without quotes");
+            self.reject(
+                "must be true or false, but is a string",
+                "write `true` or `false`, without quotes",
+            );
         }
     }
 
     pub(crate) fn builtin_unknown_field(&mut self, within: Type<'a>, name: &str, siblings: &Map<String, Value>) {
         // A similar field that is also set is not the intended one: Kubernetes added `clusterIPs` next to `clusterIP`.
-        let unset: Vec<&str> = within.field_names().filter(|known| !siblings.contains_key(*known)).collect();
+        let unset: Vec<&str> = within
+            .field_names()
+            .filter(|known| !siblings.contains_key(*known))
+            .collect();
         let correction = if let Some(replacement) = rules::replacement(within.name, name) {
             Some(format!("it was removed from this API version; use `{replacement}`"))
         } else if let Some(suggestion) = nearest(name, &unset).filter(|suggestion| is_typo(name, suggestion)) {
             Some(format!("did you mean `{suggestion}`?"))
         } else {
-            self.misplaced(within, name).or_else(|| rules::widened_by_unknown_field(within.name, siblings))
+            self.misplaced(within, name)
+                .or_else(|| rules::widened_by_unknown_field(within.name, siblings))
         };
 
         let parent = display_path(&self.path[..self.path.len() - 1]);
@@ -180,7 +230,10 @@ impl<'a> SchemaValidator<'a> {
         if self.parents.last().is_some_and(|parent| parent.has_field(name)) {
             return Some("it belongs one level up; check the indentation".to_owned());
         }
-        let mut children = within.schema["properties"].as_object()?.iter().filter(|(child, _)| *child != "status");
+        let mut children = within.schema["properties"]
+            .as_object()?
+            .iter()
+            .filter(|(child, _)| *child != "status");
         let (child, _) =
             children.find(|&(_, schema)| self.resolve(schema.get("items").unwrap_or(schema)).has_field(name))?;
         Some(format!("it belongs in `{child}`; check the indentation"))
@@ -188,7 +241,9 @@ impl<'a> SchemaValidator<'a> {
 
     /// Controllers write the status, so it is only checked for types.
     fn is_in_status(&self) -> bool {
-        self.path.iter().any(|step| matches!(step, Step::Field(name) if name == "status"))
+        self.path
+            .iter()
+            .any(|step| matches!(step, Step::Field(name) if name == "status"))
     }
 
     fn reject(&mut self, predicate: &str, hint: &str) {

@@ -155,7 +155,13 @@ impl fmt::Display for OutputConditionType {
 
 impl OutputReason {
     /// All reasons, in documentation order.
-    pub const ALL: [Self; 5] = [Self::AllPodsServe, Self::PodsDiffer, Self::Superseded, Self::Complete, Self::TooLarge];
+    pub const ALL: [Self; 5] = [
+        Self::AllPodsServe,
+        Self::PodsDiffer,
+        Self::Superseded,
+        Self::Complete,
+        Self::TooLarge,
+    ];
 }
 
 impl fmt::Display for OutputReason {
@@ -167,7 +173,10 @@ impl fmt::Display for OutputReason {
 impl ConfigReason {
     /// Returns the reason for a rejected configuration, which its first error decides.
     pub fn from_rejection(findings: &[Finding]) -> Self {
-        let first = findings.iter().find(|finding| finding.severity == Severity::Error).or(findings.first());
+        let first = findings
+            .iter()
+            .find(|finding| finding.severity == Severity::Error)
+            .or(findings.first());
         match first.map(|finding| finding.code) {
             Some(FindingCode::RefusedByHAProxy) => Self::HAProxyValidationFailed,
             Some(FindingCode::RefusedByValidator) => Self::ValidatorRefused,

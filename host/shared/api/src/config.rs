@@ -27,9 +27,21 @@ use crate::{
     shortname = "htplcfg",
     shortname = "haptpl",
     category = "haptic",
-    printcolumn(name = "Accepted", type_ = "string", json_path = ".status.conditions[?(@.type=='Accepted')].status"),
-    printcolumn(name = "Deployed", type_ = "string", json_path = ".status.conditions[?(@.type=='Deployed')].status"),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Accepted')].reason"),
+    printcolumn(
+        name = "Accepted",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Accepted')].status"
+    ),
+    printcolumn(
+        name = "Deployed",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Deployed')].status"
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Accepted')].reason"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -395,7 +407,11 @@ impl Default for Deployment {
 
 impl Default for RenderGate {
     fn default() -> Self {
-        Self { enabled: true, timeout: Duration::from_secs(10), memory: Bytes::from_mib(2048) }
+        Self {
+            enabled: true,
+            timeout: Duration::from_secs(10),
+            memory: Bytes::from_mib(2048),
+        }
     }
 }
 

@@ -36,8 +36,12 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
 
 /// Returns the file name and YAML manifest of each CRD. The output is deterministic.
 pub fn manifests() -> Vec<(String, String)> {
-    let definitions = crds().into_iter().map(|crd| serde_json::to_value(crd).expect("a CRD is always serializable"));
-    definitions.map(|definition| manifest(definition, "host/shared/api")).collect()
+    let definitions = crds()
+        .into_iter()
+        .map(|crd| serde_json::to_value(crd).expect("a CRD is always serializable"));
+    definitions
+        .map(|definition| manifest(definition, "host/shared/api"))
+        .collect()
 }
 
 /// Returns the file name and YAML manifest of a CRD. `origin` names what it is generated from.
@@ -45,7 +49,10 @@ pub fn manifest(definition: Value, origin: &str) -> (String, String) {
     let text = |pointer| definition.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let file = format!("{}_{}.yaml", text("/spec/group"), text("/spec/names/plural"));
     let yaml = crate::yaml::write(&sorted(definition)).expect("a CRD is always serializable");
-    (file, format!("# Generated from {origin}. Do not edit: run `make generate`.\n---\n{yaml}"))
+    (
+        file,
+        format!("# Generated from {origin}. Do not edit: run `make generate`.\n---\n{yaml}"),
+    )
 }
 
 /// Replaces the unsigned integer formats, which the API server does not know and warns about. `minimum` excludes

@@ -46,7 +46,9 @@ pub fn decode<T: Kind>(value: &Value, source: &ManifestSource) -> Result<T, Vec<
     let mut validator = SchemaValidator::new(Dialect::Structural, Vec::new());
     for (field, expected) in [("apiVersion", format!("{GROUP}/{VERSION}")), ("kind", kind.to_string())] {
         if value[field] != expected {
-            validator.within(field, |validator| validator.error(&format!("must be `{expected}`"), None));
+            validator.within(field, |validator| {
+                validator.error(&format!("must be `{expected}`"), None)
+            });
         }
     }
     if let Some(schema) = SCHEMAS.get(kind.as_ref()) {
@@ -61,7 +63,11 @@ pub fn decode<T: Kind>(value: &Value, source: &ManifestSource) -> Result<T, Vec<
         }
         match serde_json::from_value(value) {
             Ok(decoded) => return Ok(decoded),
-            Err(error) => errors.push(FieldError { path: Vec::new(), message: error.to_string(), hint: None }),
+            Err(error) => errors.push(FieldError {
+                path: Vec::new(),
+                message: error.to_string(),
+                hint: None,
+            }),
         }
     }
     Err(source.findings(&kind, value, errors))
@@ -76,7 +82,14 @@ pub fn validate(schema: &Value, value: &Value, path: Vec<Step>) -> Vec<FieldErro
 
 /// Drops the severities, because every violation of a structural schema is an error.
 fn field_errors(violations: Vec<Violation>) -> Vec<FieldError> {
-    violations.into_iter().map(|Violation { path, message, hint, .. }| FieldError { path, message, hint }).collect()
+    violations
+        .into_iter()
+        .map(
+            |Violation {
+                 path, message, hint, ..
+             }| FieldError { path, message, hint },
+        )
+        .collect()
 }
 
 /// A value that violates its schema.
@@ -112,13 +125,21 @@ impl<T: Resource<DynamicType = ()> + DeserializeOwned> Kind for T {}
 impl ManifestSource {
     /// Creates a source with a file name but no text.
     pub fn named(file: impl Into<Arc<str>>) -> Self {
-        Self { file: file.into(), line: 0, text: "".into(), path: Vec::new(), spec_key: "spec" }
+        Self {
+            file: file.into(),
+            line: 0,
+            text: "".into(),
+            path: Vec::new(),
+            spec_key: "spec",
+        }
     }
 
     /// Returns the position of the value at `path`, if the source text is known.
     pub fn position(&self, path: &[Step]) -> Option<Position> {
         let documents = yaml::read(&self.text).ok()?;
-        let document = documents.iter().rfind(|document| document.start().line <= self.line.max(1))?;
+        let document = documents
+            .iter()
+            .rfind(|document| document.start().line <= self.line.max(1))?;
         let mut full_path: Vec<Step> = self.path.iter().chain(path).cloned().collect();
         if let Some(Step::Field(name)) = full_path.get_mut(self.path.len())
             && name == "spec"
@@ -134,7 +155,9 @@ impl ManifestSource {
         let mut findings: Vec<Finding> = errors
             .into_iter()
             .map(|field_error| {
-                let (line, column) = self.position(&field_error.path).map_or((self.line, 0), |at| (at.line, at.column));
+                let (line, column) = self
+                    .position(&field_error.path)
+                    .map_or((self.line, 0), |at| (at.line, at.column));
                 let mut finding = Finding::error(FindingCode::ConfigInvalid, field_error.message)
                     .about(Some(object.clone()))
                     .at(Arc::clone(&self.file), line, column);

@@ -19,7 +19,11 @@ use crate::{Bytes, Condition, Duration, rules, schema, status::conditions, templ
     doc = "A WebAssembly component that validates rendered output, provides template filters or handles requests.",
     shortname = "hplug",
     category = "haptic",
-    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
+    printcolumn(
+        name = "Ready",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Ready')].status"
+    ),
     printcolumn(name = "Contracts", type_ = "string", json_path = ".status.contracts"),
     printcolumn(name = "Policy", type_ = "string", json_path = ".spec.failurePolicy"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -147,10 +151,16 @@ pub struct PluginGrants {
     pub random: bool,
     /// The Secrets that the plugin may read, as `NAME` in the namespace of each policy that selects the plugin, or as
     /// `NAMESPACE/NAME`.
-    #[schemars(length(max = 16), inner(length(max = 317), regex(pattern = r"^([a-z0-9-]+/)?[a-z0-9][a-z0-9.-]*$")))]
+    #[schemars(
+        length(max = 16),
+        inner(length(max = 317), regex(pattern = r"^([a-z0-9-]+/)?[a-z0-9][a-z0-9.-]*$"))
+    )]
     pub secrets: Vec<String>,
     /// The prefixes of the URLs that the plugin may request, such as `https://auth.example/v1/`.
-    #[schemars(length(max = 64), inner(length(max = 2048), regex(pattern = r"^https?://[^/?#@ ]+(/[^?# ]*)?$")))]
+    #[schemars(
+        length(max = 64),
+        inner(length(max = 2048), regex(pattern = r"^https?://[^/?#@ ]+(/[^?# ]*)?$"))
+    )]
     pub urls: Vec<String>,
     /// Let the plugin see the status and headers of responses, and edit or replace them. Default: false.
     #[serde(skip_serializing_if = "is_false")]
@@ -434,7 +444,11 @@ impl std::fmt::Display for PluginReason {
 
 impl Default for PluginLimits {
     fn default() -> Self {
-        Self { timeout: Duration::from_millis(100), memory: Bytes::from_mib(64), output_bytes: Bytes::from_mib(1) }
+        Self {
+            timeout: Duration::from_millis(100),
+            memory: Bytes::from_mib(64),
+            output_bytes: Bytes::from_mib(1),
+        }
     }
 }
 

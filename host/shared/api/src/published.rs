@@ -107,7 +107,11 @@ pub enum WithheldReason {
     shortname = "hpcfg",
     category = "haptic",
     printcolumn(name = "Checksum", type_ = "string", json_path = ".spec.checksum"),
-    printcolumn(name = "Synced", type_ = "string", json_path = ".status.conditions[?(@.type=='Synced')].status"),
+    printcolumn(
+        name = "Synced",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Synced')].status"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -174,7 +178,11 @@ pub struct HAProxyCfgStatus {
     shortname = "hpmap",
     category = "haptic",
     printcolumn(name = "Checksum", type_ = "string", json_path = ".spec.checksum"),
-    printcolumn(name = "Synced", type_ = "string", json_path = ".status.conditions[?(@.type=='Synced')].status"),
+    printcolumn(
+        name = "Synced",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Synced')].status"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -231,7 +239,11 @@ pub struct HAProxyMapFileStatus {
     shortname = "hpgf",
     category = "haptic",
     printcolumn(name = "Checksum", type_ = "string", json_path = ".spec.checksum"),
-    printcolumn(name = "Synced", type_ = "string", json_path = ".status.conditions[?(@.type=='Synced')].status"),
+    printcolumn(
+        name = "Synced",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Synced')].status"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -288,7 +300,11 @@ pub struct HAProxyGeneralFileStatus {
     shortname = "hpcl",
     category = "haptic",
     printcolumn(name = "Checksum", type_ = "string", json_path = ".spec.checksum"),
-    printcolumn(name = "Synced", type_ = "string", json_path = ".status.conditions[?(@.type=='Synced')].status"),
+    printcolumn(
+        name = "Synced",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Synced')].status"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]

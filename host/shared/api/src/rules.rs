@@ -34,14 +34,24 @@ pub(crate) const ONE_MODULE: Rule = Rule {
     cel: "[has(self.oci), has(self.http), has(self.configMap), has(self.file), has(self.builtin)].filter(set, set).size() == 1",
     message: "exactly one of oci, http, configMap, file and builtin must be set",
     holds: |module| {
-        ["oci", "http", "configMap", "file", "builtin"].into_iter().filter(|kind| has(module, kind)).count() == 1
+        ["oci", "http", "configMap", "file", "builtin"]
+            .into_iter()
+            .filter(|kind| has(module, kind))
+            .count()
+            == 1
     },
 };
 
 const ONE_DATA_SOURCE: Rule = Rule {
     cel: "[has(self.oci), has(self.http), has(self.configMap), has(self.file)].filter(set, set).size() == 1",
     message: "exactly one of oci, http, configMap and file must be set",
-    holds: |file| ["oci", "http", "configMap", "file"].into_iter().filter(|kind| has(file, kind)).count() == 1,
+    holds: |file| {
+        ["oci", "http", "configMap", "file"]
+            .into_iter()
+            .filter(|kind| has(file, kind))
+            .count()
+            == 1
+    },
 };
 
 const PINNED_OR_REFRESHED: Rule = Rule {
@@ -77,7 +87,10 @@ const ALL: [&Rule; 8] = [
 
 /// Formats the rules as the value of `x-kubernetes-validations`.
 pub(crate) fn schema(rules: &[&Rule]) -> Value {
-    rules.iter().map(|rule| json!({ "rule": rule.cel, "message": rule.message })).collect()
+    rules
+        .iter()
+        .map(|rule| json!({ "rule": rule.cel, "message": rule.message }))
+        .collect()
 }
 
 /// Returns the rule with this CEL expression.

@@ -44,9 +44,15 @@ pub fn check(schemas: &Map<String, Value>, settings: &Map<String, Value>) -> Vec
     for (name, schema) in schemas {
         let Some(value) = settings.get(name) else { continue };
         for mut error in validate(schema, value, path(&["spec", "extraContext", name])) {
-            let described = schema["description"].as_str().map(|text| format!("correct the setting. {text}"));
+            let described = schema["description"]
+                .as_str()
+                .map(|text| format!("correct the setting. {text}"));
             error.hint = error.hint.or(described);
-            if let Some((start, _)) = error.message.split_once("does not match `").filter(|_| error.hint.is_some()) {
+            if let Some((start, _)) = error
+                .message
+                .split_once("does not match `")
+                .filter(|_| error.hint.is_some())
+            {
                 error.message = format!("{start}is not valid");
             }
             errors.push(error);
@@ -67,10 +73,17 @@ fn normalize_value(schema: &Value, value: &mut Value) {
         Value::String(text) if schema["format"] == DURATION && violation(DURATION, text).is_some() => {
             values::milliseconds(text).inspect(|time| *text = format!("{time}ms"));
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| normalize_value(&schema["items"], item)),
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| normalize_value(&schema["items"], item)),
         Value::Object(fields) if !schema.is_null() => {
             for (name, field) in fields {
-                normalize_value(schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]), field);
+                normalize_value(
+                    schema["properties"]
+                        .get(name)
+                        .unwrap_or(&schema["additionalProperties"]),
+                    field,
+                );
             }
         }
         _ => {}
@@ -92,7 +105,9 @@ fn check_schema(schema: &Value, at: &[Step], errors: &mut Vec<FieldError>) {
         path,
         hint,
     };
-    let Some(keywords) = schema.as_object() else { return errors.push(error(at.to_vec(), "must be an object", None)) };
+    let Some(keywords) = schema.as_object() else {
+        return errors.push(error(at.to_vec(), "must be an object", None));
+    };
     for (keyword, value) in keywords {
         let here = [at, &path(&[keyword])].concat();
         let one_of = |allowed: &[&str]| Some(format!("use one of {}", allowed.join(", ")));
@@ -112,7 +127,11 @@ fn check_schema(schema: &Value, at: &[Step], errors: &mut Vec<FieldError>) {
             }
             (keyword, _) if !KEYWORDS.contains(&keyword) => {
                 let hint = nearest(keyword, KEYWORDS).map(|near| format!("write `{near}`"));
-                errors.push(error(here, "is not a supported keyword", hint.or_else(|| one_of(KEYWORDS))));
+                errors.push(error(
+                    here,
+                    "is not a supported keyword",
+                    hint.or_else(|| one_of(KEYWORDS)),
+                ));
             }
             _ => {}
         }
@@ -132,9 +151,13 @@ pub(crate) fn violation(format: &str, text: &str) -> Option<&'static str> {
 
 fn is_network(text: &str) -> bool {
     let (address, length) = text.split_once('/').unwrap_or((text, "0"));
-    let Ok(address) = address.parse::<IpAddr>() else { return false };
+    let Ok(address) = address.parse::<IpAddr>() else {
+        return false;
+    };
     let bits = if address.is_ipv4() { 32 } else { 128 };
-    length.parse::<u8>().is_ok_and(|parsed| parsed <= bits && parsed.to_string() == length)
+    length
+        .parse::<u8>()
+        .is_ok_and(|parsed| parsed <= bits && parsed.to_string() == length)
 }
 
 fn path(fields: &[&str]) -> Vec<Step> {
@@ -154,7 +177,16 @@ mod tests {
         for good in ["10.0.0.1", "10.0.0.0/8", "0.0.0.0/0", "::/0", "2001:db8::/128"] {
             assert!(is_network(good), "{good}");
         }
-        for bad in ["", "10.0.0/8", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/+8", "::/129", "localhost", "10.0.0.1 "] {
+        for bad in [
+            "",
+            "10.0.0/8",
+            "10.0.0.0/33",
+            "10.0.0.0/",
+            "10.0.0.0/+8",
+            "::/129",
+            "localhost",
+            "10.0.0.1 ",
+        ] {
             assert!(!is_network(bad), "{bad}");
         }
     }
@@ -169,7 +201,16 @@ mod tests {
         });
         let errors = check_schemas(schemas.as_object().unwrap());
         let paths: Vec<_> = errors.iter().map(|error| display_path(&error.path[2..])).collect();
-        assert_eq!(paths, ["a.type", "b.items.format", "b.items.pattern", "c.properties.d.maximun", "e"]);
+        assert_eq!(
+            paths,
+            [
+                "a.type",
+                "b.items.format",
+                "b.items.pattern",
+                "c.properties.d.maximun",
+                "e"
+            ]
+        );
         assert_eq!(errors[3].hint.as_deref(), Some("write `maximum`"));
     }
 }

@@ -25,7 +25,9 @@ pub fn condition(
     since: u64,
     observed_generation: Option<i64>,
 ) -> Condition {
-    let since = i64::try_from(since).ok().and_then(|since| Timestamp::from_second(since).ok());
+    let since = i64::try_from(since)
+        .ok()
+        .and_then(|since| Timestamp::from_second(since).ok());
     Condition {
         last_transition_time: Time(since.unwrap_or(Timestamp::MAX)),
         message,

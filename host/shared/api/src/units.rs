@@ -89,7 +89,9 @@ impl Serialize for Duration {
 
 impl<'de> Deserialize<'de> for Duration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Cow::<'de, str>::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        Cow::<'de, str>::deserialize(deserializer)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -125,7 +127,9 @@ impl FromStr for Bytes {
     type Err = InvalidBytes;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        values::size(text, Multiples::Decimal).map(Self).ok_or_else(|| InvalidBytes(text.to_owned()))
+        values::size(text, Multiples::Decimal)
+            .map(Self)
+            .ok_or_else(|| InvalidBytes(text.to_owned()))
     }
 }
 
@@ -206,7 +210,9 @@ mod tests {
 
     #[test]
     fn rejects_invalid_durations() {
-        for text in ["", "2", "s", "1.s", ".5s", "-1s", "1M", "1s2", "1..2s", "9999999h", "1ss"] {
+        for text in [
+            "", "2", "s", "1.s", ".5s", "-1s", "1M", "1s2", "1..2s", "9999999h", "1ss",
+        ] {
             assert!(text.parse::<Duration>().is_err(), "{text}");
         }
     }

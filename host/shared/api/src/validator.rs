@@ -60,7 +60,12 @@ pub struct Violation {
 
 impl<'a> SchemaValidator<'a> {
     pub(crate) fn new(dialect: Dialect, path: Vec<Step>) -> Self {
-        Self { dialect, path, parents: Vec::new(), violations: Vec::new() }
+        Self {
+            dialect,
+            path,
+            parents: Vec::new(),
+            violations: Vec::new(),
+        }
     }
 
     pub(crate) fn value(&mut self, expected: Type<'a>, value: &Value) {
@@ -106,8 +111,9 @@ impl<'a> SchemaValidator<'a> {
         if !self.is_structural() {
             return self.builtin_rules(expected, fields);
         }
-        let missing: Vec<&str> =
-            strings(&expected.schema["required"]).filter(|name| !fields.contains_key(*name)).collect();
+        let missing: Vec<&str> = strings(&expected.schema["required"])
+            .filter(|name| !fields.contains_key(*name))
+            .collect();
         for name in &missing {
             self.within(name, |validator| validator.error("is missing", None));
         }
@@ -129,7 +135,10 @@ impl<'a> SchemaValidator<'a> {
                 self.string(Type::inline(&schema["propertyNames"]), name);
                 self.value(self.resolve(&schema["additionalProperties"]), value);
             } else if let Some(field) = schema["properties"].get(name) {
-                let expected = Type { allowed: allowed_values(object.name, name), ..self.resolve(field) };
+                let expected = Type {
+                    allowed: allowed_values(object.name, name),
+                    ..self.resolve(field)
+                };
                 self.parents.push(object);
                 self.value(expected, value);
                 self.parents.pop();
@@ -151,11 +160,20 @@ impl<'a> SchemaValidator<'a> {
     fn list(&mut self, list: Type<'a>, items: &[Value]) {
         let schema = list.schema;
         self.count(&schema["maxItems"], items.len(), "items");
-        if schema["minItems"].as_u64().is_some_and(|min| (items.len() as u64) < min) {
+        if schema["minItems"]
+            .as_u64()
+            .is_some_and(|min| (items.len() as u64) < min)
+        {
             self.error("must not be empty", None);
         }
 
-        self.items(Type { allowed: list.allowed, ..self.resolve(&schema["items"]) }, items);
+        self.items(
+            Type {
+                allowed: list.allowed,
+                ..self.resolve(&schema["items"])
+            },
+            items,
+        );
         self.unique_keys(schema, items);
     }
 
@@ -163,7 +181,10 @@ impl<'a> SchemaValidator<'a> {
         for (index, item) in items.iter().enumerate() {
             self.path.push(Step::Item(index));
             if item.is_null() && expected.schema["type"] == "object" && !self.is_structural() {
-                self.error("is empty", Some("remove the item, or indent its fields below the `-`".to_owned()));
+                self.error(
+                    "is empty",
+                    Some("remove the item, or indent its fields below the `-`".to_owned()),
+                );
             }
             self.value(expected, item);
             self.path.pop();
@@ -177,7 +198,10 @@ impl<'a> SchemaValidator<'a> {
         }
 
         for (index, item) in items.iter().enumerate() {
-            if items[..index].iter().any(|earlier| names.iter().all(|name| earlier[*name] == item[*name])) {
+            if items[..index]
+                .iter()
+                .any(|earlier| names.iter().all(|name| earlier[*name] == item[*name]))
+            {
                 self.path.push(Step::Item(index));
                 self.error(&format!("has the same {} as an earlier item", names.join(", ")), None);
                 self.path.pop();
@@ -199,19 +223,33 @@ impl<'a> SchemaValidator<'a> {
 
         let allowed: Vec<&str> = strings(&schema["enum"]).collect();
         if schema["enum"].is_array() && !allowed.contains(&text) {
-            self.error(&format!("is `{text}`; it must be one of {}", allowed.join(", ")), suggest(text, &allowed));
+            self.error(
+                &format!("is `{text}`; it must be one of {}", allowed.join(", ")),
+                suggest(text, &allowed),
+            );
         }
 
-        if let Some(form) = schema["format"].as_str().and_then(|format| settings::violation(format, text)) {
+        if let Some(form) = schema["format"]
+            .as_str()
+            .and_then(|format| settings::violation(format, text))
+        {
             let is_safe = is_safe_to_print(&text.replace(['/', ':'], ""));
-            let found = if is_safe { format!("is `{text}`, which ") } else { String::new() };
+            let found = if is_safe {
+                format!("is `{text}`, which ")
+            } else {
+                String::new()
+            };
             self.error(&format!("{found}is not {form}"), None);
         }
 
         if let Some(pattern) = schema["pattern"].as_str()
             && Regex::new(pattern).is_ok_and(|regex| !regex.is_match(text))
         {
-            let found = if is_safe_to_print(text) { format!("is `{text}`, which ") } else { String::new() };
+            let found = if is_safe_to_print(text) {
+                format!("is `{text}`, which ")
+            } else {
+                String::new()
+            };
             // Words are more helpful than the pattern.
             match schema["description"].as_str() {
                 Some(words) => self.error(&format!("{found}is not valid"), Some(format!("correct it. {words}"))),
@@ -241,7 +279,11 @@ impl<'a> SchemaValidator<'a> {
             if let Some(rule) = rule["rule"].as_str().and_then(rules::find)
                 && !(rule.holds)(object)
             {
-                self.report(Severity::Error, format!("{}: {}", display_path(&self.path), rule.message), None);
+                self.report(
+                    Severity::Error,
+                    format!("{}: {}", display_path(&self.path), rule.message),
+                    None,
+                );
             }
         }
     }
@@ -256,7 +298,11 @@ impl<'a> SchemaValidator<'a> {
             Value::Object(_) => "an object",
         };
         // The callers of a structural schema have a better hint: the field's description.
-        let hint = if self.is_structural() { None } else { Some(format!("write {expected}")) };
+        let hint = if self.is_structural() {
+            None
+        } else {
+            Some(format!("write {expected}"))
+        };
         self.error(&format!("must be {expected}, but is {found}"), hint);
     }
 
@@ -279,11 +325,20 @@ impl<'a> SchemaValidator<'a> {
 
     /// Reports an error about the current field; `predicate` follows the field's path.
     pub(crate) fn error(&mut self, predicate: &str, hint: Option<String>) {
-        self.report(Severity::Error, format!("{} {predicate}", display_path(&self.path)), hint);
+        self.report(
+            Severity::Error,
+            format!("{} {predicate}", display_path(&self.path)),
+            hint,
+        );
     }
 
     pub(crate) fn report(&mut self, severity: Severity, message: String, hint: Option<String>) {
-        self.violations.push(Violation { severity, path: self.path.clone(), message, hint });
+        self.violations.push(Violation {
+            severity,
+            path: self.path.clone(),
+            message,
+            hint,
+        });
     }
 }
 
@@ -291,11 +346,19 @@ impl<'a> SchemaValidator<'a> {
 
 impl<'a> Type<'a> {
     pub(crate) fn inline(schema: &'a Value) -> Self {
-        Self { name: "", schema, allowed: &[] }
+        Self {
+            name: "",
+            schema,
+            allowed: &[],
+        }
     }
 
     pub(crate) fn field_names(self) -> impl Iterator<Item = &'a str> {
-        self.schema["properties"].as_object().into_iter().flat_map(Map::keys).map(String::as_str)
+        self.schema["properties"]
+            .as_object()
+            .into_iter()
+            .flat_map(Map::keys)
+            .map(String::as_str)
     }
 
     pub(crate) fn has_field(self, name: &str) -> bool {
@@ -337,13 +400,18 @@ pub(crate) fn display_path(path: &[Step]) -> String {
         }
         .expect("writing to a String cannot fail");
     }
-    if path_text.is_empty() { "the manifest".to_owned() } else { path_text }
+    if path_text.is_empty() {
+        "the manifest".to_owned()
+    } else {
+        path_text
+    }
 }
 
 /// Returns true if `text` is safe to show in a message, like a number, a unit or a name. Text with other characters
 /// could be a URL with a password or a query.
 fn is_safe_to_print(text: &str) -> bool {
-    text.chars().all(|c| c.is_alphanumeric() || matches!(c, '.' | '-' | '+' | ' '))
+    text.chars()
+        .all(|c| c.is_alphanumeric() || matches!(c, '.' | '-' | '+' | ' '))
 }
 
 /// Returns the known name closest to `name`, if one is close enough to suggest.

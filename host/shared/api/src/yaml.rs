@@ -68,7 +68,11 @@ pub fn read(text: &str) -> Result<Vec<Document>, InvalidYaml> {
 /// Like [`read`], but holds only one document at a time. An error can follow valid documents.
 pub fn read_each(text: &str, visit: &mut dyn FnMut(Document)) -> Result<(), InvalidYaml> {
     reject_nul(text)?;
-    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: HashMap::new(), aliased: Size::default() };
+    let mut reader = Reader {
+        parser: Parser::new_from_str(text),
+        anchors: HashMap::new(),
+        aliased: Size::default(),
+    };
     loop {
         let (event, span) = reader.next()?;
         match event {
@@ -87,9 +91,14 @@ pub fn read_each(text: &str, visit: &mut dyn FnMut(Document)) -> Result<(), Inva
 
 /// Rejects NUL characters. The parser treats one as the end of the input and would silently drop the rest.
 fn reject_nul(text: &str) -> Result<(), InvalidYaml> {
-    let Some((before, _)) = text.split_once('\0') else { return Ok(()) };
+    let Some((before, _)) = text.split_once('\0') else {
+        return Ok(());
+    };
     let line = u32::try_from(before.split('\n').count()).unwrap_or(u32::MAX);
-    let error = InvalidYaml::new(Position { line, column: 1 }, "the line contains a NUL character".to_owned());
+    let error = InvalidYaml::new(
+        Position { line, column: 1 },
+        "the line contains a NUL character".to_owned(),
+    );
     Err(error.hint("remove it; a file that was only partly written can end in NUL characters"))
 }
 
@@ -108,9 +117,10 @@ impl Document {
         let mut position = node.position;
         for step in path {
             let next = match (step, &node.content) {
-                (Step::Field(name), Content::Map(fields)) => {
-                    fields.iter().find(|field| field.name == *name).map(|field| (field.position, &field.value))
-                }
+                (Step::Field(name), Content::Map(fields)) => fields
+                    .iter()
+                    .find(|field| field.name == *name)
+                    .map(|field| (field.position, &field.value)),
                 (Step::Item(index), Content::List(items)) => items.get(*index).map(|item| (item.position, item)),
                 _ => None,
             };
@@ -123,8 +133,14 @@ impl Document {
 
     /// Returns the items of the list in the top-level field `name`.
     pub fn items(&self, name: &str) -> Vec<Self> {
-        let Content::Map(fields) = &self.root.content else { return Vec::new() };
-        match fields.iter().find(|field| field.name == name).map(|field| &field.value.content) {
+        let Content::Map(fields) = &self.root.content else {
+            return Vec::new();
+        };
+        match fields
+            .iter()
+            .find(|field| field.name == name)
+            .map(|field| &field.value.content)
+        {
             Some(Content::List(items)) => items.iter().map(|item| Self { root: item.clone() }).collect(),
             _ => Vec::new(),
         }
@@ -197,9 +213,12 @@ impl Node {
         match &self.content {
             Content::Scalar(value) => value.clone(),
             Content::List(items) => Value::Array(items.iter().map(Self::to_value).collect()),
-            Content::Map(fields) => {
-                Value::Object(fields.iter().map(|f| (f.name.clone(), f.value.to_value())).collect::<Map<_, _>>())
-            }
+            Content::Map(fields) => Value::Object(
+                fields
+                    .iter()
+                    .map(|f| (f.name.clone(), f.value.to_value()))
+                    .collect::<Map<_, _>>(),
+            ),
         }
     }
 
@@ -247,9 +266,17 @@ impl FieldList {
 
     fn find_position(&mut self, name: &str) -> Option<Position> {
         if self.fields.len() <= Self::MAX_SEARCHED {
-            return self.fields.iter().find(|field| field.name == name).map(|field| field.position);
+            return self
+                .fields
+                .iter()
+                .find(|field| field.name == name)
+                .map(|field| field.position);
         }
-        self.index.extend(self.fields[self.index.len()..].iter().map(|field| (field.name.clone(), field.position)));
+        self.index.extend(
+            self.fields[self.index.len()..]
+                .iter()
+                .map(|field| (field.name.clone(), field.position)),
+        );
         self.index.get(name).copied()
     }
 }
@@ -268,7 +295,10 @@ impl<'a> Reader<'a> {
     fn node(&mut self, event: Event<'a>, span: Span, depth: usize) -> Result<Node, InvalidYaml> {
         let position = Position::from(span.start);
         if depth > MAX_DEPTH {
-            return Err(InvalidYaml::new(position, format!("nested more than {MAX_DEPTH} levels deep")));
+            return Err(InvalidYaml::new(
+                position,
+                format!("nested more than {MAX_DEPTH} levels deep"),
+            ));
         }
         let (anchor, content) = match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -288,7 +318,10 @@ impl<'a> Reader<'a> {
 
     fn alias(&mut self, id: usize, position: Position, depth: usize) -> Result<Node, InvalidYaml> {
         let Some(node) = self.anchors.get(&id) else {
-            return Err(InvalidYaml::new(position, "an alias refers to a value that contains it".to_owned()));
+            return Err(InvalidYaml::new(
+                position,
+                "an alias refers to a value that contains it".to_owned(),
+            ));
         };
         node.measure(depth, &mut self.aliased);
         let limit = match self.aliased {
@@ -344,7 +377,10 @@ impl<'a> Reader<'a> {
                     "apiVersion" | "kind" if depth == 0 => "separate the objects with a `---` line",
                     _ => "remove one of the two",
                 };
-                return Err(InvalidYaml { duplicate: Some(name), ..InvalidYaml::new(position, message).hint(hint) });
+                return Err(InvalidYaml {
+                    duplicate: Some(name),
+                    ..InvalidYaml::new(position, message).hint(hint)
+                });
             }
             list.fields.push(Field { name, position, value });
         }
@@ -371,7 +407,10 @@ fn merge(into: &mut Vec<Field>, value: &Node) -> Result<(), InvalidYaml> {
             }
         }
         Content::Scalar(_) => {
-            return Err(InvalidYaml::new(value.position, "`<<` must be followed by an object".to_owned()));
+            return Err(InvalidYaml::new(
+                value.position,
+                "`<<` must be followed by an object".to_owned(),
+            ));
         }
     }
     Ok(())
@@ -406,10 +445,16 @@ fn resolve(text: Cow<'_, str>) -> Value {
 
 fn number(text: &str) -> Option<Number> {
     if let Some(digits) = text.strip_prefix("0x") {
-        return u64::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+')).map(Number::from);
+        return u64::from_str_radix(digits, 16)
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+            .map(Number::from);
     }
     if let Some(digits) = text.strip_prefix("0o") {
-        return u64::from_str_radix(digits, 8).ok().filter(|_| !digits.starts_with('+')).map(Number::from);
+        return u64::from_str_radix(digits, 8)
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+            .map(Number::from);
     }
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let first = unsigned.bytes().next()?;
@@ -425,7 +470,9 @@ fn number(text: &str) -> Option<Number> {
             return Some(Number::from(whole));
         }
     }
-    let decimal = unsigned.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'+' | b'-'));
+    let decimal = unsigned
+        .bytes()
+        .all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'+' | b'-'));
     if !decimal || unsigned == "." {
         return None;
     }
@@ -436,11 +483,19 @@ fn number(text: &str) -> Option<Number> {
 
 impl InvalidYaml {
     fn new(position: Position, message: String) -> Self {
-        Self { position, hint: None, duplicate: None, message }
+        Self {
+            position,
+            hint: None,
+            duplicate: None,
+            message,
+        }
     }
 
     fn hint(self, hint: &'static str) -> Self {
-        Self { hint: Some(hint), ..self }
+        Self {
+            hint: Some(hint),
+            ..self
+        }
     }
 }
 
@@ -455,7 +510,10 @@ impl From<ScanError> for InvalidYaml {
 impl From<Marker> for Position {
     fn from(marker: Marker) -> Self {
         let clamp = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        Self { line: clamp(marker.line()).max(1), column: clamp(marker.col()).saturating_add(1) }
+        Self {
+            line: clamp(marker.line()).max(1),
+            column: clamp(marker.col()).saturating_add(1),
+        }
     }
 }
 

@@ -38,7 +38,10 @@ fn every_schema_is_structural() {
         );
         let free = schema["x-kubernetes-preserve-unknown-fields"] == true;
         let mixed = schema["x-kubernetes-int-or-string"] == true;
-        assert!(fields.contains_key("type") || free || mixed, "{path} has no type: {schema}");
+        assert!(
+            fields.contains_key("type") || free || mixed,
+            "{path} has no type: {schema}"
+        );
         if schema["type"] == "integer" {
             assert!(
                 matches!(schema["format"].as_str(), None | Some("int32" | "int64")),
@@ -63,8 +66,18 @@ fn every_schema_is_structural() {
         let version = &crd["spec"]["versions"][0];
         assert_eq!(version["name"], "v1alpha1");
         assert!(version["subresources"]["status"].is_object(), "{kind}");
-        assert!(version["additionalPrinterColumns"].as_array().is_some_and(|columns| columns.len() > 1), "{kind}");
-        assert!(crd["spec"]["names"]["shortNames"].as_array().is_some_and(|names| !names.is_empty()), "{kind}");
+        assert!(
+            version["additionalPrinterColumns"]
+                .as_array()
+                .is_some_and(|columns| columns.len() > 1),
+            "{kind}"
+        );
+        assert!(
+            crd["spec"]["names"]["shortNames"]
+                .as_array()
+                .is_some_and(|names| !names.is_empty()),
+            "{kind}"
+        );
         walk(&version["schema"]["openAPIV3Schema"], kind);
     }
 }
@@ -100,7 +113,10 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
             }
             find_unused(inner, &path, words, unused);
         }
-        for inner in ["items", "additionalProperties"].iter().filter_map(|part| schema.get(part)) {
+        for inner in ["items", "additionalProperties"]
+            .iter()
+            .filter_map(|part| schema.get(part))
+        {
             find_unused(inner, path, words, unused);
         }
     }
@@ -128,7 +144,15 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
     for crd in haptic_api::crds() {
         let crd = serde_json::to_value(&crd).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-        find_unused(schema, crd["spec"]["names"]["kind"].as_str().unwrap(), &words, &mut unused);
+        find_unused(
+            schema,
+            crd["spec"]["names"]["kind"].as_str().unwrap(),
+            &words,
+            &mut unused,
+        );
     }
-    assert!(unused.is_empty(), "use these fields, or start their description with `Not supported: `: {unused:#?}");
+    assert!(
+        unused.is_empty(),
+        "use these fields, or start their description with `Not supported: `: {unused:#?}"
+    );
 }

@@ -86,13 +86,17 @@ fn escape(text: &[u8], is_quoted: bool) -> (TokenKind, usize) {
 }
 
 fn hexadecimal(escape: &[u8]) -> Option<u8> {
-    let digits = escape.get(2..4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
+    let digits = escape
+        .get(2..4)
+        .filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
     u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
 }
 
 fn variable_length(text: &[u8]) -> usize {
     if text.starts_with(b"${") {
-        text.iter().position(|byte| *byte == b'}').map_or(text.len(), |brace| brace + 1)
+        text.iter()
+            .position(|byte| *byte == b'}')
+            .map_or(text.len(), |brace| brace + 1)
     } else {
         1 + run_length(&text[1..], |byte| byte.is_ascii_alphanumeric() || byte == b'_')
     }
@@ -106,7 +110,9 @@ mod tests {
     };
 
     fn split(line: &str) -> Vec<(TokenKind, &str)> {
-        tokens(line.as_bytes()).map(|token| (token.kind, &line[token.span])).collect()
+        tokens(line.as_bytes())
+            .map(|token| (token.kind, &line[token.span]))
+            .collect()
     }
 
     #[test]
@@ -122,13 +128,25 @@ mod tests {
 
     #[test]
     fn variables_need_double_quotes() {
-        let expected = [(Text, "$A"), (Quote, "\""), (Variable, "$B_1"), (Text, "-"), (Variable, "${C-d e}")];
+        let expected = [
+            (Text, "$A"),
+            (Quote, "\""),
+            (Variable, "$B_1"),
+            (Text, "-"),
+            (Variable, "${C-d e}"),
+        ];
         assert_eq!(split("$A\"$B_1-${C-d e}"), expected);
     }
 
     #[test]
     fn a_backslash_without_an_escape_is_a_token_of_its_own() {
-        let expected = [(Escape(b'm'), r"\x6d"), (Backslash, r"\"), (Text, "é"), (Backslash, r"\"), (Text, "x6")];
+        let expected = [
+            (Escape(b'm'), r"\x6d"),
+            (Backslash, r"\"),
+            (Text, "é"),
+            (Backslash, r"\"),
+            (Text, "x6"),
+        ];
         assert_eq!(split(r"\x6d\é\x6"), expected);
     }
 }

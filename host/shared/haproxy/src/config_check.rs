@@ -113,7 +113,11 @@ pub enum ConfigCheckError {
     )]
     Starved { elapsed: Duration, cpu: Duration },
     #[error("the check was killed by signal {signal}, most likely at its limit of {cpu:?} of CPU time; {cause}")]
-    Killed { signal: i32, cpu: Duration, cause: TimeoutCause },
+    Killed {
+        signal: i32,
+        cpu: Duration,
+        cause: TimeoutCause,
+    },
 }
 
 /// The likely reason why a check ran out of time.
@@ -128,8 +132,15 @@ pub enum TimeoutCause {
 
 impl TimeoutCause {
     fn guess(files: &FileSet) -> Self {
-        let config = files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
-        if config.lines().any(|line| line.trim_start().starts_with("lua-load")) { Self::Lua } else { Self::Size }
+        let config = files
+            .get(CONFIG_PATH)
+            .map(|file| String::from_utf8_lossy(&file.content))
+            .unwrap_or_default();
+        if config.lines().any(|line| line.trim_start().starts_with("lua-load")) {
+            Self::Lua
+        } else {
+            Self::Size
+        }
     }
 }
 
@@ -159,7 +170,12 @@ impl ConfigCheckLimits {
         let count = files.values().filter(|file| file.kind == FileKind::Cert).count();
         let time = TIME_PER_CERTIFICATE * u32::try_from(count).unwrap_or(u32::MAX);
         let memory_bytes = self.memory_bytes.saturating_add(MEMORY_PER_CERTIFICATE * count as u64);
-        Self { wall: self.wall + time, cpu: self.cpu + time, memory_bytes, ..self }
+        Self {
+            wall: self.wall + time,
+            cpu: self.cpu + time,
+            memory_bytes,
+            ..self
+        }
     }
 }
 
@@ -170,11 +186,15 @@ impl ConfigChecker {
     /// and to the temporary directory otherwise.
     pub fn new(binary: impl Into<PathBuf>, limits: ConfigCheckLimits) -> Result<Self, ConfigCheckError> {
         let binary = binary.into();
-        let output = Command::new(&binary)
-            .arg("-v")
-            .env_clear()
-            .output()
-            .map_err(|source| ConfigCheckError::Binary { binary: binary.clone(), source })?;
+        let output =
+            Command::new(&binary)
+                .arg("-v")
+                .env_clear()
+                .output()
+                .map_err(|source| ConfigCheckError::Binary {
+                    binary: binary.clone(),
+                    source,
+                })?;
         let banner = String::from_utf8_lossy(&output.stdout);
         let Some((version, minor)) = parse_version(&banner) else {
             let banner = banner.lines().next().unwrap_or_default().chars().take(200).collect();
@@ -182,7 +202,15 @@ impl ConfigChecker {
         };
         let scratch = tree::scratch_directory();
         let starter = Starter::InProcess;
-        Ok(Self { binary, version, minor, limits, scratch, starter, engine: None })
+        Ok(Self {
+            binary,
+            version,
+            minor,
+            limits,
+            scratch,
+            starter,
+            engine: None,
+        })
     }
 
     /// Starts checks through `starter` instead of directly from this process.
@@ -234,36 +262,61 @@ impl ConfigChecker {
             if read.is_ok() && start == *b"#!" {
                 ConfigCheckError::Script(self.binary.clone())
             } else {
-                ConfigCheckError::Spawn { binary: self.binary.clone(), source }
+                ConfigCheckError::Spawn {
+                    binary: self.binary.clone(),
+                    source,
+                }
             }
         };
         // Without the descriptor, only the file sets that need the module fail.
         let engine = self.engine.and_then(|engine| {
-            engine.descriptor().inspect_err(|error| tracing::debug!(%error, "cannot share the request engine")).ok()
+            engine
+                .descriptor()
+                .inspect_err(|error| tracing::debug!(%error, "cannot share the request engine"))
+                .ok()
         });
-        let request = JailRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), limits, engine };
+        let request = JailRequest {
+            binary: self.binary.clone(),
+            tree: tree.path().to_owned(),
+            limits,
+            engine,
+        };
         let started_check = self.starter.start(&request).map_err(failed)?;
         let watched = watch::until_exit(started_check.child, limits.wall, limits.output_bytes, cancellation)
             .map_err(ConfigCheckError::Watch)?;
         let status = match watched.outcome {
             _ if cancellation.is_cancelled() => return Err(ConfigCheckError::Cancelled),
             ConfigCheckExit::TimedOut => {
-                return Err(ConfigCheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::guess(files) });
+                return Err(ConfigCheckError::TimedOut {
+                    limit: limits.wall,
+                    cause: TimeoutCause::guess(files),
+                });
             }
             ConfigCheckExit::Starved { cpu } => {
-                return Err(ConfigCheckError::Starved { elapsed: started.elapsed(), cpu });
+                return Err(ConfigCheckError::Starved {
+                    elapsed: started.elapsed(),
+                    cpu,
+                });
             }
             ConfigCheckExit::Cancelled => return Err(ConfigCheckError::Cancelled),
             ConfigCheckExit::Exited(status) => status,
         };
         if let Some(signal) = self.starter.signal(status) {
-            return Err(ConfigCheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::guess(files) });
+            return Err(ConfigCheckError::Killed {
+                signal,
+                cpu: limits.cpu,
+                cause: TimeoutCause::guess(files),
+            });
         }
         let (report, output) = match started_check.report {
             Some(report) => (report, watched.output.as_slice()),
             None => starter::split_report(&watched.output).map_err(failed)?,
         };
-        let redaction = Redaction { tree: tree.path(), files, confined: report.landlock.is_enforced() };
+        let redaction = Redaction {
+            tree: tree.path(),
+            files,
+            confined: report.landlock.is_enforced(),
+        };
         Ok(ConfigCheckVerdict {
             passed: status.success() && !String::from_utf8_lossy(output).lines().any(output::is_invalid_address),
             haproxy_version: self.version.clone(),

@@ -48,7 +48,10 @@ pub fn is_needed_by(files: &FileSet) -> bool {
 
 impl EngineModule {
     pub const fn new(content: &'static [u8]) -> Self {
-        Self { content, memory: OnceLock::new() }
+        Self {
+            content,
+            memory: OnceLock::new(),
+        }
     }
 
     /// Writes the module to `directory`, unless it is there. A worker that has mapped an earlier file keeps that one.
@@ -66,12 +69,17 @@ impl EngineModule {
             return Ok(file.as_raw_fd());
         }
         // Mapping a library needs no execute permission. Linux before 6.3 lacks the flag that removes it.
-        let mut file = File::from(match memfd_create(FILE_NAME, MemfdFlags::ALLOW_SEALING | MemfdFlags::NOEXEC_SEAL) {
-            Err(Errno::INVAL) => memfd_create(FILE_NAME, MemfdFlags::ALLOW_SEALING),
-            created => created,
-        }?);
+        let mut file = File::from(
+            match memfd_create(FILE_NAME, MemfdFlags::ALLOW_SEALING | MemfdFlags::NOEXEC_SEAL) {
+                Err(Errno::INVAL) => memfd_create(FILE_NAME, MemfdFlags::ALLOW_SEALING),
+                created => created,
+            }?,
+        );
         file.write_all(self.content)?;
-        fcntl_add_seals(&file, SealFlags::SEAL | SealFlags::SHRINK | SealFlags::GROW | SealFlags::WRITE)?;
+        fcntl_add_seals(
+            &file,
+            SealFlags::SEAL | SealFlags::SHRINK | SealFlags::GROW | SealFlags::WRITE,
+        )?;
         Ok(self.memory.get_or_init(|| file).as_raw_fd())
     }
 }

@@ -34,14 +34,19 @@ pub struct InstalledEngine {
 
 /// Returns why the configuration checks of `checker` cannot load the module, or `None` if they can. This blocks.
 pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCheckError> {
-    let files = [(CONFIG_PATH, FileKind::Config, PROBE_CONFIG), (PROBE_SCRIPT_PATH, FileKind::General, PROBE_SCRIPT)];
+    let files = [
+        (CONFIG_PATH, FileKind::Config, PROBE_CONFIG),
+        (PROBE_SCRIPT_PATH, FileKind::General, PROBE_SCRIPT),
+    ];
     let files = files.map(|(path, kind, text)| {
         let path = FilePath::new(path).expect("the path is valid");
         (path.clone(), File::new(path, kind, text.to_owned()))
     });
     match checker.check(&FileSet::from_iter(files), &Cancellation::default()) {
         Ok(verdict) if verdict.passed => Ok(None),
-        Ok(verdict) => Ok(Some(first_error(&verdict.messages).unwrap_or_else(|| "HAProxy gave no reason".to_owned()))),
+        Ok(verdict) => Ok(Some(
+            first_error(&verdict.messages).unwrap_or_else(|| "HAProxy gave no reason".to_owned()),
+        )),
         Err(ConfigCheckError::Killed { signal, .. }) => Ok(Some(format!("HAProxy was killed by signal {signal}"))),
         Err(error) => Err(error),
     }
@@ -53,7 +58,10 @@ async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) ->
     fs::write(directory.path().join(CONFIG_PATH), PROBE_CONFIG)?;
     fs::write(directory.path().join(PROBE_SCRIPT_PATH), PROBE_SCRIPT)?;
     let mut command = tokio::process::Command::new(std::path::absolute(binary)?);
-    command.args(["-c", "-f", CONFIG_PATH]).current_dir(directory.path()).env(PATH_VARIABLE, path);
+    command
+        .args(["-c", "-f", CONFIG_PATH])
+        .current_dir(directory.path())
+        .env(PATH_VARIABLE, path);
     let output = tokio::time::timeout(timeout, command.stdin(Stdio::null()).kill_on_drop(true).output()).await??;
     let text = String::from_utf8_lossy(&output.stderr);
     if output.status.success() && text.lines().any(|line| line == PROBE_OUTPUT) {
@@ -61,11 +69,15 @@ async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) ->
     }
 
     let reason = first_error(&load_messages(&text, &FileSet::default()));
-    Err(io::Error::other(reason.unwrap_or_else(|| format!("HAProxy exited with {}", output.status))))
+    Err(io::Error::other(
+        reason.unwrap_or_else(|| format!("HAProxy exited with {}", output.status)),
+    ))
 }
 
 fn first_error(messages: &[ConfigCheckMessage]) -> Option<String> {
-    let error = messages.iter().find(|message| message.severity == ConfigCheckSeverity::Error)?;
+    let error = messages
+        .iter()
+        .find(|message| message.severity == ConfigCheckSeverity::Error)?;
     Some(error.text.trim_start_matches("Lua runtime error: ").to_owned())
 }
 
@@ -92,7 +104,9 @@ impl InstalledEngine {
         };
         let _ = fs::remove_file(directory.join(FILE_NAME));
         // An adopted HAProxy has not inherited the descriptor, so the path names this process.
-        let path = module.descriptor().map(|descriptor| format!("/proc/{}/fd/{descriptor}", std::process::id()).into());
+        let path = module
+            .descriptor()
+            .map(|descriptor| format!("/proc/{}/fd/{descriptor}", std::process::id()).into());
         load(path).await.map_err(|error| match error.to_string() {
             from_memory if from_memory == from_file => from_file,
             from_memory => format!("{from_file}; from memory: {from_memory}"),
@@ -110,7 +124,9 @@ impl InstalledEngine {
     /// Returns whether a reload should replace the module of a worker with this `build`. The files of a worker with
     /// another interface would not load, so it keeps its module until the controller replaces them.
     pub fn supersedes(&self, build: &str) -> bool {
-        let interface = build.split_once('-').and_then(|(interface, _)| interface.parse::<u32>().ok());
+        let interface = build
+            .split_once('-')
+            .and_then(|(interface, _)| interface.parse::<u32>().ok());
         build != self.build && interface == Some(INTERFACE)
     }
 }

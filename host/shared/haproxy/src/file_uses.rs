@@ -75,17 +75,19 @@ fn role_after(words: &[&str]) -> Option<FileRole> {
         ["load", .., "issuer"] => FileRole::Ca,
         ["load", .., "ocsp" | "sctl"] => FileRole::Other,
         ["server"] | ["server", _] | ["command", ..] => return None,
-        ["bind" | "server" | "server-template" | "default-server" | "load" | "ssl-f-use", .., keyword] => {
-            match *keyword {
-                "crt" | "default-crt" => FileRole::Certificate,
-                "crt-list" => FileRole::CrtList,
-                "ca-file" | "ca-verify-file" => FileRole::Ca,
-                "crl-file" => FileRole::Crl,
-                "ca-sign-file" => FileRole::PrivateKey,
-                "tls-ticket-keys" => FileRole::TicketKeys,
-                _ => return None,
-            }
-        }
+        [
+            "bind" | "server" | "server-template" | "default-server" | "load" | "ssl-f-use",
+            ..,
+            keyword,
+        ] => match *keyword {
+            "crt" | "default-crt" => FileRole::Certificate,
+            "crt-list" => FileRole::CrtList,
+            "ca-file" | "ca-verify-file" => FileRole::Ca,
+            "crl-file" => FileRole::Crl,
+            "ca-sign-file" => FileRole::PrivateKey,
+            "tls-ticket-keys" => FileRole::TicketKeys,
+            _ => return None,
+        },
         ["http-error", .., keyword] | [_, "return" | "deny" | "tarpit", .., keyword] if *keyword != "-f" => {
             match *keyword {
                 "errorfile" => FileRole::ErrorFile,
@@ -116,7 +118,15 @@ fn in_expressions(line: &str, word: &Word) -> Vec<FileUse> {
         let start = word.span.start + start + argument.find(path)?;
         // The key of `jwt_verify` may be a secret instead of a path.
         let is_file = role != FileRole::Other || path.starts_with('/');
-        is_file.then(|| FileUse::new(Word { text: path.to_owned(), span: start..start + path.len() }, role))
+        is_file.then(|| {
+            FileUse::new(
+                Word {
+                    text: path.to_owned(),
+                    span: start..start + path.len(),
+                },
+                role,
+            )
+        })
     };
     text.match_indices('(').filter_map(|(open, _)| file_at(open)).collect()
 }
@@ -124,7 +134,14 @@ fn in_expressions(line: &str, word: &Word) -> Vec<FileUse> {
 impl FileUse {
     fn new(word: Word, role: FileRole) -> Self {
         let is_optional = word.text.starts_with("opt@");
-        let path = word.text.strip_prefix("opt@").or_else(|| word.text.strip_prefix("file@"));
-        Self { path: path.map(|path| word.with_text(path)).unwrap_or(word), role, is_optional }
+        let path = word
+            .text
+            .strip_prefix("opt@")
+            .or_else(|| word.text.strip_prefix("file@"));
+        Self {
+            path: path.map(|path| word.with_text(path)).unwrap_or(word),
+            role,
+            is_optional,
+        }
     }
 }

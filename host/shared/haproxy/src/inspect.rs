@@ -80,7 +80,10 @@ pub enum InspectError {
 impl Inspector {
     /// Creates a client whose queries each time out after `timeout`.
     pub fn new(socket: &Path, timeout: Duration) -> Self {
-        Self { socket: socket.to_owned(), timeout }
+        Self {
+            socket: socket.to_owned(),
+            timeout,
+        }
     }
 
     /// Returns the pid of the worker that responds.
@@ -118,7 +121,11 @@ impl Inspector {
         ];
         for (command, option, matches) in kinds {
             let listing = self.query(worker, command).await?;
-            let names = if command == "show acl" { files::pattern_names(&listing) } else { files::tls_names(&listing) };
+            let names = if command == "show acl" {
+                files::pattern_names(&listing)
+            } else {
+                files::tls_names(&listing)
+            };
             for path in names {
                 let Some(file) = read(&path) else { continue };
                 if !matches(&file, &self.query(worker, &format!("{command} {option}{path}")).await?) {
@@ -128,8 +135,10 @@ impl Inspector {
         }
         let certificates = files::tls_names(&self.query(worker, "show ssl cert").await?);
         for batch in certificates.chunks(CERTIFICATES_PER_QUERY) {
-            let leaves: Vec<_> =
-                batch.iter().filter_map(|path| Some((path, files::fingerprints(&read(path)?).next()?))).collect();
+            let leaves: Vec<_> = batch
+                .iter()
+                .filter_map(|path| Some((path, files::fingerprints(&read(path)?).next()?)))
+                .collect();
             if self.has_certificates(worker, &leaves).await? {
                 continue;
             }
@@ -166,7 +175,10 @@ impl Inspector {
         if check_token(name).is_err() || name.starts_with('-') {
             return Ok(None);
         }
-        Ok(counters::parse(&self.query(worker, &format!("show stat {name} 2 -1")).await?, name))
+        Ok(counters::parse(
+            &self.query(worker, &format!("show stat {name} 2 -1")).await?,
+            name,
+        ))
     }
 
     async fn has_certificates(&self, worker: u32, leaves: &[(&FilePath, String)]) -> Result<bool, InspectError> {
@@ -176,7 +188,9 @@ impl Inspector {
         let commands: Vec<_> = leaves.iter().map(|(path, _)| format!("show ssl cert {path}")).collect();
         let response = self.query(worker, &commands.join(";")).await?;
         let mut shown = files::shown_fingerprints(&response);
-        Ok(leaves.iter().all(|(_, expected)| shown.any(|fingerprint| fingerprint == expected)))
+        Ok(leaves
+            .iter()
+            .all(|(_, expected)| shown.any(|fingerprint| fingerprint == expected)))
     }
 
     /// Runs a query, and retries if it reaches a different worker. An old worker briefly accepts connections after a
@@ -196,7 +210,11 @@ impl Inspector {
     }
 
     async fn exchange(&self, commands: &str) -> Result<(WorkerInfo, String), InspectError> {
-        let line = if commands.is_empty() { "show info\n".to_owned() } else { format!("show info;{commands}\n") };
+        let line = if commands.is_empty() {
+            "show info\n".to_owned()
+        } else {
+            format!("show info;{commands}\n")
+        };
         let mut response = Vec::new();
         let exchange = async {
             let mut stream = UnixStream::connect(&self.socket).await?;
@@ -207,22 +225,33 @@ impl Inspector {
             Ok(Ok(_)) => {}
             // `WouldBlock` means that the listen queue is full.
             Ok(Err(source)) if source.kind() != io::ErrorKind::WouldBlock => {
-                return Err(InspectError::Socket { socket: self.socket.clone(), source });
+                return Err(InspectError::Socket {
+                    socket: self.socket.clone(),
+                    source,
+                });
             }
-            _ => return Err(InspectError::Unresponsive { socket: self.socket.clone(), limit: self.timeout }),
+            _ => {
+                return Err(InspectError::Unresponsive {
+                    socket: self.socket.clone(),
+                    limit: self.timeout,
+                });
+            }
         }
         let response = String::from_utf8_lossy(&response);
-        let parsed = response.split_once("\n\n").filter(|_| response.ends_with("\n\n")).and_then(|(info, rest)| {
-            let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-            let count = |name| field(name).and_then(|count| count.parse().ok()).unwrap_or(0);
-            let info = WorkerInfo {
-                pid: field("Pid: ")?.parse().ok()?,
-                dropped_logs: count("DroppedLogs: "),
-                connections: count("CurrConns: "),
-                max_connections: count("Maxconn: "),
-            };
-            Some((info, rest.to_owned()))
-        });
+        let parsed = response
+            .split_once("\n\n")
+            .filter(|_| response.ends_with("\n\n"))
+            .and_then(|(info, rest)| {
+                let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+                let count = |name| field(name).and_then(|count| count.parse().ok()).unwrap_or(0);
+                let info = WorkerInfo {
+                    pid: field("Pid: ")?.parse().ok()?,
+                    dropped_logs: count("DroppedLogs: "),
+                    connections: count("CurrConns: "),
+                    max_connections: count("Maxconn: "),
+                };
+                Some((info, rest.to_owned()))
+            });
         parsed.ok_or_else(|| InspectError::Malformed(line.trim_end().chars().take(100).collect()))
     }
 }

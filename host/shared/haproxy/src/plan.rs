@@ -109,7 +109,9 @@ impl DiffInput<'_> {
     /// Returns whether a backend is the same in both plans, apart from its servers.
     fn same_settings(&self, backend: &str) -> bool {
         let settings = |plan: &Plan| {
-            plan.backends.get(backend).map(|known| (known.profile.clone(), known.mode, known.body.clone()))
+            plan.backends
+                .get(backend)
+                .map(|known| (known.profile.clone(), known.mode, known.body.clone()))
         };
         self.old.backends.contains_key(backend) && settings(self.old) == settings(self.next)
     }
@@ -118,12 +120,23 @@ impl DiffInput<'_> {
 /// Computes how to apply `next`, whose content is `files`, to a worker in the state `baseline`.
 pub fn diff(next: &Plan, files: &FileSet, baseline: &Baseline<'_>) -> Diff {
     let Some(old) = baseline.plan else {
-        return full_reload(next, "the running configuration is unknown, so a full reload is required");
+        return full_reload(
+            next,
+            "the running configuration is unknown, so a full reload is required",
+        );
     };
     if old.schema_version != next.schema_version || next.schema_version != PLAN_SCHEMA_VERSION {
-        return full_reload(next, "the running configuration was recorded by a different version of haptic");
+        return full_reload(
+            next,
+            "the running configuration was recorded by a different version of haptic",
+        );
     }
-    let input = DiffInput { next, files, old, baseline };
+    let input = DiffInput {
+        next,
+        files,
+        old,
+        baseline,
+    };
     let mut script = compare(input);
     if baseline.reload_pending && script.reasons.is_empty() {
         let message = "a reload is already pending and will include this change";
@@ -165,5 +178,7 @@ fn full_reload(next: &Plan, message: &str) -> Diff {
 fn is_safe_token(token: &str) -> bool {
     !token.is_empty()
         && !token.contains("<<")
-        && !token.chars().any(|c| c.is_whitespace() || c.is_control() || matches!(c, ';' | '\\'))
+        && !token
+            .chars()
+            .any(|c| c.is_whitespace() || c.is_control() || matches!(c, ';' | '\\'))
 }

@@ -114,7 +114,10 @@ pub struct Exit {
 /// or memory.
 pub fn is_rejection(output: &str) -> bool {
     let text = output.to_lowercase();
-    text.contains("[alert]") && !["cannot bind", "out of memory"].iter().any(|symptom| text.contains(symptom))
+    text.contains("[alert]")
+        && !["cannot bind", "out of memory"]
+            .iter()
+            .any(|symptom| text.contains(symptom))
 }
 
 // === impl Launch ===
@@ -139,20 +142,35 @@ impl Launch {
 
     /// Opens the pipes of HAProxy's standard output and error. Creates them and the run directory if they are missing.
     pub fn open_pipes(&self) -> Result<OutputPipes, StartError> {
-        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.run_dir);
-        created.map_err(|source| StartError::Prepare { path: self.run_dir.clone(), source })?;
+        let created = std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.run_dir);
+        created.map_err(|source| StartError::Prepare {
+            path: self.run_dir.clone(),
+            source,
+        })?;
         let open = |name| {
             let path = self.run_dir.join(name);
             pipes::open(&path).map_err(|source| StartError::Prepare { path, source })
         };
-        Ok(OutputPipes { stdout: open("stdout.pipe")?, stderr: open("stderr.pipe")? })
+        Ok(OutputPipes {
+            stdout: open("stdout.pipe")?,
+            stderr: open("stderr.pipe")?,
+        })
     }
 
     /// Returns the file that `master` writes its output to, if an agent that does not use pipes started it.
     pub fn log_file(&self, master: ProcessIdentity) -> Option<PathBuf> {
         // The descriptor also leads to a deleted file, but is not accessible if the binary has file capabilities.
-        let candidates = [PathBuf::from(format!("/proc/{}/fd/1", master.pid)), self.run_dir.join(LOG_FILE)];
-        candidates.into_iter().find(|path| path.exists()).filter(|path| path.is_file())
+        let candidates = [
+            PathBuf::from(format!("/proc/{}/fd/1", master.pid)),
+            self.run_dir.join(LOG_FILE),
+        ];
+        candidates
+            .into_iter()
+            .find(|path| path.exists())
+            .filter(|path| path.is_file())
     }
 
     /// Writes the agent's files for the `haproxy.cfg` on disk. They take effect at the next start or reload.
@@ -164,7 +182,10 @@ impl Launch {
         let previous = std::fs::read_to_string(self.agent_config()).unwrap_or_default();
         let hosts = hosts::assignments(&config, &previous).await;
         for (path, text) in [
-            (self.agent_config(), settings.render(&self.worker_socket(), &config) + &hosts),
+            (
+                self.agent_config(),
+                settings.render(&self.worker_socket(), &config) + &hosts,
+            ),
             (self.script_config(), settings::load_script(&script, &config)),
             (script, include_str!("process/agent.lua").to_owned()),
         ] {
@@ -231,7 +252,10 @@ impl Launch {
 impl ProcessIdentity {
     /// Identifies a process. Returns `None` if it does not exist or is a zombie.
     pub fn read(pid: u32) -> Option<Self> {
-        Some(Self { pid, start_ticks: start_ticks(pid)? })
+        Some(Self {
+            pid,
+            start_ticks: start_ticks(pid)?,
+        })
     }
 
     pub fn is_alive(&self) -> bool {

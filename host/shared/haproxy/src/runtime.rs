@@ -135,7 +135,12 @@ pub enum RuntimeError {
         source: io::Error,
     },
     #[error("runtime command `{command}` needs {size} {unit}, and HAProxy accepts at most {limit}")]
-    TooLong { command: String, size: usize, limit: usize, unit: &'static str },
+    TooLong {
+        command: String,
+        size: usize,
+        limit: usize,
+        unit: &'static str,
+    },
     #[error("invalid port {0}: must be between 1 and 65535")]
     Port(u16),
 }
@@ -144,7 +149,12 @@ pub enum RuntimeError {
 
 impl RuntimeClient {
     pub fn new(socket: &Path, version: MinorVersion, timeout: Duration) -> Self {
-        Self { socket: socket.to_owned(), version, timeout, running: None }
+        Self {
+            socket: socket.to_owned(),
+            version,
+            timeout,
+            running: None,
+        }
     }
 
     /// Binds this client to a worker. A batch that reaches a different worker is resent until the timeout. That worker
@@ -173,11 +183,21 @@ impl RuntimeClient {
 
     /// Lists the files that the worker has loaded.
     pub async fn loaded_files(&self) -> Result<LoadedFiles, RuntimeError> {
-        let commands =
-            ["show map", "show acl", "show ssl cert", "show ssl ca-file", "show ssl crl-file", "show ssl crt-list"];
+        let commands = [
+            "show map",
+            "show acl",
+            "show ssl cert",
+            "show ssl ca-file",
+            "show ssl crl-file",
+            "show ssl crt-list",
+        ];
         let responses = self.send(&commands.map(str::to_owned), None).await?;
         let [maps, acls, certificates, ca_files, crl_files, crt_lists] = responses.as_slice() else {
-            return Err(RuntimeError::Unframed { expected: 6, got: responses.len(), first: commands[0].to_owned() });
+            return Err(RuntimeError::Unframed {
+                expected: 6,
+                got: responses.len(),
+                first: commands[0].to_owned(),
+            });
         };
         let maps = response::names_in_parentheses(&maps.text);
         let mut patterns = response::names_in_parentheses(&acls.text);
@@ -194,16 +214,26 @@ impl RuntimeClient {
 
     /// Sets a process variable to true.
     pub async fn set_flag(&self, variable: &'static str) -> Result<(), RuntimeError> {
-        let commands = ["experimental-mode on".to_owned(), format!("set var {variable} bool(true)")];
+        let commands = [
+            "experimental-mode on".to_owned(),
+            format!("set var {variable} bool(true)"),
+        ];
         let responses = self.send(&commands, None).await?;
-        let rejected = responses.iter().zip(&commands).find(|(response, _)| !response.is_empty());
+        let rejected = responses
+            .iter()
+            .zip(&commands)
+            .find(|(response, _)| !response.is_empty());
         rejected.map_or(Ok(()), |(response, command)| Err(response.to_error(command)))
     }
 
     /// Runs an arbitrary read-only command, e.g. `show servers state`.
     pub async fn send_one(&self, command: &str) -> Result<RuntimeResponse, RuntimeError> {
         let mut responses = self.send(&[command.to_owned()], None).await?;
-        responses.pop().ok_or(RuntimeError::Unframed { expected: 1, got: 0, first: command.to_owned() })
+        responses.pop().ok_or(RuntimeError::Unframed {
+            expected: 1,
+            got: 0,
+            first: command.to_owned(),
+        })
     }
 
     /// Sends commands as one line, with an optional payload for the last one, and returns one response per command.
@@ -212,7 +242,9 @@ impl RuntimeClient {
         commands: &[String],
         payload: Option<&str>,
     ) -> Result<Vec<RuntimeResponse>, RuntimeError> {
-        let Some(running) = self.running else { return self.send_to_any_worker(commands, payload).await };
+        let Some(running) = self.running else {
+            return self.send_to_any_worker(commands, payload).await;
+        };
         let expected = running.worker.pid;
         let mut batch = Vec::with_capacity(commands.len() + 1);
         batch.push("show info".to_owned());
@@ -225,7 +257,11 @@ impl RuntimeClient {
                 return Ok(responses);
             }
             if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(RuntimeError::OtherWorker { socket: self.socket.clone(), expected, got });
+                return Err(RuntimeError::OtherWorker {
+                    socket: self.socket.clone(),
+                    expected,
+                    got,
+                });
             }
             sleep(RETRY_DELAY).await;
         }
@@ -263,8 +299,14 @@ impl RuntimeClient {
         };
         timeout(self.timeout, exchange)
             .await
-            .map_err(|_| RuntimeError::Timeout { socket: self.socket.clone(), limit: self.timeout })?
-            .map_err(|source| RuntimeError::Socket { socket: self.socket.clone(), source })?;
+            .map_err(|_| RuntimeError::Timeout {
+                socket: self.socket.clone(),
+                limit: self.timeout,
+            })?
+            .map_err(|source| RuntimeError::Socket {
+                socket: self.socket.clone(),
+                source,
+            })?;
         let expected = commands.len();
         let mut responses = response::frames(&String::from_utf8_lossy(&text));
         // The first frame belongs to `set severity-output`.
@@ -278,7 +320,10 @@ impl RuntimeClient {
 }
 
 fn pid(info: &RuntimeResponse) -> Result<u32, RuntimeError> {
-    let pid = info.text.lines().find_map(|line| line.strip_prefix("Pid: ")?.trim().parse().ok());
+    let pid = info
+        .text
+        .lines()
+        .find_map(|line| line.strip_prefix("Pid: ")?.trim().parse().ok());
     pid.ok_or_else(|| info.to_error("show info"))
 }
 
@@ -318,7 +363,10 @@ mod tests {
                 "show info" => format!("Name: HAProxy\nPid: {pid}\n\n"),
                 _ => "\n".to_owned(),
             });
-            stream.write_all(responses.collect::<String>().as_bytes()).await.unwrap();
+            stream
+                .write_all(responses.collect::<String>().as_bytes())
+                .await
+                .unwrap();
             sent.push((*pid, line));
         }
         sent
@@ -352,6 +400,16 @@ mod tests {
             response = client.send_one("show map") => response,
             sent = workers => panic!("sent {} requests", sent.len()),
         };
-        assert!(matches!(response, Err(RuntimeError::OtherWorker { expected: 2, got: 1, .. })), "{response:?}");
+        assert!(
+            matches!(
+                response,
+                Err(RuntimeError::OtherWorker {
+                    expected: 2,
+                    got: 1,
+                    ..
+                })
+            ),
+            "{response:?}"
+        );
     }
 }

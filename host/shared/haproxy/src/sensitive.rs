@@ -10,12 +10,15 @@ pub fn withhold(message: &str, is_sensitive: impl Fn(&str) -> bool) -> Option<St
     // HAProxy may print the path after a directory or before a full stop.
     let paths =
         words.filter_map(|word| Some(&word[word.find("maps/").into_iter().chain(word.find("general/")).min()?..]));
-    let path = paths.flat_map(|path| [path, path.trim_end_matches('.')]).find(|path| is_sensitive(path))?;
+    let path = paths
+        .flat_map(|path| [path, path.trim_end_matches('.')])
+        .find(|path| is_sensitive(path))?;
     if message.starts_with("the message about ") && message.ends_with(WITHHELD) {
         return None;
     }
-    let line =
-        message.rsplit_once(" at line ").and_then(|(_, rest)| rest.split_once(" of file ")?.0.parse::<u32>().ok());
+    let line = message
+        .rsplit_once(" at line ")
+        .and_then(|(_, rest)| rest.split_once(" of file ")?.0.parse::<u32>().ok());
     let line = line.map(|line| format!("line {line} of ")).unwrap_or_default();
     Some(format!("the message about {line}{path} {WITHHELD}"))
 }
@@ -24,7 +27,10 @@ pub fn withhold(message: &str, is_sensitive: impl Fn(&str) -> bool) -> Option<St
 pub fn withhold_lines(output: &str, is_sensitive: impl Fn(&str) -> bool) -> String {
     let mut kept = String::with_capacity(output.len());
     for line in output.split_inclusive('\n') {
-        let prefix = line.find(") : ").filter(|end| line.starts_with('[') && *end < 24).map_or(0, |end| end + 4);
+        let prefix = line
+            .find(") : ")
+            .filter(|end| line.starts_with('[') && *end < 24)
+            .map_or(0, |end| end + 4);
         let text = line[prefix..].trim_end_matches('\n');
         kept.push_str(&line[..prefix]);
         kept.push_str(withhold(text, &is_sensitive).as_deref().unwrap_or(text));

@@ -63,27 +63,51 @@ impl HaproxyBinary {
             .arg("-v")
             .stdin(Stdio::null())
             .output()
-            .map_err(|source| VersionError::Run { path: path.to_owned(), source })?;
+            .map_err(|source| VersionError::Run {
+                path: path.to_owned(),
+                source,
+            })?;
         let banner = String::from_utf8_lossy(&output.stdout);
         let Some((version, minor)) = parse_version(&banner) else {
             let banner = banner.lines().next().unwrap_or_default().chars().take(200).collect();
-            return Err(VersionError::NotHaproxy { path: path.to_owned(), banner });
+            return Err(VersionError::NotHaproxy {
+                path: path.to_owned(),
+                banner,
+            });
         };
         if minor < OLDEST {
-            return Err(VersionError::TooOld { path: path.to_owned(), version });
+            return Err(VersionError::TooOld {
+                path: path.to_owned(),
+                version,
+            });
         }
         // HAProxy starts in other directories. A name alone is searched in PATH.
-        let absolute = (path.components().count() > 1).then(|| std::path::absolute(path).ok()).flatten();
-        Ok(Self { path: absolute.unwrap_or_else(|| path.to_owned()), version, minor })
+        let absolute = (path.components().count() > 1)
+            .then(|| std::path::absolute(path).ok())
+            .flatten();
+        Ok(Self {
+            path: absolute.unwrap_or_else(|| path.to_owned()),
+            version,
+            minor,
+        })
     }
 
     /// Returns the names of the optional features that the binary was built with, such as `QUIC`.
     pub fn features(&self) -> Result<Vec<String>, VersionError> {
         let output = Command::new(&self.path).arg("-vv").stdin(Stdio::null()).output();
-        let output = output.map_err(|source| VersionError::Run { path: self.path.clone(), source })?;
+        let output = output.map_err(|source| VersionError::Run {
+            path: self.path.clone(),
+            source,
+        })?;
         let text = String::from_utf8_lossy(&output.stdout);
-        let words = text.lines().filter(|line| line.starts_with("Feature list")).flat_map(str::split_whitespace);
-        Ok(words.filter_map(|word| word.strip_prefix('+')).map(str::to_owned).collect())
+        let words = text
+            .lines()
+            .filter(|line| line.starts_with("Feature list"))
+            .flat_map(str::split_whitespace);
+        Ok(words
+            .filter_map(|word| word.strip_prefix('+'))
+            .map(str::to_owned)
+            .collect())
     }
 
     /// Finds a binary. An explicitly given binary is either used or rejected, and never replaced by another.
@@ -94,8 +118,10 @@ impl HaproxyBinary {
 
         let in_path: Vec<_> = search.search_path.into_iter().flat_map(std::env::split_paths).collect();
         // Distributions install HAProxy in /usr/sbin, which is not in an ordinary user's PATH on Debian.
-        let siblings =
-            in_path.iter().filter(|directory| directory.ends_with("bin")).map(|bin| bin.with_file_name("sbin"));
+        let siblings = in_path
+            .iter()
+            .filter(|directory| directory.ends_with("bin"))
+            .map(|bin| bin.with_file_name("sbin"));
         let mut usable = Vec::new();
         let mut too_old = None;
         for (position, directory) in in_path.iter().cloned().chain(siblings).enumerate() {
@@ -116,7 +142,9 @@ impl HaproxyBinary {
     /// Lists the usable `haproxy-…` binaries in a directory, oldest first. Binaries that fail to run or are too old are
     /// skipped.
     pub fn all_in(directory: &Path) -> Vec<Self> {
-        let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
+        let Ok(entries) = std::fs::read_dir(directory) else {
+            return Vec::new();
+        };
         let mut found: Vec<Self> = entries
             .filter_map(Result::ok)
             .filter(|entry| entry.file_name().to_string_lossy().starts_with("haproxy-"))
@@ -129,9 +157,10 @@ impl HaproxyBinary {
 
 /// Parses a line such as `HAProxy version 3.2.26-1 2026/10/14 - https://haproxy.org/`.
 pub(crate) fn parse_version(banner: &str) -> Option<(String, MinorVersion)> {
-    let rest = banner
-        .lines()
-        .find_map(|line| line.strip_prefix("HAProxy version ").or_else(|| line.strip_prefix("HA-Proxy version ")))?;
+    let rest = banner.lines().find_map(|line| {
+        line.strip_prefix("HAProxy version ")
+            .or_else(|| line.strip_prefix("HA-Proxy version "))
+    })?;
     let version = rest.split_whitespace().next()?;
     let mut numbers = version.split(['.', '-', '+']);
     let major = numbers.next()?.parse().ok()?;
@@ -140,7 +169,9 @@ pub(crate) fn parse_version(banner: &str) -> Option<(String, MinorVersion)> {
 }
 
 fn in_directory(directory: Option<&Path>) -> String {
-    directory.map(|directory| format!(" or {}", directory.display())).unwrap_or_default()
+    directory
+        .map(|directory| format!(" or {}", directory.display()))
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -152,7 +183,10 @@ mod tests {
         let parsed = |text| parse_version(text).map(|(version, minor)| (version, minor.major, minor.minor));
         let release = parsed("HAProxy version 3.0.11-1+deb13u4 2026/10/15 - https://haproxy.org/\nStatus: …");
         assert_eq!(release, Some(("3.0.11-1+deb13u4".to_owned(), 3, 0)));
-        assert_eq!(parsed("HAProxy version 3.5-dev1-abc 2026/10/15"), Some(("3.5-dev1-abc".to_owned(), 3, 5)));
+        assert_eq!(
+            parsed("HAProxy version 3.5-dev1-abc 2026/10/15"),
+            Some(("3.5-dev1-abc".to_owned(), 3, 5))
+        );
         assert_eq!(parsed("nginx version: nginx/1.2"), None);
     }
 

@@ -22,7 +22,10 @@ struct Case {
 
 /// Returns a starter that uses the `haptic` binary of the same build as its helper process.
 fn starter() -> Starter {
-    Starter::Process { program: binary(), arguments: vec!["check-jail".to_owned()] }
+    Starter::Process {
+        program: binary(),
+        arguments: vec!["check-jail".to_owned()],
+    }
 }
 
 fn version_cases(version: &'static str) -> [Case; 2] {
@@ -53,16 +56,24 @@ fn config(global: &str, frontend: &str) -> String {
 }
 
 fn lua(script: &str) -> FileSet {
-    let text = config("  tune.lua.bool-sample-conversion normal\n  lua-load general/probe.lua\n", "");
+    let text = config(
+        "  tune.lua.bool-sample-conversion normal\n  lua-load general/probe.lua\n",
+        "",
+    );
     // HAProxy 3.2 warns if this setting is missing, but 3.0 does not support it.
     let text =
         format!(".if !version_atleast(3.1)\n.endif\n{text}").replace("  tune.lua.bool-sample-conversion normal\n", "");
-    set(&[("haproxy.cfg", FileKind::Config, &text), ("general/probe.lua", FileKind::General, script)])
+    set(&[
+        ("haproxy.cfg", FileKind::Config, &text),
+        ("general/probe.lua", FileKind::General, script),
+    ])
 }
 
 impl Case {
     fn checker(&self, limits: ConfigCheckLimits) -> ConfigChecker {
-        ConfigChecker::new(tools::haproxy(self.version), limits).unwrap().with_starter(self.starter.clone())
+        ConfigChecker::new(tools::haproxy(self.version), limits)
+            .unwrap()
+            .with_starter(self.starter.clone())
     }
 }
 
@@ -77,11 +88,18 @@ impl fmt::Display for Case {
 }
 
 fn check(case: &Case, files: &FileSet) -> ConfigCheckVerdict {
-    case.checker(ConfigCheckLimits::STANDARD).check(files, &Cancellation::new()).unwrap()
+    case.checker(ConfigCheckLimits::STANDARD)
+        .check(files, &Cancellation::new())
+        .unwrap()
 }
 
 fn texts(verdict: &ConfigCheckVerdict) -> String {
-    verdict.messages.iter().map(|message| message.text.as_str()).collect::<Vec<_>>().join("\n")
+    verdict
+        .messages
+        .iter()
+        .map(|message| message.text.as_str())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Runs a Lua script at load time and returns the output that it reports through an error.
@@ -105,7 +123,10 @@ fn passes_a_valid_set_and_enforces_the_baseline_isolation() {
         "  maxconn 100000\n  user 1234\n".replace("  user 1234\n", "").as_str(),
         "  bind :::8081 v6only\n  http-request set-header x %[path,map(maps/a.map)]\n",
     );
-    let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/a.map", FileKind::Map, "/a b\n")]);
+    let files = set(&[
+        ("haproxy.cfg", FileKind::Config, &text),
+        ("maps/a.map", FileKind::Map, "/a b\n"),
+    ]);
     for case in &cases() {
         let verdict = check(case, &files);
         assert!(verdict.passed, "{case}: {:?}", verdict.messages);
@@ -127,7 +148,9 @@ fn reports_file_and_line_of_errors() {
     for case in &cases() {
         let verdict = check(case, &files);
         assert!(!verdict.passed);
-        let [message] = verdict.messages.as_slice() else { panic!("{case}: {:?}", verdict.messages) };
+        let [message] = verdict.messages.as_slice() else {
+            panic!("{case}: {:?}", verdict.messages)
+        };
         assert_eq!(message.severity, ConfigCheckSeverity::Error);
         assert_eq!(message.file.as_deref(), Some("haproxy.cfg"));
         assert_eq!(message.line, 10);
@@ -142,11 +165,21 @@ fn loads_only_the_ca_files_that_the_configuration_names() {
     let global =
         "  default-path origin /usr/lib\n  setenv SSL_CERT_DIR /nonexistent\n  httpclient.ssl.verify required\n";
     for version in VERSIONS {
-        let case = Case { version, starter: Starter::InProcess };
+        let case = Case {
+            version,
+            starter: Starter::InProcess,
+        };
         for line in ["", "  httpclient.ssl.ca-file missing.pem\n"] {
-            let verdict =
-                check(&case, &set(&[("haproxy.cfg", FileKind::Config, &config(&format!("{global}{line}"), ""))]));
-            assert_eq!(verdict.messages.is_empty(), line.is_empty(), "{case}: {line}: {}", texts(&verdict));
+            let verdict = check(
+                &case,
+                &set(&[("haproxy.cfg", FileKind::Config, &config(&format!("{global}{line}"), ""))]),
+            );
+            assert_eq!(
+                verdict.messages.is_empty(),
+                line.is_empty(),
+                "{case}: {line}: {}",
+                texts(&verdict)
+            );
         }
     }
 }
@@ -162,7 +195,10 @@ fn lua_cannot_read_or_write_outside_of_the_set() {
     );
     for case in &cases() {
         let output = probe(case, &script);
-        assert!(!output.contains("READ") && !output.contains("WROTE"), "{case}: {output}");
+        assert!(
+            !output.contains("READ") && !output.contains("WROTE"),
+            "{case}: {output}"
+        );
         assert!(output.contains("own file read"), "{case}: {output}");
     }
 }
@@ -174,7 +210,10 @@ fn lua_cannot_start_programs_or_see_the_environment() {
     for case in &cases() {
         let output = probe(case, script);
         assert!(!output.contains("execute true"), "{case}: {output}");
-        assert!(output.contains("popen refused") && output.contains("home nil path nil"), "{case}: {output}");
+        assert!(
+            output.contains("popen refused") && output.contains("home nil path nil"),
+            "{case}: {output}"
+        );
     }
 }
 
@@ -205,7 +244,11 @@ fn check_cannot_connect_to_a_local_listener() {
     );
     for case in &cases() {
         probe(case, &script);
-        assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock, "{case} connected");
+        assert_eq!(
+            listener.accept().unwrap_err().kind(),
+            std::io::ErrorKind::WouldBlock,
+            "{case} connected"
+        );
     }
 }
 
@@ -217,11 +260,19 @@ fn a_name_need_not_resolve_but_an_address_must_be_valid() {
     for case in &cases() {
         let verdict = check(case, &files);
         assert!(verdict.passed, "{case}: {:?}", verdict.messages);
-        assert!(verdict.elapsed < Duration::from_secs(3), "{case}: {:?}", verdict.elapsed);
+        assert!(
+            verdict.elapsed < Duration::from_secs(3),
+            "{case}: {:?}",
+            verdict.elapsed
+        );
         let mistyped = text.replace("name.invalid", "10.0.0.256");
         let verdict = check(case, &set(&[("haproxy.cfg", FileKind::Config, &mistyped)]));
         assert!(!verdict.passed);
-        let error = verdict.messages.iter().find(|message| message.severity == ConfigCheckSeverity::Error).unwrap();
+        let error = verdict
+            .messages
+            .iter()
+            .find(|message| message.severity == ConfigCheckSeverity::Error)
+            .unwrap();
         assert_eq!((error.file.as_deref(), error.line), (Some("haproxy.cfg"), 12));
     }
 }
@@ -233,12 +284,19 @@ fn output_quotes_neither_outside_files_nor_private_keys() {
     let pem = format!("{key}\n-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
     for (path, secret) in [("/etc/passwd", "root:"), ("ssl/site.pem", key)] {
         let text = config("", &format!("  http-request deny if {{ src -f {path} }}\n"));
-        let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("ssl/site.pem", FileKind::Cert, &pem)]);
+        let files = set(&[
+            ("haproxy.cfg", FileKind::Config, &text),
+            ("ssl/site.pem", FileKind::Cert, &pem),
+        ]);
         for case in &cases() {
             let verdict = check(case, &files);
             assert!(!verdict.passed);
             assert!(!texts(&verdict).contains(secret), "{case}: {}", texts(&verdict));
-            assert!(!texts(&verdict).contains("haptic-check-"), "{case}: {}", texts(&verdict));
+            assert!(
+                !texts(&verdict).contains("haptic-check-"),
+                "{case}: {}",
+                texts(&verdict)
+            );
         }
     }
 }
@@ -252,7 +310,10 @@ fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
     // HAProxy quotes a rejected entry in full, including any file name in it.
     let map = "10.0.0.1 a\n'ssl/one.pem' b\n";
     let rule = "  http-request set-header x %[src,map_ip(maps/a.map)]\n";
-    for (line, expected) in [(bind, &[("ssl/one.pem", 0), ("ssl/two.pem", 0)][..]), (rule, &[("maps/a.map", 2)])] {
+    for (line, expected) in [
+        (bind, &[("ssl/one.pem", 0), ("ssl/two.pem", 0)][..]),
+        (rule, &[("maps/a.map", 2)]),
+    ] {
         let files = set(&[
             ("haproxy.cfg", FileKind::Config, &config("", line)),
             ("ssl/all.crtlist", FileKind::CrtList, list),
@@ -263,7 +324,11 @@ fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
         for case in &cases() {
             let verdict = check(case, &files);
             let rejected = verdict.messages.iter().find(|message| message.line > 0).unwrap();
-            let named: Vec<_> = rejected.named.iter().map(|named| (named.path.as_str(), named.line)).collect();
+            let named: Vec<_> = rejected
+                .named
+                .iter()
+                .map(|named| (named.path.as_str(), named.line))
+                .collect();
             assert_eq!(named, expected, "{case}: {}", texts(&verdict));
         }
     }
@@ -272,11 +337,25 @@ fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
 #[test]
 #[ignore = "make test"]
 fn endless_script_hits_the_timeout() {
-    let limits = ConfigCheckLimits { wall: Duration::from_millis(700), ..ConfigCheckLimits::STANDARD };
+    let limits = ConfigCheckLimits {
+        wall: Duration::from_millis(700),
+        ..ConfigCheckLimits::STANDARD
+    };
     for case in &cases() {
         let checker = case.checker(limits);
-        let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, ConfigCheckError::TimedOut { cause: TimeoutCause::Lua, .. }), "{case}: {error}");
+        let error = checker
+            .check(&lua("while true do end"), &Cancellation::new())
+            .unwrap_err();
+        assert!(
+            matches!(
+                error,
+                ConfigCheckError::TimedOut {
+                    cause: TimeoutCause::Lua,
+                    ..
+                }
+            ),
+            "{case}: {error}"
+        );
     }
 }
 
@@ -288,7 +367,10 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
     core.set(rustix::thread::sched_getcpu());
     // Child threads and processes inherit this CPU affinity.
     rustix::thread::sched_setaffinity(None, &core).unwrap();
-    let limits = ConfigCheckLimits { wall: Duration::from_millis(1_500), ..ConfigCheckLimits::STANDARD };
+    let limits = ConfigCheckLimits {
+        wall: Duration::from_millis(1_500),
+        ..ConfigCheckLimits::STANDARD
+    };
     let files = lua("while os.clock() < 0.4 do end");
     let done = Cancellation::new();
     let outcomes = thread::scope(|scope| {
@@ -315,13 +397,25 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
 fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
     let map: String = (0..300_000).map(|number| format!("^host{number}$ app\n")).collect();
     let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
-    let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/large.map", FileKind::Map, &map)]);
-    let limits = ConfigCheckLimits { wall: Duration::from_millis(50), ..ConfigCheckLimits::STANDARD };
-    let error = version_cases(NEWEST)[0].checker(limits).check(&files, &Cancellation::new()).unwrap_err();
+    let files = set(&[
+        ("haproxy.cfg", FileKind::Config, &text),
+        ("maps/large.map", FileKind::Map, &map),
+    ]);
+    let limits = ConfigCheckLimits {
+        wall: Duration::from_millis(50),
+        ..ConfigCheckLimits::STANDARD
+    };
+    let error = version_cases(NEWEST)[0]
+        .checker(limits)
+        .check(&files, &Cancellation::new())
+        .unwrap_err();
     assert!(
         matches!(
             error,
-            ConfigCheckError::TimedOut { cause: TimeoutCause::Size, .. } | ConfigCheckError::Starved { .. }
+            ConfigCheckError::TimedOut {
+                cause: TimeoutCause::Size,
+                ..
+            } | ConfigCheckError::Starved { .. }
         ),
         "{error}"
     );
@@ -331,11 +425,16 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
 #[test]
 #[ignore = "make test"]
 fn cpu_time_is_bounded() {
-    let limits =
-        ConfigCheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..ConfigCheckLimits::STANDARD };
+    let limits = ConfigCheckLimits {
+        wall: Duration::from_secs(30),
+        cpu: Duration::from_secs(1),
+        ..ConfigCheckLimits::STANDARD
+    };
     for case in &version_cases(NEWEST) {
         let checker = case.checker(limits);
-        let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
+        let error = checker
+            .check(&lua("while true do end"), &Cancellation::new())
+            .unwrap_err();
         assert!(matches!(error, ConfigCheckError::Killed { signal: 9, .. }), "{error}");
     }
 }
@@ -343,20 +442,32 @@ fn cpu_time_is_bounded() {
 #[test]
 #[ignore = "make test-proxy"]
 fn memory_is_bounded() {
-    let limits = ConfigCheckLimits { memory_bytes: 512 << 20, ..ConfigCheckLimits::STANDARD };
+    let limits = ConfigCheckLimits {
+        memory_bytes: 512 << 20,
+        ..ConfigCheckLimits::STANDARD
+    };
     for case in &cases() {
         let checker = case.checker(limits);
         let script = "local t = {}\nfor i = 1, 100 do t[i] = string.rep(tostring(i), 32 * 1024 * 1024) end";
         let outcome = checker.check(&lua(script), &Cancellation::new());
-        assert!(!outcome.as_ref().is_ok_and(|verdict| verdict.passed), "{case}: {outcome:?}");
-        assert!(!matches!(outcome, Err(ConfigCheckError::TimedOut { .. })), "{case}: {outcome:?}");
+        assert!(
+            !outcome.as_ref().is_ok_and(|verdict| verdict.passed),
+            "{case}: {outcome:?}"
+        );
+        assert!(
+            !matches!(outcome, Err(ConfigCheckError::TimedOut { .. })),
+            "{case}: {outcome:?}"
+        );
     }
 }
 
 #[test]
 #[ignore = "make test"]
 fn output_is_bounded() {
-    let limits = ConfigCheckLimits { output_bytes: 4096, ..ConfigCheckLimits::STANDARD };
+    let limits = ConfigCheckLimits {
+        output_bytes: 4096,
+        ..ConfigCheckLimits::STANDARD
+    };
     for case in &version_cases(NEWEST) {
         let checker = case.checker(limits);
         let script = "for i = 1, 20000 do io.stderr:write(string.rep('x', 100), '\\n') end";
@@ -372,7 +483,11 @@ fn cancelled_check_is_killed_and_never_passes() {
     for case in &version_cases(NEWEST) {
         // No limit ends the script within the runner's timeout, so only the cancellation can.
         let hours = Duration::from_hours(2);
-        let checker = case.checker(ConfigCheckLimits { wall: hours, cpu: hours, ..ConfigCheckLimits::STANDARD });
+        let checker = case.checker(ConfigCheckLimits {
+            wall: hours,
+            cpu: hours,
+            ..ConfigCheckLimits::STANDARD
+        });
         let cancellation = Cancellation::new();
         let canceller = cancellation.clone();
         let error = thread::scope(|scope| {
@@ -395,7 +510,11 @@ fn set_without_listener_or_configuration_does_not_pass() {
     for case in &cases() {
         let verdict = check(case, &files);
         assert!(!verdict.passed);
-        assert!(texts(&verdict).contains("no listener"), "{case}: {:?}", verdict.messages);
+        assert!(
+            texts(&verdict).contains("no listener"),
+            "{case}: {:?}",
+            verdict.messages
+        );
     }
     let error = version_cases(NEWEST)[0]
         .checker(ConfigCheckLimits::STANDARD)
@@ -409,12 +528,23 @@ fn set_without_listener_or_configuration_does_not_pass() {
 fn missing_or_broken_helper_is_an_error() {
     let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
     let checker = ConfigChecker::new(tools::haproxy(NEWEST), ConfigCheckLimits::STANDARD).unwrap();
-    for (program, expected) in
-        [("/nowhere/haptic", "No such file"), ("/bin/true", "unexpected output from the check helper process: ``")]
-    {
-        let starter = Starter::Process { program: program.into(), arguments: Vec::new() };
-        let error = checker.clone().with_starter(starter).check(&good, &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, ConfigCheckError::Spawn { .. }) && error.to_string().contains(expected), "{error}");
+    for (program, expected) in [
+        ("/nowhere/haptic", "No such file"),
+        ("/bin/true", "unexpected output from the check helper process: ``"),
+    ] {
+        let starter = Starter::Process {
+            program: program.into(),
+            arguments: Vec::new(),
+        };
+        let error = checker
+            .clone()
+            .with_starter(starter)
+            .check(&good, &Cancellation::new())
+            .unwrap_err();
+        assert!(
+            matches!(error, ConfigCheckError::Spawn { .. }) && error.to_string().contains(expected),
+            "{error}"
+        );
     }
 }
 
@@ -423,17 +553,37 @@ fn missing_or_broken_helper_is_an_error() {
 fn resolvers_sections_pass_without_a_warning_or_access_to_resolv_conf() {
     let resolvers = |lines: &str| {
         let text = config("", "").replace("127.0.0.1:80", "name.invalid:80 resolvers pod init-addr none");
-        set(&[("haproxy.cfg", FileKind::Config, &format!("{text}resolvers pod\n{lines}"))])
+        set(&[(
+            "haproxy.cfg",
+            FileKind::Config,
+            &format!("{text}resolvers pod\n{lines}"),
+        )])
     };
     for case in &cases() {
-        for lines in ["  parse-resolv-conf\n", "\tparse-resolv-conf # pod\n  nameserver a 127.0.0.1:5353\n"] {
+        for lines in [
+            "  parse-resolv-conf\n",
+            "\tparse-resolv-conf # pod\n  nameserver a 127.0.0.1:5353\n",
+        ] {
             let verdict = check(case, &resolvers(lines));
-            assert!(verdict.passed && verdict.messages.is_empty(), "{case}: {:?}", verdict.messages);
+            assert!(
+                verdict.passed && verdict.messages.is_empty(),
+                "{case}: {:?}",
+                verdict.messages
+            );
         }
         let verdict = check(case, &resolvers("  parse-resolv-conf\n  bogus\n"));
-        assert_eq!((verdict.passed, verdict.messages[0].line), (false, 15), "{case}: {:?}", verdict.messages);
+        assert_eq!(
+            (verdict.passed, verdict.messages[0].line),
+            (false, 15),
+            "{case}: {:?}",
+            verdict.messages
+        );
         let verdict = check(case, &resolvers(""));
-        assert!(texts(&verdict).contains("no nameservers"), "{case}: {:?}", verdict.messages);
+        assert!(
+            texts(&verdict).contains("no nameservers"),
+            "{case}: {:?}",
+            verdict.messages
+        );
         let output = probe(case, "say(io.open('/etc/resolv.conf') and 'READ' or 'refused')");
         assert!(output.contains("SAID refused"), "{case}: {output}");
     }
@@ -446,10 +596,17 @@ fn a_bind_with_an_empty_crt_list_gets_the_fallback_certificate() {
     // The second default is not a keyword, so that case passes only if the check sets the variable.
     for default in ["strict-sni", "bogus"] {
         let text = config(&format!("  presetenv HAPTIC_FALLBACK_TLS {default}\n"), bind);
-        let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("ssl/https.crtlist", FileKind::CrtList, "")]);
+        let files = set(&[
+            ("haproxy.cfg", FileKind::Config, &text),
+            ("ssl/https.crtlist", FileKind::CrtList, ""),
+        ]);
         for case in &cases() {
             let verdict = check(case, &files);
-            assert!(verdict.passed && verdict.messages.is_empty(), "{case}: {:?}", verdict.messages);
+            assert!(
+                verdict.passed && verdict.messages.is_empty(),
+                "{case}: {:?}",
+                verdict.messages
+            );
         }
     }
 }
@@ -459,10 +616,18 @@ fn a_bind_with_an_empty_crt_list_gets_the_fallback_certificate() {
 fn skips_the_users_whose_passwords_the_agent_verifies() {
     let users = "userlist people\n.if !defined(HAPTIC_PASSWORD_SOCKET)\n  user ann bogus\n.endif\n";
     for case in &cases() {
-        let check_with =
-            |users: &str| check(case, &set(&[("haproxy.cfg", FileKind::Config, &(config("", "") + users))]));
+        let check_with = |users: &str| {
+            check(
+                case,
+                &set(&[("haproxy.cfg", FileKind::Config, &(config("", "") + users))]),
+            )
+        };
         let verdict = check_with(users);
-        assert!(verdict.passed && verdict.messages.is_empty(), "{case}: {:?}", verdict.messages);
+        assert!(
+            verdict.passed && verdict.messages.is_empty(),
+            "{case}: {:?}",
+            verdict.messages
+        );
         assert!(!check_with(&users.replace('!', "")).passed, "{case}");
     }
 }
@@ -486,14 +651,31 @@ fn without_system_call(call: i64, test: impl FnOnce() + Send) {
 fn checks_work_without_pidfd_open() {
     without_system_call(libc::SYS_pidfd_open, || {
         for case in &version_cases(NEWEST) {
-            assert!(check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", ""))])).passed, "{case}");
-            let rejected = check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", "  bogus\n"))]));
-            assert!(!rejected.passed && texts(&rejected).contains("bogus"), "{case}: {:?}", rejected.messages);
-            let checker =
-                case.checker(ConfigCheckLimits { wall: Duration::from_millis(100), ..ConfigCheckLimits::STANDARD });
-            let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
             assert!(
-                matches!(error, ConfigCheckError::TimedOut { .. } | ConfigCheckError::Starved { .. }),
+                check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", ""))])).passed,
+                "{case}"
+            );
+            let rejected = check(
+                case,
+                &set(&[("haproxy.cfg", FileKind::Config, &config("", "  bogus\n"))]),
+            );
+            assert!(
+                !rejected.passed && texts(&rejected).contains("bogus"),
+                "{case}: {:?}",
+                rejected.messages
+            );
+            let checker = case.checker(ConfigCheckLimits {
+                wall: Duration::from_millis(100),
+                ..ConfigCheckLimits::STANDARD
+            });
+            let error = checker
+                .check(&lua("while true do end"), &Cancellation::new())
+                .unwrap_err();
+            assert!(
+                matches!(
+                    error,
+                    ConfigCheckError::TimedOut { .. } | ConfigCheckError::Starved { .. }
+                ),
                 "{case}: {error}"
             );
         }
@@ -509,8 +691,15 @@ fn without_landlock_only_errors_are_reported_as_a_rejection() {
                 let verdict = check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", line))]));
                 assert!(!verdict.jail.landlock.is_enforced());
                 let text = texts(&verdict);
-                assert_eq!((verdict.passed, text.contains("rejected")), (passes, !passes), "{case}: {text}");
-                assert!(text.contains("withheld") && !text.contains("private-text"), "{case}: {text}");
+                assert_eq!(
+                    (verdict.passed, text.contains("rejected")),
+                    (passes, !passes),
+                    "{case}: {text}"
+                );
+                assert!(
+                    text.contains("withheld") && !text.contains("private-text"),
+                    "{case}: {text}"
+                );
             }
         }
     });
@@ -527,7 +716,10 @@ fn loads_the_request_engine_and_cannot_change_it() {
     for case in &cases() {
         let checker = case.checker(ConfigCheckLimits::STANDARD).with_engine(&ENGINE);
         let verdict = checker.check(&overwrite, &Cancellation::new()).unwrap();
-        assert!(verdict.passed && verdict.jail.landlock.is_enforced(), "{case}: {verdict:?}");
+        assert!(
+            verdict.passed && verdict.jail.landlock.is_enforced(),
+            "{case}: {verdict:?}"
+        );
         assert_eq!(check_failure(&checker).unwrap(), None, "{case}");
     }
 }
@@ -538,6 +730,11 @@ fn reports_why_a_corrupt_request_engine_does_not_load() {
     static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
     for case in &cases() {
         let failure = check_failure(&case.checker(ConfigCheckLimits::STANDARD).with_engine(&CORRUPT)).unwrap();
-        assert!(failure.as_ref().is_some_and(|message| message.contains("invalid ELF header")), "{case}: {failure:?}");
+        assert!(
+            failure
+                .as_ref()
+                .is_some_and(|message| message.contains("invalid ELF header")),
+            "{case}: {failure:?}"
+        );
     }
 }

@@ -43,7 +43,13 @@ struct Shape {
 }
 
 fn shapes() -> impl Strategy<Value = Shape> {
-    let servers = || btree_map(1_u8..5, (1_u8..6, prop_oneof![Just(0_u16), Just(1), Just(100)], any::<bool>()), 0..4);
+    let servers = || {
+        btree_map(
+            1_u8..5,
+            (1_u8..6, prop_oneof![Just(0_u16), Just(1), Just(100)], any::<bool>()),
+            0..4,
+        )
+    };
     let entries = || vec((0..KEYS.len(), 0..VALUES.len()), 0..6);
     (btree_map(1_u8..4, servers(), 1..4), entries(), entries()).prop_map(|(backends, unordered, ordered)| Shape {
         backends,
@@ -57,7 +63,12 @@ fn shapes() -> impl Strategy<Value = Shape> {
 fn changes() -> impl Strategy<Value = (Shape, Shape)> {
     (shapes(), shapes(), any::<bool>()).prop_map(|(old, mut next, same_backends)| {
         if same_backends {
-            next.backends = old.backends.keys().copied().zip(next.backends.values().cloned().cycle()).collect();
+            next.backends = old
+                .backends
+                .keys()
+                .copied()
+                .zip(next.backends.values().cloned().cycle())
+                .collect();
         }
         (old, next)
     })
@@ -110,7 +121,11 @@ impl Worker {
         write(root, build);
         let socket = root.join("s");
         let agent = root.join("agent.cfg");
-        fs::write(&agent, format!("global\n  stats socket {} mode 600 level admin\n", socket.display())).unwrap();
+        fs::write(
+            &agent,
+            format!("global\n  stats socket {} mode 600 level admin\n", socket.display()),
+        )
+        .unwrap();
         let child = Command::new(tools::haproxy(version))
             .args(["-db", "-f"])
             .arg(agent)
@@ -121,7 +136,11 @@ impl Worker {
             .spawn()
             .unwrap();
         let client = RuntimeClient::new(&socket, version, Duration::from_secs(5));
-        let mut worker = Self { child, directory, client };
+        let mut worker = Self {
+            child,
+            directory,
+            client,
+        };
         let started = Instant::now();
         while runtime.block_on(worker.client.worker_pid()).is_err() {
             let log = || fs::read_to_string(worker.directory.path().join("log")).unwrap();
@@ -138,10 +157,23 @@ impl Worker {
         let backends = self.client.send_one("show backend").await.unwrap().text;
         view.extend(backends.lines().filter(|line| line.starts_with('b')).map(str::to_owned));
         let state = self.client.send_one("show servers state").await.unwrap().text;
-        let header: Vec<_> = state.lines().find(|line| line.starts_with("# ")).unwrap()[2..].split(' ').collect();
+        let header: Vec<_> = state.lines().find(|line| line.starts_with("# ")).unwrap()[2..]
+            .split(' ')
+            .collect();
         let at = |name: &str| header.iter().position(|column| *column == name).unwrap();
-        let columns = ["be_name", "srv_name", "srv_addr", "srv_port", "srv_uweight", "srv_op_state"].map(at);
-        for line in state.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit()) && line.contains(' ')) {
+        let columns = [
+            "be_name",
+            "srv_name",
+            "srv_addr",
+            "srv_port",
+            "srv_uweight",
+            "srv_op_state",
+        ]
+        .map(at);
+        for line in state
+            .lines()
+            .filter(|line| line.starts_with(|c: char| c.is_ascii_digit()) && line.contains(' '))
+        {
             let words: Vec<_> = line.split(' ').collect();
             view.push(columns.map(|column| words[column]).join(" "));
         }
@@ -157,8 +189,10 @@ impl Worker {
         view.sort();
         for (map, ordered) in [("maps/path.map", false), ("maps/regex.map", true)] {
             let text = self.client.send_one(&format!("show map {map}")).await.unwrap().text;
-            let entries =
-                text.lines().filter_map(|line| line.split_once(' ')).map(|(_, entry)| format!("{map} {entry}"));
+            let entries = text
+                .lines()
+                .filter_map(|line| line.split_once(' '))
+                .map(|(_, entry)| format!("{map} {entry}"));
             let mut entries: Vec<_> = entries.collect();
             if !ordered {
                 entries.sort();
@@ -211,8 +245,16 @@ fn names(build: &Build) -> BTreeSet<&str> {
 }
 
 fn operations_equal_a_load(version: MinorVersion, cases: u32) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let config = Config { cases, max_shrink_iters: 16, failure_persistence: None, ..Config::default() };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let config = Config {
+        cases,
+        max_shrink_iters: 16,
+        failure_persistence: None,
+        ..Config::default()
+    };
     let applied = std::cell::Cell::new(0);
     let outcome = TestRunner::new(config).run(&changes(), |(old, next)| {
         let old = old.build();
@@ -224,8 +266,9 @@ fn operations_equal_a_load(version: MinorVersion, cases: u32) {
         if decided.verdict == Verdict::Reload {
             let old = names(&old);
             let next = names(&next);
-            let needs_reload =
-                old.symmetric_difference(&next).any(|name| haproxy < MinorVersion::new(3, 4) || *name == "b1");
+            let needs_reload = old
+                .symmetric_difference(&next)
+                .any(|name| haproxy < MinorVersion::new(3, 4) || *name == "b1");
             prop_assert!(needs_reload, "{:?}", decided.reasons);
             return Ok(());
         }

@@ -7,5 +7,8 @@ use reqwest::{Client, ClientBuilder, redirect::Policy};
 pub fn client_builder() -> ClientBuilder {
     // The provider is process-wide. An error means that the same one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder().redirect(Policy::none()).referer(false).user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")))
+    Client::builder()
+        .redirect(Policy::none())
+        .referer(false)
+        .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")))
 }

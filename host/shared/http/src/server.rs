@@ -41,7 +41,9 @@ impl ServerSettings {
         shutdown: impl Future<Output = ()>,
     ) {
         let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(self.header_timeout);
+        builder
+            .timer(TokioTimer::new())
+            .header_read_timeout(self.header_timeout);
         builder.keep_alive(self.reuse == ConnectionReuse::KeepAlive);
         if let Some(limit) = self.max_header_bytes {
             builder.max_buf_size(limit);
@@ -96,22 +98,41 @@ mod tests {
 
         let mut responses = String::new();
         client.read_to_string(&mut responses).await.unwrap();
-        responses.lines().filter_map(|line| Some(line.strip_prefix("HTTP/1.1 ")?[..3].to_owned())).collect()
+        responses
+            .lines()
+            .filter_map(|line| Some(line.strip_prefix("HTTP/1.1 ")?[..3].to_owned()))
+            .collect()
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_keep_alive_allows_a_second_request() {
         let requests = REQUEST.repeat(2);
         assert_eq!(statuses(SETTINGS, &requests).await, ["200", "200"]);
-        let settings = ServerSettings { reuse: ConnectionReuse::OneRequest, ..SETTINGS };
+        let settings = ServerSettings {
+            reuse: ConnectionReuse::OneRequest,
+            ..SETTINGS
+        };
         assert_eq!(statuses(settings, &requests).await, ["200"]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn headers_past_the_limit_are_rejected() {
-        let request = format!("GET / HTTP/1.1\r\nhost: test\r\ncookie: {}\r\n\r\n", "a".repeat(32 << 10));
+        let request = format!(
+            "GET / HTTP/1.1\r\nhost: test\r\ncookie: {}\r\n\r\n",
+            "a".repeat(32 << 10)
+        );
         assert_eq!(statuses(SETTINGS, &request).await, ["431"]);
-        assert_eq!(statuses(ServerSettings { max_header_bytes: None, ..SETTINGS }, &request).await, ["200"]);
+        assert_eq!(
+            statuses(
+                ServerSettings {
+                    max_header_bytes: None,
+                    ..SETTINGS
+                },
+                &request
+            )
+            .await,
+            ["200"]
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,7 +8,12 @@ const ORDER: [usize; 16] = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11
 
 /// Returns the whole hash. `magic` is `$1$`, or `$apr1$` for Apache's variant.
 pub fn crypt(password: &[u8], magic: &str, salt: &str) -> String {
-    let inner: [u8; 16] = Md5::new().chain_update(password).chain_update(salt).chain_update(password).finalize().into();
+    let inner: [u8; 16] = Md5::new()
+        .chain_update(password)
+        .chain_update(salt)
+        .chain_update(password)
+        .finalize()
+        .into();
     let mut first = Md5::new().chain_update(password).chain_update(magic).chain_update(salt);
     for (index, _) in password.iter().enumerate() {
         first.update([inner[index % 16]]);
@@ -20,7 +25,11 @@ pub fn crypt(password: &[u8], magic: &str, salt: &str) -> String {
     }
     let mut hash: [u8; 16] = first.finalize().into();
     for round in 0..1_000 {
-        let (start, end): (&[u8], &[u8]) = if round % 2 == 1 { (password, &hash) } else { (&hash, password) };
+        let (start, end): (&[u8], &[u8]) = if round % 2 == 1 {
+            (password, &hash)
+        } else {
+            (&hash, password)
+        };
         let mut next = Md5::new().chain_update(start);
         if round % 3 != 0 {
             next.update(salt);
@@ -30,5 +39,8 @@ pub fn crypt(password: &[u8], magic: &str, salt: &str) -> String {
         }
         hash = next.chain_update(end).finalize().into();
     }
-    format!("{magic}{salt}${}", Base64ShaCrypt::encode_string(&ORDER.map(|index| hash[index])))
+    format!(
+        "{magic}{salt}${}",
+        Base64ShaCrypt::encode_string(&ORDER.map(|index| hash[index]))
+    )
 }

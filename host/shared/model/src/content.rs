@@ -130,7 +130,10 @@ impl Content {
         let large = match &self.0 {
             Storage::Large(large) => large,
             Storage::Small(bytes) => {
-                let parts: Vec<&[u8]> = steps.into_iter().flat_map(|(kept, text)| [&bytes[kept], text]).collect();
+                let parts: Vec<&[u8]> = steps
+                    .into_iter()
+                    .flat_map(|(kept, text)| [&bytes[kept], text])
+                    .collect();
                 return Some(Bytes::from(parts.concat()).into());
             }
         };
@@ -148,9 +151,15 @@ impl Content {
                 }
                 // The last chunk need not end with a selected line.
                 if kept.start == start && end <= kept.end && end < large.len && writer.cut() {
-                    writer.chunks.push(if large.is_sliced { chunk.detached() } else { chunk.clone() });
+                    writer.chunks.push(if large.is_sliced {
+                        chunk.detached()
+                    } else {
+                        chunk.clone()
+                    });
                 } else {
-                    writer.pending.extend_from_slice(&chunk.bytes[kept.start - start..end.min(kept.end) - start]);
+                    writer
+                        .pending
+                        .extend_from_slice(&chunk.bytes[kept.start - start..end.min(kept.end) - start]);
                 }
                 kept.start = end;
             }
@@ -172,14 +181,21 @@ impl Content {
         let mut next = 0;
         let mut offset = 0;
         while old < before.len() || next < after.len() {
-            if before.get(old).zip(after.get(next)).is_some_and(|(a, b)| a.digest == b.digest) {
+            if before
+                .get(old)
+                .zip(after.get(next))
+                .is_some_and(|(a, b)| a.digest == b.digest)
+            {
                 offset += before[old].bytes.len();
                 old += 1;
                 next += 1;
                 continue;
             }
             let common = (next..after.len()).find_map(|index| {
-                positions.get(&after[index].digest).filter(|known| **known >= old).map(|known| (*known, index))
+                positions
+                    .get(&after[index].digest)
+                    .filter(|known| **known >= old)
+                    .map(|known| (*known, index))
             });
             let (old_end, next_end) = common.unwrap_or((before.len(), after.len()));
             let replaced = join(&before[old..old_end]);
@@ -275,11 +291,17 @@ impl fmt::Debug for Content {
 
 impl Chunk {
     fn new(bytes: Bytes) -> Self {
-        Self { digest: Digest::compute(&bytes), bytes }
+        Self {
+            digest: Digest::compute(&bytes),
+            bytes,
+        }
     }
 
     fn detached(&self) -> Self {
-        Self { bytes: Bytes::copy_from_slice(&self.bytes), digest: self.digest }
+        Self {
+            bytes: Bytes::copy_from_slice(&self.bytes),
+            digest: self.digest,
+        }
     }
 }
 
@@ -290,7 +312,8 @@ impl ChunkWriter {
     fn cut(&mut self) -> bool {
         let mut start = 0;
         while let Some(len) = chunk_len(&self.pending[start..]) {
-            self.chunks.push(Chunk::new(Bytes::copy_from_slice(&self.pending[start..start + len])));
+            self.chunks
+                .push(Chunk::new(Bytes::copy_from_slice(&self.pending[start..start + len])));
             start += len;
         }
         self.pending.drain(..start);
@@ -336,12 +359,32 @@ fn join(chunks: &[Chunk]) -> Vec<u8> {
 /// Returns the shortest splice that turns `old`, which starts at `offset`, into `new`.
 fn difference(offset: usize, old: &[u8], new: &[u8]) -> Option<Splice> {
     let equal = |(a, b): &(&[u8], &[u8])| a == b;
-    let mut start: usize = old.chunks(BLOCK).zip(new.chunks(BLOCK)).take_while(equal).map(|(a, _)| a.len()).sum();
-    start += old[start..].iter().zip(&new[start..]).take_while(|(a, b)| a == b).count();
+    let mut start: usize = old
+        .chunks(BLOCK)
+        .zip(new.chunks(BLOCK))
+        .take_while(equal)
+        .map(|(a, _)| a.len())
+        .sum();
+    start += old[start..]
+        .iter()
+        .zip(&new[start..])
+        .take_while(|(a, b)| a == b)
+        .count();
     let old = &old[start..];
     let new = &new[start..];
-    let mut end: usize = old.rchunks(BLOCK).zip(new.rchunks(BLOCK)).take_while(equal).map(|(a, _)| a.len()).sum();
-    end += old.iter().rev().skip(end).zip(new.iter().rev().skip(end)).take_while(|(a, b)| a == b).count();
+    let mut end: usize = old
+        .rchunks(BLOCK)
+        .zip(new.rchunks(BLOCK))
+        .take_while(equal)
+        .map(|(a, _)| a.len())
+        .sum();
+    end += old
+        .iter()
+        .rev()
+        .skip(end)
+        .zip(new.iter().rev().skip(end))
+        .take_while(|(a, b)| a == b)
+        .count();
     let range = offset + start..offset + start + old.len() - end;
     let text = Bytes::copy_from_slice(&new[..new.len() - end]);
     (!range.is_empty() || !text.is_empty()).then_some(Splice { range, text })
@@ -353,11 +396,19 @@ mod tests {
     use crate::count_hashed_bytes;
 
     fn lines(count: usize) -> Content {
-        Bytes::from((0..count).map(|number| format!("  server s{number} 10.0.0.1:80\n")).collect::<String>()).into()
+        Bytes::from(
+            (0..count)
+                .map(|number| format!("  server s{number} 10.0.0.1:80\n"))
+                .collect::<String>(),
+        )
+        .into()
     }
 
     fn splice(range: Range<usize>, text: &'static str) -> Splice {
-        Splice { range, text: text.into() }
+        Splice {
+            range,
+            text: text.into(),
+        }
     }
 
     #[test]
@@ -371,14 +422,26 @@ mod tests {
                 Some(*end)
             });
             let ends: Vec<usize> = ends.collect();
-            let near_end = (ends[round % ends.len()] + round % 3).saturating_sub(1).min(content.len());
+            let near_end = (ends[round % ends.len()] + round % 3)
+                .saturating_sub(1)
+                .min(content.len());
             let mut starts = [near_end, round * 7_919 % content.len()];
             starts.sort_unstable();
             let removed = [0, 1, 30, 20_000][round % 4];
-            let added = if content.is_large() { ["", "x", "a\nb\n"][round % 3].into() } else { lines(700).into() };
+            let added = if content.is_large() {
+                ["", "x", "a\nb\n"][round % 3].into()
+            } else {
+                lines(700).into()
+            };
             let splices = [
-                Splice { range: starts[0]..starts[1].min(starts[0] + removed), text: added },
-                splice(starts[1]..content.len().min(starts[1] + round % 2), ["", "\n", "y"][round % 5 % 3]),
+                Splice {
+                    range: starts[0]..starts[1].min(starts[0] + removed),
+                    text: added,
+                },
+                splice(
+                    starts[1]..content.len().min(starts[1] + round % 2),
+                    ["", "\n", "y"][round % 5 % 3],
+                ),
             ];
             let mut expected = content.to_vec();
             for Splice { range, text } in splices.iter().rev() {
@@ -387,9 +450,18 @@ mod tests {
             let edited = content.spliced(&splices).unwrap();
             let expected = Content::from(Bytes::from(expected));
             assert!(edited.chunks().eq(expected.chunks()), "round {round}");
-            assert_eq!((edited.digest(), edited.sha256()), (expected.digest(), Digest::compute(&expected)));
-            assert!(content.spliced(&content.diff(&edited)).unwrap() == edited, "round {round}");
-            assert!(edited.spliced(&edited.diff(&content)).unwrap() == content, "round {round}");
+            assert_eq!(
+                (edited.digest(), edited.sha256()),
+                (expected.digest(), Digest::compute(&expected))
+            );
+            assert!(
+                content.spliced(&content.diff(&edited)).unwrap() == edited,
+                "round {round}"
+            );
+            assert!(
+                edited.spliced(&edited.diff(&content)).unwrap() == content,
+                "round {round}"
+            );
             kinds[usize::from(edited.is_large())] += 1;
             content = edited;
         }

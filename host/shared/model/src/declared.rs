@@ -100,7 +100,11 @@ fn changed_keys<T: PartialEq + Clone>(old: &OrdMap<ObjectKey, T>, new: &OrdMap<O
 
 impl ObjectKey {
     pub fn new(resource: &Arc<str>, object: &ObjectRef) -> Self {
-        Self { resource: resource.clone(), namespace: object.namespace.clone(), name: object.name.clone() }
+        Self {
+            resource: resource.clone(),
+            namespace: object.namespace.clone(),
+            name: object.name.clone(),
+        }
     }
 }
 

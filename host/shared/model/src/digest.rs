@@ -156,7 +156,10 @@ impl Framer {
 
 impl Default for Framer {
     fn default() -> Self {
-        Self { hasher: Context::new(&SHA256), pending: Vec::new() }
+        Self {
+            hasher: Context::new(&SHA256),
+            pending: Vec::new(),
+        }
     }
 }
 
@@ -168,8 +171,14 @@ mod tests {
     #[test]
     fn algorithms_are_sha256_and_sha512_256() {
         let digest = Digest::compute(b"abc");
-        assert_eq!(digest.to_string(), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
-        assert_eq!(digest.derived().to_string(), "8a65945a925fd83536df80dd5a91aa833d0b63f3917f79ca68f8d7daa3ebe344");
+        assert_eq!(
+            digest.to_string(),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        );
+        assert_eq!(
+            digest.derived().to_string(),
+            "8a65945a925fd83536df80dd5a91aa833d0b63f3917f79ca68f8d7daa3ebe344"
+        );
     }
 
     #[test]

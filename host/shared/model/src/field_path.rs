@@ -18,7 +18,9 @@ fn split_segment(text: &str) -> Option<(&str, &str)> {
         return quoted.split_once("']");
     }
     if let Some(bracketed) = text.strip_prefix('[') {
-        return bracketed.split_once(']').filter(|(index, _)| index.parse::<usize>().is_ok());
+        return bracketed
+            .split_once(']')
+            .filter(|(index, _)| index.parse::<usize>().is_ok());
     }
     split_name(text.strip_prefix('.')?)
 }
@@ -35,13 +37,27 @@ mod tests {
 
     #[test]
     fn path_has_names_indexes_and_quoted_keys() {
-        assert_eq!(field_segments("spec.rules[10].host"), Some(vec!["spec", "rules", "10", "host"]));
-        assert_eq!(field_segments("metadata.labels['a.b/c']"), Some(vec!["metadata", "labels", "a.b/c"]));
+        assert_eq!(
+            field_segments("spec.rules[10].host"),
+            Some(vec!["spec", "rules", "10", "host"])
+        );
+        assert_eq!(
+            field_segments("metadata.labels['a.b/c']"),
+            Some(vec!["metadata", "labels", "a.b/c"])
+        );
     }
 
     #[test]
     fn prose_is_not_a_path() {
-        for text in ["", "the route", "spec.", "spec[]", "spec[x]", "spec['open", "spec.tls[0] (Secret a/b)"] {
+        for text in [
+            "",
+            "the route",
+            "spec.",
+            "spec[]",
+            "spec[x]",
+            "spec['open",
+            "spec.tls[0] (Secret a/b)",
+        ] {
             assert_eq!(field_segments(text), None, "{text}");
         }
     }

@@ -59,11 +59,19 @@ impl FilePath {
     pub const MAX_BYTES: usize = 255;
 
     pub fn new(path: &str) -> Result<Self, InvalidFilePath> {
-        let reject = |reason| Err(InvalidFilePath { path: path.chars().take(300).collect(), reason });
+        let reject = |reason| {
+            Err(InvalidFilePath {
+                path: path.chars().take(300).collect(),
+                reason,
+            })
+        };
         if path.is_empty() || path.len() > Self::MAX_BYTES {
             return reject("it must be 1 to 255 bytes long");
         }
-        if !path.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-' | b'/')) {
+        if !path
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-' | b'/'))
+        {
             return reject("it may contain only letters, digits, `.`, `_`, `-` and `/`");
         }
         if path.split('/').any(|part| part.is_empty() || part.starts_with('.')) {
@@ -111,12 +119,23 @@ impl File {
     }
 
     pub fn from_content(path: FilePath, kind: FileKind, content: Content) -> Self {
-        Self { path, kind, digest: content.digest(), content, reload_on_change: false, sensitive: false }
+        Self {
+            path,
+            kind,
+            digest: content.digest(),
+            content,
+            reload_on_change: false,
+            sensitive: false,
+        }
     }
 
     /// Returns the SHA-256 of the content, which differs from `digest` for a large file.
     pub fn sha256(&self) -> Digest {
-        if self.content.is_large() { self.content.sha256() } else { self.digest }
+        if self.content.is_large() {
+            self.content.sha256()
+        } else {
+            self.digest
+        }
     }
 }
 

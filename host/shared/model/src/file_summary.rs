@@ -24,7 +24,10 @@ impl FileSummary {
         for difference in earlier.diff(files) {
             let (path, old, new) = match difference {
                 DiffItem::Add(path, file) => (path, None, Some(file)),
-                DiffItem::Update { old: (_, old), new: (path, new) } => (path, Some(old), Some(new)),
+                DiffItem::Update {
+                    old: (_, old),
+                    new: (path, new),
+                } => (path, Some(old), Some(new)),
                 DiffItem::Remove(path, file) => (path, Some(file), None),
             };
             let member = |file: &FileRecord| {
@@ -51,7 +54,9 @@ impl FileSummary {
         if self.files.len() > SetHash::MAX_LISTED {
             framer.field(self.hash.digest().as_bytes());
         } else {
-            self.files.iter().for_each(|(path, file)| frame(&mut framer, path, file));
+            self.files
+                .iter()
+                .for_each(|(path, file)| frame(&mut framer, path, file));
         }
         PlanId(framer.finish())
     }
@@ -73,7 +78,10 @@ impl FileSummary {
 fn frame(framer: &mut Framer, path: &FilePath, file: &FileRecord) {
     framer
         .field(path.as_str())
-        .field([file.kind as u8, u8::from(file.reload_on_change) | (u8::from(file.sensitive) << 1)])
+        .field([
+            file.kind as u8,
+            u8::from(file.reload_on_change) | (u8::from(file.sensitive) << 1),
+        ])
         .field(file.size.to_be_bytes())
         .field(file.digest.as_bytes());
 }
@@ -81,7 +89,9 @@ fn frame(framer: &mut Framer, path: &FilePath, file: &FileRecord) {
 /// Returns whether a file is inside `path`, or `path` is inside a file.
 fn is_nested(files: &Records, path: &str) -> bool {
     let directory = format!("{path}/");
-    let next = files.range::<_, str>((Bound::Included(directory.as_str()), Bound::Unbounded)).next();
+    let next = files
+        .range::<_, str>((Bound::Included(directory.as_str()), Bound::Unbounded))
+        .next();
     next.is_some_and(|(next, _)| next.as_str().starts_with(&directory))
         || path.match_indices('/').any(|(end, _)| files.contains_key(&path[..end]))
 }
@@ -97,8 +107,14 @@ mod tests {
         let digest = Digest::compute(text.as_bytes());
         let size = text.len() as u64;
         let kind = FileKind::General;
-        let record =
-            FileRecord { digest, size, kind, reload_on_change: false, sensitive: false, entries: Entries::Opaque };
+        let record = FileRecord {
+            digest,
+            size,
+            kind,
+            reload_on_change: false,
+            sensitive: false,
+            entries: Entries::Opaque,
+        };
         files.insert(FilePath::new(path).unwrap(), Arc::new(record));
     }
 

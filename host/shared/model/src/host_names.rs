@@ -25,14 +25,19 @@ pub fn find(address: &str) -> Option<Range<usize>> {
     let is_name = matches!(family, "ip" | "ipv" | "tcp" | "mptcp" | "udp" | "quic")
         && !matches!(address, "global" | "stdout" | "stderr")
         && host.bytes().any(|byte| byte.is_ascii_alphabetic())
-        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        && host
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
     let start = address.len() - rest.len();
     is_name.then(|| start..start + host.len())
 }
 
 /// Returns the name of a host's variable. Different hosts have different variables.
 pub fn variable(host: &str) -> String {
-    format!("HAPTIC_HOST_{}", host.replace('_', "_5F").replace('-', "_2D").replace('.', "_2E"))
+    format!(
+        "HAPTIC_HOST_{}",
+        host.replace('_', "_5F").replace('-', "_2D").replace('.', "_2E")
+    )
 }
 
 /// Returns the text that expands to a host's address under an agent, and to its name elsewhere.
@@ -42,7 +47,10 @@ pub fn reference(host: &str) -> String {
 
 /// Returns the hosts of the references in a text.
 pub fn referenced(text: &str) -> impl Iterator<Item = &str> {
-    let hosts = text.split(REFERENCE).skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once('-')?.1));
+    let hosts = text
+        .split(REFERENCE)
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('}')?.0.split_once('-')?.1));
     hosts.filter(|host| find(host) == Some(0..host.len()))
 }
 

@@ -222,8 +222,14 @@ impl fmt::Display for Verdict {
 // === impl Mode ===
 
 impl Mode {
-    pub const ALL: [Self; 6] =
-        [Self::Noop, Self::FileOnly, Self::Runtime, Self::Reload, Self::Scheduled, Self::Rejected];
+    pub const ALL: [Self; 6] = [
+        Self::Noop,
+        Self::FileOnly,
+        Self::Runtime,
+        Self::Reload,
+        Self::Scheduled,
+        Self::Rejected,
+    ];
 }
 
 impl fmt::Display for Mode {
@@ -296,7 +302,10 @@ impl ReasonCode {
 
 impl Reason {
     pub fn new(code: ReasonCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self {
+            code,
+            message: message.into(),
+        }
     }
 }
 

@@ -203,7 +203,13 @@ impl Plan {
     pub fn without_sensitive_entries(&self) -> Self {
         let mut plan = self.clone();
         for (path, file) in self.files.iter().filter(|(_, file)| file.sensitive) {
-            plan.files.insert(path.clone(), Arc::new(FileRecord { entries: Entries::Opaque, ..(**file).clone() }));
+            plan.files.insert(
+                path.clone(),
+                Arc::new(FileRecord {
+                    entries: Entries::Opaque,
+                    ..(**file).clone()
+                }),
+            );
         }
         plan
     }
@@ -255,10 +261,16 @@ impl fmt::Display for ServerAddress {
 
 impl Keyword {
     pub fn flag(name: &str) -> Self {
-        Self { name: name.into(), value: None }
+        Self {
+            name: name.into(),
+            value: None,
+        }
     }
 
     pub fn with(name: &str, value: &str) -> Self {
-        Self { name: name.into(), value: Some(value.into()) }
+        Self {
+            name: name.into(),
+            value: Some(value.into()),
+        }
     }
 }

@@ -37,8 +37,15 @@ pub const HOISTABLE: &[&str] = &[
 ];
 
 /// Keywords that reach a profile only through its parent section, and that work on a backend added at run time.
-pub const INHERITABLE: &[&str] =
-    &["acl", "dynamic-cookie-key", "http-error", "mode", "no", "tcp-request", "tcp-response"];
+pub const INHERITABLE: &[&str] = &[
+    "acl",
+    "dynamic-cookie-key",
+    "http-error",
+    "mode",
+    "no",
+    "tcp-request",
+    "tcp-response",
+];
 
 /// Keywords of a `defaults` section that do not configure the backend itself: they apply to frontends, or the plan
 /// repeats them in each `add server` command.
@@ -72,11 +79,16 @@ pub fn is_hoistable(line: &str) -> bool {
 fn is_response_rule_without_wait(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().collect();
     let is_known_early = |sample: &str| matches!(sample, "method" | "bc_reused") || sample.starts_with("var(");
-    let condition = words.iter().skip_while(|word| !matches!(**word, "if" | "unless")).skip(1);
+    let condition = words
+        .iter()
+        .skip_while(|word| !matches!(**word, "if" | "unless"))
+        .skip(1);
     let condition = condition.copied().collect::<Vec<_>>().join(" ");
     // Each term must be an anonymous ACL, because a named one may have any sample.
-    let mut terms =
-        condition.split('}').map(|term| term.trim_start_matches([' ', '|', '!'])).filter(|term| !term.is_empty());
+    let mut terms = condition
+        .split('}')
+        .map(|term| term.trim_start_matches([' ', '|', '!']))
+        .filter(|term| !term.is_empty());
     keyword(line) == "tcp-response" && terms.all(|term| term.strip_prefix('{').map(keyword).is_some_and(is_known_early))
 }
 
@@ -91,7 +103,9 @@ pub fn is_load_only(line: &str) -> bool {
         comment if comment.starts_with('#') => false,
         "compression" | "errorfiles" | "load-server-state-from-file" => true,
         _ if is_cache_rule(line) => true,
-        keyword => ![HOISTABLE, INHERITABLE, NON_BACKEND_KEYWORDS].iter().any(|known| known.contains(&keyword)),
+        keyword => ![HOISTABLE, INHERITABLE, NON_BACKEND_KEYWORDS]
+            .iter()
+            .any(|known| known.contains(&keyword)),
     }
 }
 
@@ -112,7 +126,10 @@ mod tests {
         for (rule, is_hoisted) in [
             ("inspect-delay 24d", true),
             ("content lua.wait", true),
-            ("content accept if { method GET HEAD } || !{ bc_reused } { var(txn.a) -m found }", true),
+            (
+                "content accept if { method GET HEAD } || !{ bc_reused } { var(txn.a) -m found }",
+                true,
+            ),
             ("content accept if { method GET } { status gt 0 }", false),
             ("content accept unless own_acl", false),
             ("content accept if { bc_reused } WAIT_END", false),

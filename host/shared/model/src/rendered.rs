@@ -45,7 +45,10 @@ pub trait CompiledModule: Debug + Send + Sync {
 
 impl ModuleCode {
     pub fn uncompiled(wasm: impl Into<Bytes>) -> Self {
-        Self { wasm: wasm.into(), compiled: None }
+        Self {
+            wasm: wasm.into(),
+            compiled: None,
+        }
     }
 }
 

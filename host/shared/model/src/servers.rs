@@ -3,8 +3,14 @@
 use crate::{BackendRecord, Keyword, Plan, ServerRecord, syntax};
 
 /// `default-server` keywords that do not affect a server with an IP address, or that are fields of its record.
-const IGNORED_KEYWORDS: &[&str] =
-    &["init-addr", "resolve-net", "resolve-opts", "resolve-prefer", "resolvers", "weight"];
+const IGNORED_KEYWORDS: &[&str] = &[
+    "init-addr",
+    "resolve-net",
+    "resolve-opts",
+    "resolve-prefer",
+    "resolvers",
+    "weight",
+];
 
 /// The server keywords that take no value, besides those that start with `no-`, `force-` or `send-proxy`.
 const FLAGS: &[&str] = &[
@@ -31,7 +37,16 @@ const FLAGS: &[&str] = &[
 ];
 
 /// The sample fetches whose argument is a server, without the prefix `srv_`.
-const SERVER_FETCHES: &[&str] = &["conn", "conn_free", "is_up", "iweight", "queue", "sess_rate", "uweight", "weight"];
+const SERVER_FETCHES: &[&str] = &[
+    "conn",
+    "conn_free",
+    "is_up",
+    "iweight",
+    "queue",
+    "sess_rate",
+    "uweight",
+    "weight",
+];
 
 /// The server settings of a backend and of the sections that it inherits from.
 #[derive(Clone, Debug)]
@@ -76,7 +91,13 @@ pub fn server_references(line: &str) -> Vec<ServerReference> {
     match words[..] {
         ["use-server", name, ..] => names.push(name),
         ["server" | "default-server", ..] => {
-            names.extend(words.windows(2).skip(1).filter(|pair| pair[0] == "track").map(|pair| pair[1]));
+            names.extend(
+                words
+                    .windows(2)
+                    .skip(1)
+                    .filter(|pair| pair[0] == "track")
+                    .map(|pair| pair[1]),
+            );
         }
         _ => {}
     }
@@ -86,8 +107,14 @@ pub fn server_references(line: &str) -> Vec<ServerReference> {
     }
     let is_constant = |name: &&str| !name.is_empty() && !name.contains(['%', '$', ' ']);
     let reference = |name: &str| match name.split_once('/') {
-        Some((backend, server)) => ServerReference { backend: Some(backend.to_owned()), server: server.to_owned() },
-        None => ServerReference { backend: None, server: name.to_owned() },
+        Some((backend, server)) => ServerReference {
+            backend: Some(backend.to_owned()),
+            server: server.to_owned(),
+        },
+        None => ServerReference {
+            backend: None,
+            server: name.to_owned(),
+        },
     };
     names.into_iter().filter(is_constant).map(reference).collect()
 }
@@ -106,10 +133,15 @@ pub fn parse_keywords(words: &[&str]) -> Vec<Keyword> {
     let mut words = words.iter().copied();
     let mut keywords = Vec::new();
     while let Some(name) = words.next() {
-        let is_flag =
-            FLAGS.contains(&name) || ["no-", "force-", "send-proxy"].iter().any(|prefix| name.starts_with(prefix));
+        let is_flag = FLAGS.contains(&name)
+            || ["no-", "force-", "send-proxy"]
+                .iter()
+                .any(|prefix| name.starts_with(prefix));
         let value = if is_flag { None } else { words.next() };
-        keywords.push(Keyword { name: name.into(), value: value.map(Into::into) });
+        keywords.push(Keyword {
+            name: name.into(),
+            value: value.map(Into::into),
+        });
     }
     keywords
 }
@@ -118,7 +150,11 @@ pub fn parse_keywords(words: &[&str]) -> Vec<Keyword> {
 
 impl ServerDefaults {
     pub fn new(plan: &Plan, backend: &BackendRecord) -> Self {
-        let inherited = plan.profiles.get(&backend.profile).into_iter().flat_map(|profile| &profile.server_lines);
+        let inherited = plan
+            .profiles
+            .get(&backend.profile)
+            .into_iter()
+            .flat_map(|profile| &profile.server_lines);
         Self::from_lines(inherited.map(|line| &**line).chain(backend.body.lines()))
     }
 
@@ -152,7 +188,11 @@ impl ServerDefaults {
                 _ => {}
             }
         }
-        Self { selection: unhashed.unwrap_or(hashed), uses_all_backups, keywords }
+        Self {
+            selection: unhashed.unwrap_or(hashed),
+            uses_all_backups,
+            keywords,
+        }
     }
 
     /// Returns whether servers can be added and removed at run time.
@@ -164,12 +204,18 @@ impl ServerDefaults {
     pub fn effective_keywords(&self, server: &ServerRecord) -> Vec<Keyword> {
         let is_inherited = |keyword: &&Keyword| server.keywords.iter().all(|own| own.name != keyword.name);
         let all = self.keywords.iter().filter(is_inherited).chain(&server.keywords);
-        all.filter(|keyword| !IGNORED_KEYWORDS.contains(&&*keyword.name)).cloned().collect()
+        all.filter(|keyword| !IGNORED_KEYWORDS.contains(&&*keyword.name))
+            .cloned()
+            .collect()
     }
 
     /// Returns the keyword that applies to a server with the keywords `own`, unless a later `no-NAME` cancels it.
     pub fn find<'a>(&'a self, own: &'a [Keyword], name: &str) -> Option<&'a Keyword> {
-        let last = self.keywords.iter().chain(own).rfind(|keyword| keyword.name.trim_start_matches("no-") == name);
+        let last = self
+            .keywords
+            .iter()
+            .chain(own)
+            .rfind(|keyword| keyword.name.trim_start_matches("no-") == name);
         last.filter(|keyword| *keyword.name == *name)
     }
 }

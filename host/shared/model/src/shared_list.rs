@@ -57,7 +57,11 @@ impl<T> SharedList<T> {
     pub fn range(&self, range: Range<usize>) -> impl Iterator<Item = &T> {
         let leaves = &self.leaves[self.find_leaf(range.start)..];
         let skipped = leaves.first().map_or(0, |leaf| range.start - leaf.start);
-        leaves.iter().flat_map(|leaf| leaf.items.iter()).skip(skipped).take(range.len())
+        leaves
+            .iter()
+            .flat_map(|leaf| leaf.items.iter())
+            .skip(skipped)
+            .take(range.len())
     }
 
     /// Returns the items in runs. A run that two versions share has the same address in both.
@@ -67,19 +71,28 @@ impl<T> SharedList<T> {
 
     /// Returns the items from `index` to the end of its run, or none at the end of the list.
     pub fn run_from(&self, index: usize) -> &[T] {
-        self.leaves.get(self.find_leaf(index)).map_or(&[], |leaf| &leaf.items[index - leaf.start..])
+        self.leaves
+            .get(self.find_leaf(index))
+            .map_or(&[], |leaf| &leaf.items[index - leaf.start..])
     }
 
     /// Searches a sorted list, like [`slice::binary_search_by`].
     pub fn binary_search_by(&self, mut compare: impl FnMut(&T) -> Ordering) -> Result<usize, usize> {
         let following = self.leaves.partition_point(|leaf| compare(&leaf.items[0]).is_le());
-        let Some(leaf) = self.leaves[..following].last() else { return Err(0) };
-        leaf.items.binary_search_by(compare).map(|index| leaf.start + index).map_err(|index| leaf.start + index)
+        let Some(leaf) = self.leaves[..following].last() else {
+            return Err(0);
+        };
+        leaf.items
+            .binary_search_by(compare)
+            .map(|index| leaf.start + index)
+            .map_err(|index| leaf.start + index)
     }
 
     /// Returns the index of the leaf that holds the item, or that is nearest to it.
     fn find_leaf(&self, index: usize) -> usize {
-        self.leaves.partition_point(|leaf| leaf.start <= index).saturating_sub(1)
+        self.leaves
+            .partition_point(|leaf| leaf.start <= index)
+            .saturating_sub(1)
     }
 }
 
@@ -92,15 +105,32 @@ impl<T: PartialEq> SharedList<T> {
 
         let count = self.leaves.iter().zip(other.leaves.iter()).take_while(shared).count();
         let mut start = self.leaves.get(count).map_or(self.len(), |leaf| leaf.start);
-        start += self.range(start..shorter).zip(other.range(start..shorter)).take_while(equal).count();
+        start += self
+            .range(start..shorter)
+            .zip(other.range(start..shorter))
+            .take_while(equal)
+            .count();
 
-        let count = self.leaves.iter().rev().zip(other.leaves.iter().rev()).take_while(shared).count();
+        let count = self
+            .leaves
+            .iter()
+            .rev()
+            .zip(other.leaves.iter().rev())
+            .take_while(shared)
+            .count();
         let own = &self.leaves[..self.leaves.len() - count];
         let others = &other.leaves[..other.leaves.len() - count];
-        let end = self.leaves.get(own.len()).map_or(0, |leaf| self.len() - leaf.start).min(shorter - start);
+        let end = self
+            .leaves
+            .get(own.len())
+            .map_or(0, |leaf| self.len() - leaf.start)
+            .min(shorter - start);
         let own = own.iter().flat_map(|leaf| leaf.items.iter()).rev();
         let others = others.iter().flat_map(|leaf| leaf.items.iter()).rev();
-        (start, end + own.zip(others).take(shorter - start - end).take_while(equal).count())
+        (
+            start,
+            end + own.zip(others).take(shorter - start - end).take_while(equal).count(),
+        )
     }
 }
 
@@ -110,14 +140,20 @@ impl<T: Clone> SharedList<T> {
         let leaves = Arc::make_mut(&mut self.leaves);
         match leaves.last_mut().filter(|leaf| leaf.items.len() < LEAF) {
             Some(leaf) => Arc::make_mut(&mut leaf.items).push(item),
-            None => leaves.push(Leaf { start, items: Arc::new(vec![item]) }),
+            None => leaves.push(Leaf {
+                start,
+                items: Arc::new(vec![item]),
+            }),
         }
     }
 
     /// Appends the items of `other`, which stay shared with it.
     pub fn append(&mut self, other: &Self) {
         let offset = self.len();
-        let leaves = other.leaves.iter().map(|leaf| Leaf { start: offset + leaf.start, ..leaf.clone() });
+        let leaves = other.leaves.iter().map(|leaf| Leaf {
+            start: offset + leaf.start,
+            ..leaf.clone()
+        });
         Arc::make_mut(&mut self.leaves).extend(leaves);
     }
 
@@ -133,7 +169,10 @@ impl<T: Clone> SharedList<T> {
         items.reserve_exact(1);
         items.insert(index - start, item);
         if items.len() >= 2 * LEAF {
-            let second = Leaf { start: start + LEAF, items: Arc::new(items.split_off(LEAF)) };
+            let second = Leaf {
+                start: start + LEAF,
+                items: Arc::new(items.split_off(LEAF)),
+            };
             items.shrink_to_fit();
             leaves.insert(position + 1, second);
         }
@@ -154,7 +193,9 @@ impl<T: Clone> SharedList<T> {
 
 impl<T> Clone for SharedList<T> {
     fn clone(&self) -> Self {
-        Self { leaves: Arc::clone(&self.leaves) }
+        Self {
+            leaves: Arc::clone(&self.leaves),
+        }
     }
 }
 
@@ -261,8 +302,15 @@ mod tests {
                 assert!(list.iter().eq(&new) && list.len() == new.len() && list.get(place) == new.get(place));
                 assert!(list.range(place / 2..place).eq(&new[place / 2..place]));
                 let start = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
-                let rest = old.iter().rev().zip(new.iter().rev()).take(old.len().min(new.len()) - start);
-                assert_eq!(old_list.common_ends(&list), (start, rest.take_while(|(a, b)| a == b).count()));
+                let rest = old
+                    .iter()
+                    .rev()
+                    .zip(new.iter().rev())
+                    .take(old.len().min(new.len()) - start);
+                assert_eq!(
+                    old_list.common_ends(&list),
+                    (start, rest.take_while(|(a, b)| a == b).count())
+                );
                 old = new;
                 old_list = list;
             }
@@ -274,7 +322,10 @@ mod tests {
         let items: Vec<usize> = (0..200).map(|item| 2 * item + 1).collect();
         let list = SharedList::from(items.clone());
         for wanted in 0..402 {
-            assert_eq!(list.binary_search_by(|item| item.cmp(&wanted)), items.binary_search(&wanted));
+            assert_eq!(
+                list.binary_search_by(|item| item.cmp(&wanted)),
+                items.binary_search(&wanted)
+            );
         }
     }
 

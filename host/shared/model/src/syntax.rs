@@ -26,7 +26,10 @@ pub struct ListenAddress {
 
 /// Returns the first word of a line, which is empty for a comment.
 pub fn keyword(line: &str) -> &str {
-    line.trim_start().split([' ', '\t', '\r', '\n', '#']).next().unwrap_or_default()
+    line.trim_start()
+        .split([' ', '\t', '\r', '\n', '#'])
+        .next()
+        .unwrap_or_default()
 }
 
 /// Returns whether a keyword starts a section, as of HAProxy 3.4.
@@ -97,7 +100,10 @@ pub fn expanded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Ve
                 let (value, is_list) = expand(written, lookup);
                 for character in value.chars() {
                     if is_list && character.is_ascii_whitespace() {
-                        words.push(Word { text: std::mem::take(&mut word.text), span: word.span.clone() });
+                        words.push(Word {
+                            text: std::mem::take(&mut word.text),
+                            span: word.span.clone(),
+                        });
                     } else {
                         word.text.push(character);
                     }
@@ -113,10 +119,15 @@ pub fn expanded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Ve
 
 /// Returns the value of `$NAME`, `${NAME}`, `${NAME-default}` or `${NAME[*]}`, and whether it is split into words.
 fn expand(variable: &str, lookup: &dyn Fn(&str) -> Option<String>) -> (String, bool) {
-    let reference = variable.strip_prefix("${").map_or(&variable[1..], |braced| braced.trim_end_matches('}'));
+    let reference = variable
+        .strip_prefix("${")
+        .map_or(&variable[1..], |braced| braced.trim_end_matches('}'));
     let (name, default) = reference.split_once('-').unwrap_or((reference, ""));
     let list = name.strip_suffix("[*]");
-    (lookup(list.unwrap_or(name)).unwrap_or_else(|| default.to_owned()), list.is_some())
+    (
+        lookup(list.unwrap_or(name)).unwrap_or_else(|| default.to_owned()),
+        list.is_some(),
+    )
 }
 
 /// Returns a line in which each word's span is replaced with its text. Of overlapping words, the first counts.
@@ -139,7 +150,10 @@ impl Word {
     /// Returns a replacement for this word.
     #[must_use]
     pub fn with_text(&self, text: impl Into<String>) -> Self {
-        Self { text: text.into(), span: self.span.clone() }
+        Self {
+            text: text.into(),
+            span: self.span.clone(),
+        }
     }
 }
 
@@ -163,7 +177,11 @@ impl ListenAddress {
             host => host.parse().ok(),
         };
         let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-        Some(Self { is_tcp, ip, ports: first.parse().ok()?..=last.parse().ok()? })
+        Some(Self {
+            is_tcp,
+            ip,
+            ports: first.parse().ok()?..=last.parse().ok()?,
+        })
     }
 }
 
@@ -174,7 +192,12 @@ mod tests {
     /// HAProxy 3.0 and 3.4 report these words as unknown keywords.
     #[test]
     fn words_are_those_that_haproxy_reads() {
-        for (line, expected) in [(r"a\$b", r"a\$b"), (r#""c\$d""#, "c$d"), ("e\x0cf", "e"), (r#""${X-g"h}""#, "g\"h")] {
+        for (line, expected) in [
+            (r"a\$b", r"a\$b"),
+            (r#""c\$d""#, "c$d"),
+            ("e\x0cf", "e"),
+            (r#""${X-g"h}""#, "g\"h"),
+        ] {
             assert_eq!(expanded_words(line, &|_| None)[0].text, expected, "{line}");
         }
     }

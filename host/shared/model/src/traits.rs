@@ -251,15 +251,24 @@ impl fmt::Display for PluginFailureKind {
         match self {
             Self::Timeout { limit_ms } => write!(f, "ran longer than its limit of {limit_ms} ms and was stopped"),
             Self::MemoryLimit { limit_bytes } => {
-                write!(f, "requested more memory than its limit of {limit_bytes} bytes and was stopped")
+                write!(
+                    f,
+                    "requested more memory than its limit of {limit_bytes} bytes and was stopped"
+                )
             }
             Self::OutputLimit { limit_bytes } => write!(f, "returned more than its limit of {limit_bytes} bytes"),
             Self::InputLimit { limit_bytes, bytes } => {
-                write!(f, "has an input of {bytes} bytes, over its limit of {limit_bytes} bytes")
+                write!(
+                    f,
+                    "has an input of {bytes} bytes, over its limit of {limit_bytes} bytes"
+                )
             }
             Self::StackLimit => f.write_str("exceeded its stack limit and was stopped"),
             Self::HandleLimit { limit } => {
-                write!(f, "held more handles than its limit of {limit} and was stopped; it must drop handles after use")
+                write!(
+                    f,
+                    "held more handles than its limit of {limit} and was stopped; it must drop handles after use"
+                )
             }
             Self::PartsLimit { message } => {
                 write!(f, "has more instances, memories or tables than its limit: {message}")
@@ -333,7 +342,10 @@ impl TemplateFilters for NoPlugins {
 impl FilterSession for NoPlugins {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
         let message = "no plugin provides this filter".to_owned();
-        Err(FilterError::Rejected { filter: call.filter.to_owned(), message })
+        Err(FilterError::Rejected {
+            filter: call.filter.to_owned(),
+            message,
+        })
     }
 }
 

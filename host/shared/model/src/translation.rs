@@ -125,7 +125,11 @@ pub enum Block {
     /// `on_failure`
     OnFailure,
     /// `try_part(field=…, at=…, severity=…)`
-    Part { field: String, at: Option<String>, severity: Severity },
+    Part {
+        field: String,
+        at: Option<String>,
+        severity: Severity,
+    },
     /// `try_part(only="rejection")`
     RejectablePart,
 }

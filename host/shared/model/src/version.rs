@@ -61,7 +61,10 @@ mod tests {
     fn serializes_as_a_pair_and_sorts_numerically() {
         let version = MinorVersion::new(3, 10);
         assert_eq!(serde_json::to_string(&version).expect("a version serializes"), "[3,10]");
-        assert_eq!(serde_json::from_str::<MinorVersion>("[3,10]").expect("a valid version"), version);
+        assert_eq!(
+            serde_json::from_str::<MinorVersion>("[3,10]").expect("a valid version"),
+            version
+        );
         assert!(MinorVersion::new(3, 2) < version && version < MinorVersion::new(4, 0));
     }
 }

@@ -55,22 +55,39 @@ impl RetryingClient {
             Err(_) if endpoint.url.scheme() == "http" => builder().tls_certs_only([]).build(),
             result => result,
         };
-        let backoff = Mutex::new(Backoff { failing: false, not_before: Instant::now() });
-        Ok(Self { client: client.map_err(SetupError::Client)?, endpoint, backoff })
+        let backoff = Mutex::new(Backoff {
+            failing: false,
+            not_before: Instant::now(),
+        });
+        Ok(Self {
+            client: client.map_err(SetupError::Client)?,
+            endpoint,
+            backoff,
+        })
     }
 
     async fn post(&self, request: &Request<Bytes>) -> Result<(), ExportFailure> {
-        let post = self.client.post(self.endpoint.url.clone()).headers(request.headers().clone());
-        let response = post.body(request.body().clone()).send().await.map_err(|error| ExportFailure {
-            message: root_cause(&error.without_url()),
-            retryable: true,
-            retry_after: None,
-        })?;
+        let post = self
+            .client
+            .post(self.endpoint.url.clone())
+            .headers(request.headers().clone());
+        let response = post
+            .body(request.body().clone())
+            .send()
+            .await
+            .map_err(|error| ExportFailure {
+                message: root_cause(&error.without_url()),
+                retryable: true,
+                retry_after: None,
+            })?;
         let status = response.status();
         if status.is_success() {
             return Ok(());
         }
-        let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let retry_after = response
+            .headers()
+            .get(header::RETRY_AFTER)
+            .and_then(|value| value.to_str().ok());
         Err(ExportFailure {
             message: format!("the receiver responded with {status}"),
             retryable: is_retryable(status),
@@ -88,10 +105,15 @@ impl HttpClient for RetryingClient {
             let result = self.post(&request).await;
             let mut backoff = self.backoff.lock();
             let was_failing = std::mem::replace(&mut backoff.failing, result.is_err());
-            let Err(failure) = result else { return Ok(Response::default()) };
+            let Err(failure) = result else {
+                return Ok(Response::default());
+            };
             if !was_failing {
                 let setting = self.endpoint.setting;
-                tracing::warn!(error = failure.message, "failed to export traces; check the receiver at {setting}");
+                tracing::warn!(
+                    error = failure.message,
+                    "failed to export traces; check the receiver at {setting}"
+                );
             }
             if !failure.retryable {
                 break;
@@ -136,7 +158,11 @@ mod tests {
             ("soon", None),
         ] {
             let now = SystemTime::UNIX_EPOCH + Duration::from_secs(10);
-            assert_eq!(parse_retry_after(value, now), seconds.map(Duration::from_secs), "{value}");
+            assert_eq!(
+                parse_retry_after(value, now),
+                seconds.map(Duration::from_secs),
+                "{value}"
+            );
         }
     }
 }

@@ -34,7 +34,11 @@ pub enum SetupError {
 impl Endpoint {
     /// Returns the receiver at `url`, with JSON encoding. `setting` is the flag that named it.
     pub fn json(url: &str, setting: &'static str) -> Result<Self, SetupError> {
-        Ok(Self { url: with_traces_path(parse(url)?), protocol: Protocol::HttpJson, setting })
+        Ok(Self {
+            url: with_traces_path(parse(url)?),
+            protocol: Protocol::HttpJson,
+            setting,
+        })
     }
 
     /// Returns the receiver that the standard `OTEL_EXPORTER_OTLP_*` variables name, if any.
@@ -42,13 +46,19 @@ impl Endpoint {
     /// The exporter's own lookup defaults to `localhost` and to JSON, ignores `grpc`, and quotes passwords in errors.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, SetupError> {
         let first = |names: [&'static str; 2]| {
-            names.into_iter().find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))
+            names
+                .into_iter()
+                .find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))
         };
         let Some((setting, url)) = first([OTEL_EXPORTER_OTLP_TRACES_ENDPOINT, OTEL_EXPORTER_OTLP_ENDPOINT]) else {
             return Ok(None);
         };
         let url = parse(&url)?;
-        let url = if setting == OTEL_EXPORTER_OTLP_ENDPOINT { with_traces_path(url) } else { url };
+        let url = if setting == OTEL_EXPORTER_OTLP_ENDPOINT {
+            with_traces_path(url)
+        } else {
+            url
+        };
         let protocol = match first([OTEL_EXPORTER_OTLP_TRACES_PROTOCOL, OTEL_EXPORTER_OTLP_PROTOCOL]) {
             None => Protocol::HttpBinary,
             Some((_, value)) if value.eq_ignore_ascii_case("http/protobuf") => Protocol::HttpBinary,
@@ -60,8 +70,12 @@ impl Endpoint {
 }
 
 fn parse(endpoint: &str) -> Result<Url, SetupError> {
-    let url = Url::parse(endpoint).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    url.ok_or_else(|| SetupError::Url { endpoint: without_userinfo(endpoint) })
+    let url = Url::parse(endpoint)
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https"));
+    url.ok_or_else(|| SetupError::Url {
+        endpoint: without_userinfo(endpoint),
+    })
 }
 
 /// Appends `/v1/traces` unless it is already present.

@@ -73,7 +73,11 @@ impl Exporter {
         let scope = InstrumentationScope::builder("haptic").with_version(VERSION).build();
         let mut batch = Vec::new();
         loop {
-            if shutdown.run_until_cancelled(self.queue.recv_many(&mut batch, BATCH_ENTRIES)).await.is_none() {
+            if shutdown
+                .run_until_cancelled(self.queue.recv_many(&mut batch, BATCH_ENTRIES))
+                .await
+                .is_none()
+            {
                 self.queue.close();
                 self.queue.recv_many(&mut batch, BATCH_ENTRIES).await;
             }
@@ -84,7 +88,11 @@ impl Exporter {
             let spans: Vec<_> = batch.drain(..).flatten().map(|span| span.into_data(&scope)).collect();
             let count = spans.len() as u64;
             // The client has logged the cause of a failure.
-            let result = if self.otlp.export(spans).await.is_ok() { &self.counts.sent } else { &self.counts.failed };
+            let result = if self.otlp.export(spans).await.is_ok() {
+                &self.counts.sent
+            } else {
+                &self.counts.failed
+            };
             result.inc_by(count);
             if entries < BATCH_ENTRIES {
                 shutdown.run_until_cancelled(sleep(BATCH_INTERVAL)).await;

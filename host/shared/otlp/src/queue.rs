@@ -57,6 +57,11 @@ impl Default for SpanCounts {
         let family: Family<[(&'static str, &'static str); 1], Counter> = Family::default();
         let [sent, failed, dropped] =
             ["sent", "failed", "dropped"].map(|result| family.get_or_create(&[("result", result)]).clone());
-        Self { family, sent, failed, dropped }
+        Self {
+            family,
+            sent,
+            failed,
+            dropped,
+        }
     }
 }

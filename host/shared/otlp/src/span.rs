@@ -55,7 +55,9 @@ impl Span {
             dropped_attributes_count: 0,
             events: SpanEvents::default(),
             links: SpanLinks::default(),
-            status: self.error.map_or(Status::Unset, |error| Status::error(truncate(&error, MAX_TEXT_BYTES))),
+            status: self
+                .error
+                .map_or(Status::Unset, |error| Status::error(truncate(&error, MAX_TEXT_BYTES))),
             instrumentation_scope: scope.clone(),
         }
     }

@@ -26,12 +26,19 @@ pub struct Reservation {
 
 impl FairBudget {
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, usage: Mutex::default() })
+        Arc::new(Self {
+            limit,
+            usage: Mutex::default(),
+        })
     }
 
     /// Returns an empty reservation.
     pub fn reserve(self: &Arc<Self>, tenant: &str) -> Reservation {
-        Reservation { budget: Arc::clone(self), tenant: tenant.into(), bytes: 0 }
+        Reservation {
+            budget: Arc::clone(self),
+            tenant: tenant.into(),
+            bytes: 0,
+        }
     }
 }
 
@@ -77,7 +84,10 @@ mod tests {
             [first.resize(51), first.resize(40), again.resize(11), again.resize(10)],
             [false, true, false, true]
         );
-        assert_eq!([second.resize(26), second.resize(25), first.resize(39)], [false, true, true]);
+        assert_eq!(
+            [second.resize(26), second.resize(25), first.resize(39)],
+            [false, true, true]
+        );
         drop((first, again));
         assert!(second.resize(50));
     }

@@ -91,7 +91,10 @@ pub enum CheckError {
 impl CheckRequest {
     /// Returns the values of a header. `name` is in lower case.
     pub fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        self.headers.iter().filter(move |(header, _)| header == name).map(|(_, value)| value.as_slice())
+        self.headers
+            .iter()
+            .filter(move |(header, _)| header == name)
+            .map(|(_, value)| value.as_slice())
     }
 
     /// Returns a copy with at most `limit` bytes of the body. A limit of 0 marks even an empty body as incomplete.
@@ -124,5 +127,9 @@ impl CheckRequest {
 // === impl Decision ===
 
 impl Decision {
-    pub const UNCHANGED: Self = Self::Continue { request_edits: Vec::new(), response_edits: Vec::new(), claims: None };
+    pub const UNCHANGED: Self = Self::Continue {
+        request_edits: Vec::new(),
+        response_edits: Vec::new(),
+        claims: None,
+    };
 }

@@ -24,10 +24,25 @@ impl Effects {
     /// Returns one line for each effect, as cases and `haptic plugin run` show them.
     pub fn lines(&self) -> Vec<String> {
         let context = (!self.context.is_empty()).then(|| String::from_utf8_lossy(&self.context).into_owned());
-        let single = [("path", self.path.clone()), ("query", self.query.clone()), ("context", context)];
-        let single = single.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
-        let counts =
-            self.counts.iter().map(|Count { name, label, amount }| format!("count: {name}({label}) +{amount}"));
-        single.chain(counts).chain(self.log_fields.iter().map(|(name, value)| format!("log: {name}={value}"))).collect()
+        let single = [
+            ("path", self.path.clone()),
+            ("query", self.query.clone()),
+            ("context", context),
+        ];
+        let single = single
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
+        let counts = self
+            .counts
+            .iter()
+            .map(|Count { name, label, amount }| format!("count: {name}({label}) +{amount}"));
+        single
+            .chain(counts)
+            .chain(
+                self.log_fields
+                    .iter()
+                    .map(|(name, value)| format!("log: {name}={value}")),
+            )
+            .collect()
     }
 }

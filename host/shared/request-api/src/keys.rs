@@ -57,9 +57,11 @@ impl CheckSpec {
     pub fn key_sources(&self) -> Vec<KeySource<'_>> {
         match self.kind {
             CheckKind::Jwt { .. } => self.bearer_key_sources(&self.settings),
-            CheckKind::Oidc { .. } => {
-                self.login_key_source().into_iter().chain(self.bearer_key_sources(&self.settings["bearer"])).collect()
-            }
+            CheckKind::Oidc { .. } => self
+                .login_key_source()
+                .into_iter()
+                .chain(self.bearer_key_sources(&self.settings["bearer"]))
+                .collect(),
             CheckKind::RateLimit | CheckKind::Plugin(_) => Vec::new(),
         }
     }
@@ -67,10 +69,19 @@ impl CheckSpec {
     /// Returns the source for the ID tokens of an `oidc` check.
     pub fn login_key_source(&self) -> Option<KeySource<'_>> {
         let issuer = self.settings["issuer"].as_str()?;
-        Some(match (self.settings["discovery_url"].as_str(), self.settings["tenants"].is_array()) {
-            (None, false) => KeySource::Discovery { issuer },
-            (url, has_tenants) => KeySource::CustomDiscovery { issuer, url, has_tenants },
-        })
+        Some(
+            match (
+                self.settings["discovery_url"].as_str(),
+                self.settings["tenants"].is_array(),
+            ) {
+                (None, false) => KeySource::Discovery { issuer },
+                (url, has_tenants) => KeySource::CustomDiscovery {
+                    issuer,
+                    url,
+                    has_tenants,
+                },
+            },
+        )
     }
 
     /// Returns the sources for the settings of a bearer token: one URL, or one for each issuer.
@@ -82,19 +93,34 @@ impl CheckSpec {
             return vec![KeySource::KeySet { url }];
         }
         let others = settings["other_issuers"].as_array().into_iter().flatten();
-        let issuers: Vec<_> = [&settings["issuer"]].into_iter().chain(others).filter_map(Value::as_str).collect();
+        let issuers: Vec<_> = [&settings["issuer"]]
+            .into_iter()
+            .chain(others)
+            .filter_map(Value::as_str)
+            .collect();
         // Google also writes its issuer without the scheme.
-        let is_alias = |issuer: &str| issuers.iter().any(|known| known.strip_prefix("https://") == Some(issuer));
+        let is_alias = |issuer: &str| {
+            issuers
+                .iter()
+                .any(|known| known.strip_prefix("https://") == Some(issuer))
+        };
         // A login may know that the issuer's document is not below it.
         let find_source = |issuer: &'a str| match self.login_key_source() {
-            Some(source @ KeySource::CustomDiscovery { issuer: login_issuer, has_tenants: false, .. })
-                if login_issuer == issuer =>
-            {
-                source
-            }
+            Some(
+                source @ KeySource::CustomDiscovery {
+                    issuer: login_issuer,
+                    has_tenants: false,
+                    ..
+                },
+            ) if login_issuer == issuer => source,
             _ => KeySource::Discovery { issuer },
         };
-        issuers.iter().copied().filter(|issuer| !is_alias(issuer)).map(find_source).collect()
+        issuers
+            .iter()
+            .copied()
+            .filter(|issuer| !is_alias(issuer))
+            .map(find_source)
+            .collect()
     }
 }
 
@@ -114,7 +140,13 @@ mod tests {
 
     #[test]
     fn identities_keep_their_released_form() {
-        assert_eq!(KeySource::KeySet { url: "u" }.identity("shop"), r#"["shop",{"KeySet":{"url":"u"}}]"#);
-        assert_eq!(KeySource::Discovery { issuer: "u" }.identity("shop"), r#"["shop",{"Discovery":{"issuer":"u"}}]"#);
+        assert_eq!(
+            KeySource::KeySet { url: "u" }.identity("shop"),
+            r#"["shop",{"KeySet":{"url":"u"}}]"#
+        );
+        assert_eq!(
+            KeySource::Discovery { issuer: "u" }.identity("shop"),
+            r#"["shop",{"Discovery":{"issuer":"u"}}]"#
+        );
     }
 }

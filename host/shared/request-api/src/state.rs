@@ -55,7 +55,11 @@ fn size_of_entry(key: &str, value: &[u8]) -> usize {
 
 impl LocalState {
     pub fn new(memory: Reservation) -> Self {
-        Self { entries: HashMap::new(), by_expiry: BTreeSet::new(), memory }
+        Self {
+            entries: HashMap::new(),
+            by_expiry: BTreeSet::new(),
+            memory,
+        }
     }
 
     /// Runs an operation. `now` is the time since any fixed moment.
@@ -67,7 +71,9 @@ impl LocalState {
             StateOperation::Set { value, ttl } => self.insert(key, value, now + ttl).map(|()| None),
             StateOperation::Increment { amount, ttl } => {
                 let number = entry.map_or(Some(0_i64), |entry| str::from_utf8(&entry.value).ok()?.parse().ok());
-                let sum = number.and_then(|number| number.checked_add(amount)).ok_or(StateError::NotACounter)?;
+                let sum = number
+                    .and_then(|number| number.checked_add(amount))
+                    .ok_or(StateError::NotACounter)?;
                 let value = sum.to_string().into_bytes();
                 let expires_at = entry.map_or(now + ttl, |entry| entry.expires_at);
                 self.insert(key, value.clone(), expires_at).map(|()| Some(value))
@@ -82,13 +88,18 @@ impl LocalState {
     /// Removes up to `limit` expired entries.
     pub fn sweep(&mut self, now: Duration, limit: usize) {
         for _ in 0..limit {
-            let Some((_, key)) = self.by_expiry.first().filter(|(expiry, _)| *expiry <= now).cloned() else { return };
+            let Some((_, key)) = self.by_expiry.first().filter(|(expiry, _)| *expiry <= now).cloned() else {
+                return;
+            };
             self.remove(&key);
         }
     }
 
     fn insert(&mut self, key: &str, value: Vec<u8>, expires_at: Duration) -> Result<(), StateError> {
-        let replaced = self.entries.get(key).map_or(0, |entry| size_of_entry(key, &entry.value));
+        let replaced = self
+            .entries
+            .get(key)
+            .map_or(0, |entry| size_of_entry(key, &entry.value));
         let bytes = self.memory.bytes() - replaced + size_of_entry(key, &value);
         if bytes > TENANT_BYTES || !self.memory.resize(bytes) {
             return Err(StateError::Full);
@@ -103,8 +114,11 @@ impl LocalState {
     }
 
     fn remove(&mut self, key: &str) {
-        let Some((key, entry)) = self.entries.remove_entry(key) else { return };
-        self.memory.resize(self.memory.bytes() - size_of_entry(&key, &entry.value));
+        let Some((key, entry)) = self.entries.remove_entry(key) else {
+            return;
+        };
+        self.memory
+            .resize(self.memory.bytes() - size_of_entry(&key, &entry.value));
         self.by_expiry.remove(&(entry.expires_at, key));
     }
 }
@@ -125,23 +139,41 @@ mod tests {
         let mut state = state();
         let mut add =
             |amount, second| state.execute("a", Increment { amount, ttl: MINUTE }, Duration::from_secs(second));
-        assert_eq!([add(2, 0), add(-3, 59), add(1, 60)], ["2", "-1", "1"].map(|sum| Ok(Some(sum.into()))));
+        assert_eq!(
+            [add(2, 0), add(-3, 59), add(1, 60)],
+            ["2", "-1", "1"].map(|sum| Ok(Some(sum.into())))
+        );
         assert_eq!(add(i64::MAX, 60), Err(StateError::NotACounter));
     }
 
     #[test]
     fn a_full_state_keeps_its_entries_until_they_expire() {
         let mut state = state();
-        let mut set =
-            |key: usize, now| state.execute(&format!("{key:09}"), Set { value: vec![0; 4096], ttl: MINUTE }, now);
+        let mut set = |key: usize, now| {
+            state.execute(
+                &format!("{key:09}"),
+                Set {
+                    value: vec![0; 4096],
+                    ttl: MINUTE,
+                },
+                now,
+            )
+        };
         let count = (0..2000).take_while(|key| set(*key, Duration::ZERO).is_ok()).count();
         assert_eq!(count, TENANT_BYTES / (9 + 4096 + ENTRY_OVERHEAD_BYTES));
         assert_eq!(
             [set(count, MINUTE / 2), set(0, MINUTE / 2), set(count, MINUTE)],
             [Err(StateError::Full), Ok(None), Ok(None)]
         );
-        assert!(state.execute("000000000", Get, MINUTE).is_ok_and(|value| value.is_some()));
+        assert!(
+            state
+                .execute("000000000", Get, MINUTE)
+                .is_ok_and(|value| value.is_some())
+        );
         state.sweep(MINUTE * 2, usize::MAX);
-        assert_eq!((state.memory.bytes(), state.entries.len(), state.by_expiry.len()), (0, 0, 0));
+        assert_eq!(
+            (state.memory.bytes(), state.entries.len(), state.by_expiry.len()),
+            (0, 0, 0)
+        );
     }
 }

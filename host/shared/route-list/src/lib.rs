@@ -236,13 +236,27 @@ pub enum HttpsUse {
 impl Route {
     /// Returns the host and the match in a few words, for findings.
     pub fn description(&self) -> String {
-        let Match { kind, path, conditions, .. } = &self.matching;
-        if let Some(name) = self.listener.as_ref().and_then(|listener| listener.name.strip_prefix("tcp:")) {
+        let Match {
+            kind, path, conditions, ..
+        } = &self.matching;
+        if let Some(name) = self
+            .listener
+            .as_ref()
+            .and_then(|listener| listener.name.strip_prefix("tcp:"))
+        {
             return format!("TCP service {name}");
         }
         let host = if self.host.is_empty() { "*" } else { &self.host };
-        let place = if *kind == MatchType::Regex { format!("{host} ~ {path}") } else { format!("{host}{path}") };
-        if conditions.is_empty() { place } else { format!("{place} with {}", conditions.join(", ")) }
+        let place = if *kind == MatchType::Regex {
+            format!("{host} ~ {path}")
+        } else {
+            format!("{host}{path}")
+        };
+        if conditions.is_empty() {
+            place
+        } else {
+            format!("{place} with {}", conditions.join(", "))
+        }
     }
 }
 

@@ -23,7 +23,11 @@ fn the_fixture_of_the_sdks_has_every_field() {
         namespace_annotations: Some(metadata("example.com/contact", "shop")),
     };
     let route = Route {
-        listener: Some(Listener { name: "shop/edge/web".into(), gateway: "shop/edge".into(), port: "8443".into() }),
+        listener: Some(Listener {
+            name: "shop/edge/web".into(),
+            gateway: "shop/edge".into(),
+            port: "8443".into(),
+        }),
         class: "public".into(),
         host: "shop.example".into(),
         protocol: Protocol::Http,
@@ -49,7 +53,10 @@ fn the_fixture_of_the_sdks_has_every_field() {
             firewalls: vec!["crs".into()],
         },
         limits: Limits {
-            rates: vec![Rate { per_second: 0.5, burst: 5 }],
+            rates: vec![Rate {
+                per_second: 0.5,
+                burst: 5,
+            }],
             shared_rate: true,
             connections: Some(2),
             body_bytes: Some(1024),
@@ -57,7 +64,17 @@ fn the_fixture_of_the_sdks_has_every_field() {
         },
         rewrites: vec![Rewrite::Path, Rewrite::Host],
     };
-    let tls = Tls { certificate: Some(Certificate::Default), pending: true, required: true, passthrough: true };
-    let line = serde_json::to_string(&Line { owner: Some(&owner), tls, route: &route }).unwrap();
+    let tls = Tls {
+        certificate: Some(Certificate::Default),
+        pending: true,
+        required: true,
+        passthrough: true,
+    };
+    let line = serde_json::to_string(&Line {
+        owner: Some(&owner),
+        tls,
+        route: &route,
+    })
+    .unwrap();
     assert_eq!(line, FIXTURE.trim_end());
 }

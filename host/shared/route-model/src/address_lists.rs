@@ -72,8 +72,13 @@ pub fn store_networks<'a>(networks: impl IntoIterator<Item = &'a str>, fragments
     networks.sort_unstable();
     // Two networks are disjoint unless one contains the other.
     networks.dedup_by(|later, earlier| earlier.contains(later.first));
-    let mut items: Vec<_> =
-        networks.iter().map(|network| PageItem { first: network.first, text: network.to_string() }).collect();
+    let mut items: Vec<_> = networks
+        .iter()
+        .map(|network| PageItem {
+            first: network.first,
+            text: network.to_string(),
+        })
+        .collect();
     let mut prefix = NETWORKS_PREFIX;
     loop {
         let pages = paginate(&items);
@@ -82,11 +87,20 @@ pub fn store_networks<'a>(networks: impl IntoIterator<Item = &'a str>, fragments
             fragments.insert(format!("{prefix}{}", texts.join(",")))
         };
         if pages.len() <= 1 {
-            return Some(ListReference { digest: &store(&items), is_inverted: false }.to_string());
+            return Some(
+                ListReference {
+                    digest: &store(&items),
+                    is_inverted: false,
+                }
+                .to_string(),
+            );
         }
         let index: Vec<_> = pages
             .into_iter()
-            .map(|page| PageItem { first: page[0].first, text: format!("{}={}", page[0].first, store(page)) })
+            .map(|page| PageItem {
+                first: page[0].first,
+                text: format!("{}={}", page[0].first, store(page)),
+            })
             .collect();
         items = index;
         prefix = INDEX_PREFIX;
@@ -102,7 +116,9 @@ fn paginate(items: &[PageItem]) -> Vec<&[PageItem]> {
     for (position, item) in items.iter().enumerate() {
         bytes += item.text.len() + 1;
         let is_boundary = bytes >= MIN_PAGE_BYTES && scramble(item.first) % MEAN_EXTRA_BYTES < item.text.len() as u64;
-        let has_room = items.get(position + 1).is_some_and(|next| bytes + next.text.len() <= FRAGMENT_BYTES);
+        let has_room = items
+            .get(position + 1)
+            .is_some_and(|next| bytes + next.text.len() <= FRAGMENT_BYTES);
         if is_boundary || !has_room {
             pages.push(&items[start..=position]);
             start = position + 1;
@@ -119,7 +135,9 @@ fn scramble(address: IpAddr) -> u64 {
         IpAddr::V6(address) => address,
     };
     address.segments().into_iter().fold(0, |hash: u64, segment| {
-        let hash = hash.wrapping_add(u64::from(segment)).wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let hash = hash
+            .wrapping_add(u64::from(segment))
+            .wrapping_add(0x9e37_79b9_7f4a_7c15);
         let hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let hash = (hash ^ (hash >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         hash ^ (hash >> 31)
@@ -142,7 +160,12 @@ impl<'a> ListReference<'a> {
 
 impl Display for ListReference<'_> {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}:{}", if self.is_inverted { "outside" } else { "list" }, self.digest)
+        write!(
+            formatter,
+            "{}:{}",
+            if self.is_inverted { "outside" } else { "list" },
+            self.digest
+        )
     }
 }
 
@@ -154,14 +177,21 @@ impl AddressPage {
 
     pub fn parse(text: &str) -> Option<Self> {
         if let Some(networks) = text.strip_prefix(NETWORKS_PREFIX) {
-            let networks = networks.split_terminator(',').map(Network::parse).collect::<Option<_>>()?;
+            let networks = networks
+                .split_terminator(',')
+                .map(Network::parse)
+                .collect::<Option<_>>()?;
             return Some(Self(PageEntries::Networks(networks)));
         }
         let entry = |item: &str| -> Option<(IpAddr, String)> {
             let (first, digest) = item.split_once('=')?;
             Some((first.parse().ok()?, digest.to_owned()))
         };
-        let entries = text.strip_prefix(INDEX_PREFIX)?.split(',').map(entry).collect::<Option<_>>()?;
+        let entries = text
+            .strip_prefix(INDEX_PREFIX)?
+            .split(',')
+            .map(entry)
+            .collect::<Option<_>>()?;
         Some(Self(PageEntries::Index(entries)))
     }
 
@@ -178,11 +208,17 @@ impl AddressPage {
             PageEntries::Networks(networks) => {
                 let before = &networks[..networks.partition_point(|network| network.first <= address)];
                 let is_included = before.last().is_some_and(|network| network.contains(address));
-                if is_included { PageResult::Included } else { PageResult::Excluded }
+                if is_included {
+                    PageResult::Included
+                } else {
+                    PageResult::Excluded
+                }
             }
             PageEntries::Index(pages) => {
                 let before = &pages[..pages.partition_point(|(first, _)| *first <= address)];
-                before.last().map_or(PageResult::Excluded, |(_, digest)| PageResult::Next(digest))
+                before
+                    .last()
+                    .map_or(PageResult::Excluded, |(_, digest)| PageResult::Next(digest))
             }
         }
     }
@@ -204,12 +240,12 @@ impl Network {
     fn around(address: IpAddr, length: u8) -> Option<Self> {
         let host_bits = u32::from(address_bits(address).checked_sub(length)?);
         let first = match address {
-            IpAddr::V4(address) => {
-                IpAddr::V4(Ipv4Addr::from_bits(address.to_bits() & u32::MAX.checked_shl(host_bits).unwrap_or(0)))
-            }
-            IpAddr::V6(address) => {
-                IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & u128::MAX.checked_shl(host_bits).unwrap_or(0)))
-            }
+            IpAddr::V4(address) => IpAddr::V4(Ipv4Addr::from_bits(
+                address.to_bits() & u32::MAX.checked_shl(host_bits).unwrap_or(0),
+            )),
+            IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(
+                address.to_bits() & u128::MAX.checked_shl(host_bits).unwrap_or(0),
+            )),
         };
         Some(Self { first, length })
     }

@@ -47,11 +47,24 @@ pub enum LocationMatch {
 /// A directive of nginx's rewrite module. These run in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Rule {
-    Return { status: u16, text: String },
-    Rewrite { regex: String, replacement: String, flag: String },
-    Set { variable: String, text: String },
+    Return {
+        status: u16,
+        text: String,
+    },
+    Rewrite {
+        regex: String,
+        replacement: String,
+        flag: String,
+    },
+    Set {
+        variable: String,
+        text: String,
+    },
     Break,
-    If { condition: [String; 3], block: Box<Block> },
+    If {
+        condition: [String; 3],
+        block: Box<Block>,
+    },
 }
 
 // === impl Block ===
@@ -69,7 +82,16 @@ impl Block {
                 items.extend(later);
             }
         }
-        let Self { rules, access, request, response, auth_set, content_type, proxy, locations } = later;
+        let Self {
+            rules,
+            access,
+            request,
+            response,
+            auth_set,
+            content_type,
+            proxy,
+            locations,
+        } = later;
         extend_in_order(&mut self.rules, rules);
         extend_in_order(&mut self.access, access);
         extend(&mut self.request, request);
@@ -83,7 +105,10 @@ impl Block {
     /// Returns whether this block's directives could keep a restriction of `later` from taking effect after
     /// [`Self::append`].
     pub fn would_shadow(&self, later: &Self) -> bool {
-        let has_new_locations = later.locations.iter().any(|location| !self.locations.contains(location));
+        let has_new_locations = later
+            .locations
+            .iter()
+            .any(|location| !self.locations.contains(location));
         let proxies = |block: &Self| block.locations.iter().any(|location| location.block.proxy);
         (!self.access.is_empty() && !self.access.ends_with(&later.access))
             || (self.diverts() && !self.rules.ends_with(&later.rules))
@@ -117,7 +142,11 @@ impl Serialize for Rule {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Return { status, text } => ("return", status, text).serialize(serializer),
-            Self::Rewrite { regex, replacement, flag } => ("rewrite", regex, replacement, flag).serialize(serializer),
+            Self::Rewrite {
+                regex,
+                replacement,
+                flag,
+            } => ("rewrite", regex, replacement, flag).serialize(serializer),
             Self::Set { variable, text } => ("set", variable, text).serialize(serializer),
             Self::Break => ["break"].serialize(serializer),
             Self::If { condition, block } => ("if", condition, block).serialize(serializer),
@@ -136,16 +165,23 @@ impl Rule {
         let text = String::deserialize;
         Ok(match words {
             [name] if name == "break" => Self::Break,
-            [name, status, body] if name == "return" => {
-                Self::Return { status: u16::deserialize(status)?, text: text(body)? }
-            }
-            [name, variable, value] if name == "set" => Self::Set { variable: text(variable)?, text: text(value)? },
-            [name, regex, replacement, flag] if name == "rewrite" => {
-                Self::Rewrite { regex: text(regex)?, replacement: text(replacement)?, flag: text(flag)? }
-            }
-            [name, condition, block] if name == "if" => {
-                Self::If { condition: Deserialize::deserialize(condition)?, block: Box::deserialize(block)? }
-            }
+            [name, status, body] if name == "return" => Self::Return {
+                status: u16::deserialize(status)?,
+                text: text(body)?,
+            },
+            [name, variable, value] if name == "set" => Self::Set {
+                variable: text(variable)?,
+                text: text(value)?,
+            },
+            [name, regex, replacement, flag] if name == "rewrite" => Self::Rewrite {
+                regex: text(regex)?,
+                replacement: text(replacement)?,
+                flag: text(flag)?,
+            },
+            [name, condition, block] if name == "if" => Self::If {
+                condition: Deserialize::deserialize(condition)?,
+                block: Box::deserialize(block)?,
+            },
             _ => {
                 return Err(serde_json::Error::custom(
                     "a rule must be break, return, set, rewrite or if, with its arguments",

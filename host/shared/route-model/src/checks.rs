@@ -51,7 +51,11 @@ pub(crate) fn parameters(checks: &[Check]) -> Vec<(&'static str, String)> {
         return firewall.into_iter().collect();
     }
     let list = |field: fn(&Check) -> &str| {
-        checks.iter().map(|check| text::encode(field(check), ":")).collect::<Vec<_>>().join(",")
+        checks
+            .iter()
+            .map(|check| text::encode(field(check), ":"))
+            .collect::<Vec<_>>()
+            .join(",")
     };
     let names = checks.iter().flat_map(|check| &check.headers);
     let headers: BTreeSet<_> = names.map(|name| text::encode(&name.to_ascii_lowercase(), "")).collect();
@@ -61,15 +65,27 @@ pub(crate) fn parameters(checks: &[Check]) -> Vec<(&'static str, String)> {
     };
     let all = [
         ("checks", Some(list(|check| &check.id))),
-        ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
-        ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
-        ("check_headers", (!headers.is_empty()).then(|| Vec::from_iter(headers).join(","))),
+        (
+            "checks_body",
+            checks.iter().any(|check| check.reads_body).then(|| "1".to_owned()),
+        ),
+        (
+            "checks_optional",
+            checks.iter().all(|check| check.is_optional).then(|| "1".to_owned()),
+        ),
+        (
+            "check_headers",
+            (!headers.is_empty()).then(|| Vec::from_iter(headers).join(",")),
+        ),
         ("check_names", Some(list(|check| &check.name))),
         ("check_bytes", numbers(|check| check.body_bytes)),
         ("check_partial", numbers(|check| check.accepts_partial_body.into())),
         ("check_responses", numbers(|check| check.sees_responses.into())),
     ];
-    all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
+    all.into_iter()
+        .filter_map(|(name, value)| Some((name, value?)))
+        .chain(firewall)
+        .collect()
 }
 
 // === impl Check ===
@@ -122,7 +138,11 @@ impl Target {
             "checks_optional" => self.checks.iter_mut().for_each(|check| check.is_optional = true),
             "checks_after" => self.checks_after = Some(value.parse().ok()?),
             "check_headers" => self.checks.first_mut()?.headers = items,
-            "check_names" => self.checks.iter_mut().zip(items).for_each(|(check, name)| check.name = name),
+            "check_names" => self
+                .checks
+                .iter_mut()
+                .zip(items)
+                .for_each(|(check, name)| check.name = name),
             "check_bytes" | "check_partial" | "check_responses" => {
                 for (check, item) in self.checks.iter_mut().zip(items) {
                     match name {
@@ -133,7 +153,11 @@ impl Target {
                 }
             }
             Check::FIREWALL => {
-                self.checks.extend(items.into_iter().map(|id| Check { id, name: name.to_owned(), ..Check::default() }));
+                self.checks.extend(items.into_iter().map(|id| Check {
+                    id,
+                    name: name.to_owned(),
+                    ..Check::default()
+                }));
             }
             _ => return None,
         }

@@ -92,8 +92,18 @@ impl Filters {
     /// Returns the value for the filter `plain`, which lets a request without a body skip the other filters: `any`, or
     /// `https` if only HTTPS requests may. Returns `None` if such a request needs these filters.
     pub fn shortcut(&self) -> Option<&'static str> {
-        let skippable =
-            ["plain", "body", "hsts", "https", "https_port", "timeout", "tunnel", "connect", "queue", "nginx"];
+        let skippable = [
+            "plain",
+            "body",
+            "hsts",
+            "https",
+            "https_port",
+            "timeout",
+            "tunnel",
+            "connect",
+            "queue",
+            "nginx",
+        ];
         let parameters = self.parameters();
         let is_plain = !parameters.is_empty() && parameters.iter().all(|(name, _)| skippable.contains(name));
         is_plain.then_some(if self.https.unwrap_or(0) == 0 { "any" } else { "https" })
@@ -109,60 +119,124 @@ impl Filters {
     pub(crate) fn validate(&self) -> Result<(), String> {
         let is_status = |status: u64| Self::REDIRECT_STATUSES.contains(&status);
         let is_duration = |milliseconds: &u64| (1..=Self::MAX_MILLISECONDS).contains(milliseconds);
-        let is_port = |port: &String| port.strip_prefix(':').is_some_and(|number| number.parse::<u16>().is_ok());
+        let is_port = |port: &String| {
+            port.strip_prefix(':')
+                .is_some_and(|number| number.parse::<u16>().is_ok())
+        };
         let is_one_of =
             |value: &Option<String>, known: &[&str]| value.as_deref().is_none_or(|value| known.contains(&value));
         let lists = [&self.cors, &self.cors_methods, &self.cors_headers, &self.cors_expose];
-        let is_mirror = |mirror: &String| mirror.split_once(':').is_some_and(|(share, _)| share.parse::<u64>().is_ok());
+        let is_mirror = |mirror: &String| {
+            mirror
+                .split_once(':')
+                .is_some_and(|(share, _)| share.parse::<u64>().is_ok())
+        };
         let requirements = [
-            (self.host.iter().all(|host| text::is_word(host, 1..=4096, "._:-")), "`host` must be a host name"),
             (
-                self.path.iter().chain(&self.prefix).all(|path| text::is_path(path, "'")),
+                self.host.iter().all(|host| text::is_word(host, 1..=4096, "._:-")),
+                "`host` must be a host name",
+            ),
+            (
+                self.path
+                    .iter()
+                    .chain(&self.prefix)
+                    .all(|path| text::is_path(path, "'")),
                 "`path` or `prefix` must be a URL path",
             ),
-            (self.redirect.is_none_or(is_status), "`redirect` must be 301, 302, 303, 307 or 308"),
+            (
+                self.redirect.is_none_or(is_status),
+                "`redirect` must be 301, 302, 303, 307 or 308",
+            ),
             (
                 self.https.is_none_or(|status| status == 0 || is_status(status)),
                 "`https` must be 0 or the status of a redirect",
             ),
-            (self.port.iter().chain(&self.https_port).all(is_port), "`port` or `https_port` must be `:PORT`"),
-            (is_one_of(&self.scheme, &["http", "https"]), "`scheme` must be http or https"),
-            (is_one_of(&self.cors_mode, &["pass", "options"]), "`cors_mode` must be pass or options"),
-            (is_one_of(&self.cors_credentials, &["true"]), "`cors_credentials` must be \"true\""),
-            (self.mirror.iter().flatten().all(is_mirror), "`mirror` must list PER_MILLION:BACKEND"),
             (
-                lists.into_iter().flatten().flatten().chain(&self.hsts).all(|line| text::is_line(line, usize::MAX)),
+                self.port.iter().chain(&self.https_port).all(is_port),
+                "`port` or `https_port` must be `:PORT`",
+            ),
+            (
+                is_one_of(&self.scheme, &["http", "https"]),
+                "`scheme` must be http or https",
+            ),
+            (
+                is_one_of(&self.cors_mode, &["pass", "options"]),
+                "`cors_mode` must be pass or options",
+            ),
+            (
+                is_one_of(&self.cors_credentials, &["true"]),
+                "`cors_credentials` must be \"true\"",
+            ),
+            (
+                self.mirror.iter().flatten().all(is_mirror),
+                "`mirror` must list PER_MILLION:BACKEND",
+            ),
+            (
+                lists
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .chain(&self.hsts)
+                    .all(|line| text::is_line(line, usize::MAX)),
                 "for CORS or HSTS must have no control characters",
             ),
             (
-                self.nginx.iter().flatten().all(|word| Self::NGINX_EXCEPTIONS.contains(&word.as_str())),
+                self.nginx
+                    .iter()
+                    .flatten()
+                    .all(|word| Self::NGINX_EXCEPTIONS.contains(&word.as_str())),
                 "`nginx` can list only hsts, path, relative, server, stream and underscores",
             ),
             (
-                [self.deadline, self.attempt, self.backoff].iter().flatten().all(is_duration),
+                [self.deadline, self.attempt, self.backoff]
+                    .iter()
+                    .flatten()
+                    .all(is_duration),
                 "`deadline`, `attempt` or `backoff` must be from 1 to 2147483647 milliseconds",
             ),
             (
-                self.attempt.is_none_or(|attempt| self.timeout.is_some_and(|timeout| timeout <= attempt)),
+                self.attempt
+                    .is_none_or(|attempt| self.timeout.is_some_and(|timeout| timeout <= attempt)),
                 "`attempt` needs a `timeout` that is not longer",
             ),
             (
-                self.retries.is_none_or(|retries| (1..=Self::MAX_RETRIES).contains(&retries)),
+                self.retries
+                    .is_none_or(|retries| (1..=Self::MAX_RETRIES).contains(&retries)),
                 "`retries` must be from 1 to 10",
             ),
-            (self.retries.is_some() || self.backoff.is_none() && self.codes.is_none(), "`retries` is missing"),
             (
-                self.codes.iter().flatten().all(|code| Self::RETRY_STATUSES.contains(code)),
+                self.retries.is_some() || self.backoff.is_none() && self.codes.is_none(),
+                "`retries` is missing",
+            ),
+            (
+                self.codes
+                    .iter()
+                    .flatten()
+                    .all(|code| Self::RETRY_STATUSES.contains(code)),
                 "`codes` must list statuses from 400 to 599",
             ),
-            (self.plain.is_none() || self.plain.as_deref() == self.shortcut(), "`plain` would skip other filters"),
+            (
+                self.plain.is_none() || self.plain.as_deref() == self.shortcut(),
+                "`plain` would skip other filters",
+            ),
         ];
         if let Some((_, problem)) = requirements.iter().find(|(is_valid, _)| !is_valid) {
             return Err(format!("the filter {problem}"));
         }
-        let added = self.request_add.iter().chain(&self.response_add).flat_map(|headers| &headers.0);
-        let removed = self.request_remove.iter().chain(&self.response_remove).flat_map(|names| &names.0);
-        for (name, value) in added.map(|[name, value]| (name, value.as_str())).chain(removed.map(|name| (name, ""))) {
+        let added = self
+            .request_add
+            .iter()
+            .chain(&self.response_add)
+            .flat_map(|headers| &headers.0);
+        let removed = self
+            .request_remove
+            .iter()
+            .chain(&self.response_remove)
+            .flat_map(|names| &names.0);
+        for (name, value) in added
+            .map(|[name, value]| (name, value.as_str()))
+            .chain(removed.map(|name| (name, "")))
+        {
             if !text::is_token(name) || ["content-length", "transfer-encoding"].contains(&&*name.to_ascii_lowercase()) {
                 return Err(format!("`{name}` is not the name of a header that a route can edit"));
             }
@@ -199,7 +273,10 @@ impl Parameter for String {
 
 impl Parameter for Vec<String> {
     fn encode(&self) -> String {
-        self.iter().map(|item| text::encode(item, "")).collect::<Self>().join(",")
+        self.iter()
+            .map(|item| text::encode(item, ""))
+            .collect::<Self>()
+            .join(",")
     }
 
     fn decode(text: &str) -> Option<Self> {
@@ -214,7 +291,10 @@ impl Parameter for Vec<u16> {
     }
 
     fn decode(text: &str) -> Option<Self> {
-        text.as_bytes().chunks(3).map(|digits| str::from_utf8(digits).ok()?.parse().ok()).collect()
+        text.as_bytes()
+            .chunks(3)
+            .map(|digits| str::from_utf8(digits).ok()?.parse().ok())
+            .collect()
     }
 }
 

@@ -36,7 +36,9 @@ impl Fragments {
 
     /// Replaces each key in the text with its fragment.
     pub fn expand(text: &str, mut fragment: impl FnMut(&str) -> String) -> String {
-        regex!("@[0-9a-f]{32}").replace_all(text, |found: &regex_lite::Captures<'_>| fragment(&found[0])).into_owned()
+        regex!("@[0-9a-f]{32}")
+            .replace_all(text, |found: &regex_lite::Captures<'_>| fragment(&found[0]))
+            .into_owned()
     }
 
     pub fn is_empty(&self) -> bool {

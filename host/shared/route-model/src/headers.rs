@@ -61,5 +61,8 @@ pub(crate) fn encode_block(texts: &[&str]) -> String {
 
 pub(crate) fn decode_block(encoded: &str) -> Option<Vec<String>> {
     let block = BASE64_STANDARD.decode(encoded).ok()?;
-    read_block(&block)?.into_iter().map(|text| String::from_utf8(text.to_vec()).ok()).collect()
+    read_block(&block)?
+        .into_iter()
+        .map(|text| String::from_utf8(text.to_vec()).ok())
+        .collect()
 }

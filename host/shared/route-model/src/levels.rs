@@ -48,13 +48,22 @@ pub struct Level {
 }
 
 fn join(parameters: impl IntoIterator<Item = (&'static str, String)>) -> String {
-    parameters.into_iter().map(|(name, value)| [name, "=", &value].concat()).collect::<Vec<_>>().join("&")
+    parameters
+        .into_iter()
+        .map(|(name, value)| [name, "=", &value].concat())
+        .collect::<Vec<_>>()
+        .join("&")
 }
 
 /// Returns the filters that respond to a request before a policy, or that edit the responses of one.
 fn early_filters(filters: &Filters) -> String {
     let starts = ["body", "hsts", "https", "cors", "response_"];
-    join(filters.parameters().into_iter().filter(|(name, _)| starts.iter().any(|start| name.starts_with(start))))
+    join(
+        filters
+            .parameters()
+            .into_iter()
+            .filter(|(name, _)| starts.iter().any(|start| name.starts_with(start))),
+    )
 }
 
 // === impl OuterPolicy ===
@@ -67,11 +76,16 @@ impl OuterPolicy {
 
     /// Returns whether it may ask for credentials, which a CORS preflight lacks.
     pub fn has_login(&self) -> bool {
-        let AccessControl { basic, api_key, auth, .. } = &self.access;
+        let AccessControl {
+            basic, api_key, auth, ..
+        } = &self.access;
         basic.is_some()
             || api_key.is_some()
             || auth.is_some()
-            || self.checks.iter().any(|check| !check.is_firewall() && check.name != "rate-limit")
+            || self
+                .checks
+                .iter()
+                .any(|check| !check.is_firewall() && check.name != "rate-limit")
     }
 
     /// Returns whether it needs its own level, because the options of inner objects could otherwise run before it, or
@@ -142,8 +156,16 @@ impl Target {
 
     /// Returns whether the result could differ if the levels did not run one by one. If not, they are omitted.
     pub(crate) fn needs_levels(&self) -> bool {
-        let ([level], [access]) = (&self.levels[..], &self.policy.guards[..]) else { return !self.levels.is_empty() };
-        let Filters { request_add, request_remove, response_add, response_remove, .. } = &self.filters;
+        let ([level], [access]) = (&self.levels[..], &self.policy.guards[..]) else {
+            return !self.levels.is_empty();
+        };
+        let Filters {
+            request_add,
+            request_remove,
+            response_add,
+            response_remove,
+            ..
+        } = &self.filters;
         let [request, response] =
             [(request_add, request_remove), (response_add, response_remove)].map(|(add, remove)| {
                 let added = add.iter().flat_map(|headers| &headers.0).map(|[name, _]| name);
@@ -164,10 +186,17 @@ impl Target {
         {
             return true;
         }
-        let only_lists_addresses =
-            *access == AccessControl { addresses: access.addresses.clone(), ..AccessControl::default() };
+        let only_lists_addresses = *access
+            == AccessControl {
+                addresses: access.addresses.clone(),
+                ..AccessControl::default()
+            };
         let edits = has_checks || !level.request.is_empty() || !level.response.is_empty();
-        let route_has_policy = !Policy { guards: Vec::new(), ..self.policy.clone() }.is_empty();
+        let route_has_policy = !Policy {
+            guards: Vec::new(),
+            ..self.policy.clone()
+        }
+        .is_empty();
         route_has_policy && (edits || !only_lists_addresses)
     }
 }

@@ -73,7 +73,12 @@ pub struct Pattern {
 
 impl Default for Match {
     fn default() -> Self {
-        Self { kind: PathType::Prefix, path: "/".to_owned(), ignore_case: false, tests: Vec::new() }
+        Self {
+            kind: PathType::Prefix,
+            path: "/".to_owned(),
+            ignore_case: false,
+            tests: Vec::new(),
+        }
     }
 }
 
@@ -110,21 +115,39 @@ impl Match {
             }
             (None, _) => path.starts_with(&self.path),
         };
-        has_path && self.path_pattern().is_none_or(|pattern| matches(&format!("^(?:{pattern})$")))
+        has_path
+            && self
+                .path_pattern()
+                .is_none_or(|pattern| matches(&format!("^(?:{pattern})$")))
     }
 
     pub fn lookup(&self) -> Lookup {
         let path = &self.path;
         let literal = text::word_prefix(&self.path, "/_~-");
-        let pattern =
-            |regex, prefix: &str| Some(Pattern { regex, prefix: prefix.to_owned(), rank: path.chars().count() });
+        let pattern = |regex, prefix: &str| {
+            Some(Pattern {
+                regex,
+                prefix: prefix.to_owned(),
+                rank: path.chars().count(),
+            })
+        };
         if self.kind == PathType::Root {
-            let pattern = Pattern { regex: "^/$".to_owned(), prefix: "/".to_owned(), rank: 0 };
-            return Lookup { kind: PathType::Regex, path: "/".to_owned(), pattern: Some(pattern) };
+            let pattern = Pattern {
+                regex: "^/$".to_owned(),
+                prefix: "/".to_owned(),
+                rank: 0,
+            };
+            return Lookup {
+                kind: PathType::Regex,
+                path: "/".to_owned(),
+                pattern: Some(pattern),
+            };
         }
         if self.kind != PathType::Regex {
             let end = if self.kind == PathType::Exact { "$" } else { "" };
-            let regex = self.ignore_case.then(|| format!("(?i)^{}{end}", pattern::escape(path, "/")));
+            let regex = self
+                .ignore_case
+                .then(|| format!("(?i)^{}{end}", pattern::escape(path, "/")));
             return Lookup {
                 kind: self.kind,
                 path: text::encode_path(path),
@@ -133,8 +156,11 @@ impl Match {
         }
         let rest = &path[literal.len()..];
         let is_optional = rest.starts_with(['?', '*', '{']) && literal.len() > 1;
-        let prefix =
-            if pattern::has_alternatives(path) { "/" } else { &literal[..literal.len() - usize::from(is_optional)] };
+        let prefix = if pattern::has_alternatives(path) {
+            "/"
+        } else {
+            &literal[..literal.len() - usize::from(is_optional)]
+        };
         // A pattern that matches everything below its prefix also claims the plain path. It then conflicts with a plain
         // route for that path, and the older route wins.
         let is_anything = |text: &str| [".*", "(.*)"].contains(&text);
@@ -146,23 +172,35 @@ impl Match {
             _ => PathType::Regex,
         };
         let flags = if self.ignore_case { "(?i)" } else { "" };
-        Lookup { kind, path: prefix.to_owned(), pattern: pattern(format!("{flags}^(?:{path})"), prefix) }
+        Lookup {
+            kind,
+            path: prefix.to_owned(),
+            pattern: pattern(format!("{flags}^(?:{path})"), prefix),
+        }
     }
 
     /// Returns the first pattern that the whole path must match.
     pub fn path_pattern(&self) -> Option<&str> {
-        self.tests.iter().find(|test| (test.0, test.2) == (Subject::Path, Operator::Matches)).map(|test| &*test.3)
+        self.tests
+            .iter()
+            .find(|test| (test.0, test.2) == (Subject::Path, Operator::Matches))
+            .map(|test| &*test.3)
     }
 
     /// Returns the path prefixes that the path pattern spells out, and below which it can match. Each ends with `/`.
     pub fn named_prefixes(&self) -> Vec<String> {
-        self.path_pattern().filter(|_| self.path == "/").map(prefixes::from_pattern).unwrap_or_default()
+        self.path_pattern()
+            .filter(|_| self.path == "/")
+            .map(prefixes::from_pattern)
+            .unwrap_or_default()
     }
 
     /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.
     pub(crate) fn order(&self) -> Vec<i64> {
         let count = |subject| self.tests.iter().map(|test| -i64::from(test.0 == subject)).sum();
-        [Subject::Path, Subject::Method, Subject::Header, Subject::Query].map(count).into()
+        [Subject::Path, Subject::Method, Subject::Header, Subject::Query]
+            .map(count)
+            .into()
     }
 }
 
@@ -170,7 +208,9 @@ impl Match {
 
 impl Test {
     pub fn validate(&self) -> Result<(), String> {
-        let Self(subject, name, Operator::Matches, text) = self else { return Ok(()) };
+        let Self(subject, name, Operator::Matches, text) = self else {
+            return Ok(());
+        };
         pattern::check_portable(text).map_err(|error| match subject {
             // The pattern is not quoted, because it may contain a credential.
             Subject::Header | Subject::Query => format!("the pattern for {name} is not valid: {error}"),
@@ -209,13 +249,18 @@ impl Lookup {
     /// Normalizes the path, as the setting `normalize_paths` does for requests.
     #[must_use]
     pub fn normalized(self) -> Self {
-        Self { path: text::normalize_path(&self.path), ..self }
+        Self {
+            path: text::normalize_path(&self.path),
+            ..self
+        }
     }
 
     /// Returns identifiers for the map entries that several patterns of one object could share. Only the first such
     /// pattern declares each entry.
     pub fn claims(&self) -> Vec<String> {
-        let Some(pattern) = &self.pattern else { return Vec::new() };
+        let Some(pattern) = &self.pattern else {
+            return Vec::new();
+        };
         let plain = self.keys().into_iter().map(|(map, key)| format!("{map}{key}"));
         plain.chain([pattern.prefix.to_ascii_lowercase()]).collect()
     }
@@ -230,6 +275,9 @@ impl Lookup {
             PathType::Prefix => (("path-prefix.map", format!("{stem}/")), !stem.is_empty()),
             PathType::Begin => (("path-prefix.map", self.path.clone()), stem == self.path),
         };
-        [key].into_iter().chain(has_stem.then(|| ("path-prefix-exact.map", stem.to_owned()))).collect()
+        [key]
+            .into_iter()
+            .chain(has_stem.then(|| ("path-prefix-exact.map", stem.to_owned())))
+            .collect()
     }
 }

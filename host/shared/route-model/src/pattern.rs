@@ -17,7 +17,10 @@ pub fn is_pcre(pattern: &str) -> bool {
     }
     let bare = regex!(r"\\[^1-9]").replace_all(pattern, "x");
     let groups = regex!(r"\((?:[^?]|\?P?<[a-z])").find_iter(&bare).count();
-    let mut references = bare.split('\\').skip(1).filter_map(|rest| rest.get(..1)?.parse::<usize>().ok());
+    let mut references = bare
+        .split('\\')
+        .skip(1)
+        .filter_map(|rest| rest.get(..1)?.parse::<usize>().ok());
     let has_variable_lookbehind = regex!(r"\(\?<[=!][^)]*[*+?{(]").is_match(&bare);
     let plain = pattern.replace(r"\\", "x");
     let plain = regex!(r"\(\?(?:<?[=!]|>)").replace_all(&plain, "(?:");
@@ -39,12 +42,20 @@ pub fn check_portable(pattern: &str) -> Result<(), String> {
 /// Escapes all but ASCII letters, digits and `kept`.
 pub fn escape(literal: &str, kept: &str) -> String {
     let backslash = |c: char| (!c.is_ascii_alphanumeric() && !kept.contains(c)).then_some('\\');
-    literal.chars().flat_map(|c| backslash(c).into_iter().chain([c])).collect()
+    literal
+        .chars()
+        .flat_map(|c| backslash(c).into_iter().chain([c]))
+        .collect()
 }
 
 /// Returns the number of unnamed capturing groups.
 pub fn count_groups(pattern: &str) -> usize {
-    regex!(r"\\.").replace_all(pattern, "x").split('(').skip(1).filter(|rest| !rest.starts_with('?')).count()
+    regex!(r"\\.")
+        .replace_all(pattern, "x")
+        .split('(')
+        .skip(1)
+        .filter(|rest| !rest.starts_with('?'))
+        .count()
 }
 
 /// Returns the literal text that every match starts with. It is empty if the expression is invalid.
@@ -79,15 +90,25 @@ pub fn is_anchored(pattern: &str) -> bool {
 /// Returns whether the expression has a `|` outside of all groups and classes.
 pub fn has_alternatives(pattern: &str) -> bool {
     let mut depth = 0;
-    regex!(r"\\.|\[\^?\]?(?:\\.|[^\]])*\]").replace_all(pattern, "").chars().any(|c| {
-        depth += i32::from(c == '(') - i32::from(c == ')');
-        c == '|' && depth <= 0
-    })
+    regex!(r"\\.|\[\^?\]?(?:\\.|[^\]])*\]")
+        .replace_all(pattern, "")
+        .chars()
+        .any(|c| {
+            depth += i32::from(c == '(') - i32::from(c == ')');
+            c == '|' && depth <= 0
+        })
 }
 
 fn check_syntax(pattern: &str) -> Result<(), String> {
     let parsed = Parser::new().parse(pattern).map_err(|error| error.kind().to_string())?;
-    ast::visit(&parsed, SizeCounter { pattern, items: 0, outer: Vec::new() })
+    ast::visit(
+        &parsed,
+        SizeCounter {
+            pattern,
+            items: 0,
+            outer: Vec::new(),
+        },
+    )
 }
 
 /// A visitor that counts the items of an expression as PCRE expands it.
@@ -101,7 +122,11 @@ struct SizeCounter<'a> {
 impl SizeCounter<'_> {
     fn check_property(&self, span: Span) -> Result<(), String> {
         let name = &self.pattern[span.start.offset..span.end.offset];
-        if regex_syntax::parse(name).is_ok() { Ok(()) } else { Err(format!("{name} is not a Unicode property")) }
+        if regex_syntax::parse(name).is_ok() {
+            Ok(())
+        } else {
+            Err(format!("{name} is not a Unicode property"))
+        }
     }
 }
 
@@ -110,7 +135,11 @@ impl Visitor for SizeCounter<'_> {
     type Err = String;
 
     fn finish(self) -> Result<(), String> {
-        if self.items > MAX_ITEMS { Err(format!("its groups repeat more than {MAX_ITEMS} items")) } else { Ok(()) }
+        if self.items > MAX_ITEMS {
+            Err(format!("its groups repeat more than {MAX_ITEMS} items"))
+        } else {
+            Ok(())
+        }
     }
 
     fn visit_pre(&mut self, node: &Ast) -> Result<(), String> {
@@ -119,12 +148,18 @@ impl Visitor for SizeCounter<'_> {
             Ast::Concat(_) | Ast::Alternation(_) => {}
             _ => self.items = self.items.saturating_add(1),
         }
-        if let Ast::ClassUnicode(class) = node { self.check_property(class.span) } else { Ok(()) }
+        if let Ast::ClassUnicode(class) = node {
+            self.check_property(class.span)
+        } else {
+            Ok(())
+        }
     }
 
     fn visit_post(&mut self, node: &Ast) -> Result<(), String> {
         use RepetitionRange::{AtLeast, Bounded, Exactly};
-        let Ast::Repetition(repetition) = node else { return Ok(()) };
+        let Ast::Repetition(repetition) = node else {
+            return Ok(());
+        };
         if let RepetitionKind::Range(Exactly(count) | AtLeast(count) | Bounded(_, count)) = repetition.op.kind {
             if count > MAX_COUNT {
                 return Err(format!("a repetition count is larger than {MAX_COUNT}"));
@@ -136,6 +171,10 @@ impl Visitor for SizeCounter<'_> {
     }
 
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), String> {
-        if let ClassSetItem::Unicode(class) = item { self.check_property(class.span) } else { Ok(()) }
+        if let ClassSetItem::Unicode(class) = item {
+            self.check_property(class.span)
+        } else {
+            Ok(())
+        }
     }
 }

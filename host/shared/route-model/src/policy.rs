@@ -126,14 +126,21 @@ impl Policy {
     /// Returns whether the policy has no effect. Empty items of `guards` do not count, because they only record the
     /// level at which checks run.
     pub fn is_empty(&self) -> bool {
-        *self == Self { guards: vec![AccessControl::default(); self.guards.len()], ..Self::default() }
+        *self
+            == Self {
+                guards: vec![AccessControl::default(); self.guards.len()],
+                ..Self::default()
+            }
     }
 
     /// Returns whether the policy can deny a client. Any rule of a block might.
     pub fn restricts_access(&self) -> bool {
         self.has_condition()
             || !(is_default(&self.server) && is_default(&self.location))
-            || self.guards.iter().any(|access| Self::from(access.clone()).restricts_access())
+            || self
+                .guards
+                .iter()
+                .any(|access| Self::from(access.clone()).restricts_access())
     }
 
     /// Returns whether a field of [`AccessControl::conditions`] is set.
@@ -175,28 +182,53 @@ impl Policy {
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
-        let auth = self.guards.iter().flat_map(|access| &access.auth).chain(&self.auth).map(|auth| &auth.destination);
-        let destinations = auth.chain(self.errors.iter().map(|errors| &errors.destination)).chain(&self.mirror);
+        let auth = self
+            .guards
+            .iter()
+            .flat_map(|access| &access.auth)
+            .chain(&self.auth)
+            .map(|auth| &auth.destination);
+        let destinations = auth
+            .chain(self.errors.iter().map(|errors| &errors.destination))
+            .chain(&self.mirror);
         destinations
             .map(|destination| destination.backend.as_str())
             .chain(self.canary.iter().map(|canary| canary.backend.as_str()))
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
-        self.guards.iter().try_for_each(|access| Self::from(access.clone()).validate())?;
-        let inline = self.addresses.iter().map(|(_, list)| list).filter(|list| ListReference::parse(list).is_none());
+        self.guards
+            .iter()
+            .try_for_each(|access| Self::from(access.clone()).validate())?;
+        let inline = self
+            .addresses
+            .iter()
+            .map(|(_, list)| list)
+            .filter(|list| ListReference::parse(list).is_none());
         let lists = inline.chain(self.limits.iter().flat_map(|limit| &limit.exempt));
-        let mut networks =
-            lists.chain(&self.trusted_proxies).filter(|list| *list != "all").flat_map(|list| list.split(','));
+        let mut networks = lists
+            .chain(&self.trusted_proxies)
+            .filter(|list| *list != "all")
+            .flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
             return Err(format!("`{invalid}` is not an IP address or network"));
         }
         if matches!(self.addresses.last(), Some((AddressAction::Allow, list)) if list != "all") {
             return Err("`addresses` admits all other clients too; end it with [\"deny\", \"all\"]".to_owned());
         }
-        let names = self.request.iter().map(|[name, _]| name).chain(self.response.iter().map(|[_, name, _]| name));
-        let api_key_headers = self.api_key.iter().flat_map(|key| key.consumer.iter().chain([&key.header]));
-        if let Some(name) = names.chain(api_key_headers).chain(&self.address_header).find(|name| !text::is_token(name))
+        let names = self
+            .request
+            .iter()
+            .map(|[name, _]| name)
+            .chain(self.response.iter().map(|[_, name, _]| name));
+        let api_key_headers = self
+            .api_key
+            .iter()
+            .flat_map(|key| key.consumer.iter().chain([&key.header]));
+        if let Some(name) = names
+            .chain(api_key_headers)
+            .chain(&self.address_header)
+            .find(|name| !text::is_token(name))
         {
             return Err(format!("`{name}` is not a header name"));
         }
@@ -206,8 +238,18 @@ impl Policy {
         if !self.fixed_response.iter().all(is_response) {
             return Err("`fixed_response` needs a status from 200 to 599, and a content type of one line".to_owned());
         }
-        let is_rate = |rate: &str| rate.split(':').map(|number| number.parse::<u64>().is_ok()).eq([true, true]);
-        if !self.limits.iter().flat_map(|limits| &limits.rates).flat_map(|rates| rates.split(',')).all(is_rate) {
+        let is_rate = |rate: &str| {
+            rate.split(':')
+                .map(|number| number.parse::<u64>().is_ok())
+                .eq([true, true])
+        };
+        if !self
+            .limits
+            .iter()
+            .flat_map(|limits| &limits.rates)
+            .flat_map(|rates| rates.split(','))
+            .all(is_rate)
+        {
             return Err("`limits.rates` must list MICROSECONDS:BURST".to_owned());
         }
         Ok(())
@@ -256,6 +298,16 @@ impl From<Policy> for AccessControl {
             limits,
             ..
         } = policy;
-        Self { addresses, address_header, trusted_proxies, basic, api_key, auth, certificate, satisfy_any, limits }
+        Self {
+            addresses,
+            address_header,
+            trusted_proxies,
+            basic,
+            api_key,
+            auth,
+            certificate,
+            satisfy_any,
+            limits,
+        }
     }
 }

@@ -47,7 +47,11 @@ pub(crate) fn from_pattern(pattern: &str) -> Vec<String> {
     let mut found = BTreeSet::new();
     for MatchStart { text, rest } in parse(pattern).iter().filter(|start| start.can_be_path()) {
         // `/api.*` names `/api/`, but `/api[0-9]` does not.
-        let named = if *rest == Continuation::SameSegment { segments(text) } else { segments(&format!("{text}/")) };
+        let named = if *rest == Continuation::SameSegment {
+            segments(text)
+        } else {
+            segments(&format!("{text}/"))
+        };
         for (depth, (end, _)) in named.match_indices('/').enumerate().skip(1) {
             found.insert((depth, named[..=end].to_owned()));
             found.extend(ignores_case.then(|| (depth, named[..=end].to_ascii_lowercase())));
@@ -65,8 +69,10 @@ pub fn can_match_path(pattern: &str) -> bool {
 fn segments(text: &str) -> String {
     let is_plain = |name: &str| text::is_word(name, 1..=usize::MAX, "-._~!$&*+,=:@") && !matches!(name, "." | "..");
     let mut prefix = "/".to_owned();
-    for segment in
-        text.split_inclusive('/').skip(1).take_while(|segment| segment.strip_suffix('/').is_some_and(is_plain))
+    for segment in text
+        .split_inclusive('/')
+        .skip(1)
+        .take_while(|segment| segment.strip_suffix('/').is_some_and(is_plain))
     {
         if prefix.len() + segment.len() > MAX_PREFIX_BYTES {
             break;
@@ -77,7 +83,9 @@ fn segments(text: &str) -> String {
 }
 
 fn parse(pattern: &str) -> MatchStarts {
-    Parser::new().parse(pattern).map_or_else(|_| empty(Continuation::Unknown), |parsed| starts(&parsed))
+    Parser::new()
+        .parse(pattern)
+        .map_or_else(|_| empty(Continuation::Unknown), |parsed| starts(&parsed))
 }
 
 fn starts(node: &Ast) -> MatchStarts {
@@ -88,7 +96,10 @@ fn starts(node: &Ast) -> MatchStarts {
         Ast::Empty(_) | Ast::Flags(_) | Ast::Assertion(_) => empty(Continuation::Complete),
         Ast::Literal(literal) => [MatchStart::from_character(literal.c)].into(),
         // The author of `/v1.0/` means a dot.
-        Ast::Dot(_) => empty(Continuation::Unknown).into_iter().chain([MatchStart::from_character('.')]).collect(),
+        Ast::Dot(_) => empty(Continuation::Unknown)
+            .into_iter()
+            .chain([MatchStart::from_character('.')])
+            .collect(),
         Ast::ClassPerl(class) if !class.negated && class.kind != ClassPerlKind::Space => {
             empty(Continuation::SameSegment)
         }
@@ -99,26 +110,39 @@ fn starts(node: &Ast) -> MatchStarts {
         Ast::Alternation(alternation) => alternation.asts.iter().flat_map(starts).collect(),
         Ast::Concat(concat) => concat.asts.iter().fold(empty(Continuation::Complete), append),
     };
-    if found.len() > MAX_ALTERNATIVES { empty(Continuation::Unknown) } else { found }
+    if found.len() > MAX_ALTERNATIVES {
+        empty(Continuation::Unknown)
+    } else {
+        found
+    }
 }
 
 fn append(heads: MatchStarts, node: &Ast) -> MatchStarts {
     let open = heads.iter().filter(|head| head.rest == Continuation::Complete).count();
     let tails = if open == 0 { return heads } else { starts(node) };
-    let tails =
-        if heads.len() - open + open * tails.len() > MAX_ALTERNATIVES { empty(Continuation::Unknown) } else { tails };
+    let tails = if heads.len() - open + open * tails.len() > MAX_ALTERNATIVES {
+        empty(Continuation::Unknown)
+    } else {
+        tails
+    };
     let (open, mut joined): (MatchStarts, MatchStarts) =
         heads.into_iter().partition(|head| head.rest == Continuation::Complete);
     for head in open {
-        joined.extend(tails.iter().map(|tail| MatchStart { text: head.text.clone() + &tail.text, rest: tail.rest }));
+        joined.extend(tails.iter().map(|tail| MatchStart {
+            text: head.text.clone() + &tail.text,
+            rest: tail.rest,
+        }));
     }
     joined
 }
 
 fn repetition_starts(repetition: &Repetition) -> MatchStarts {
     use RepetitionRange::{AtLeast, Bounded, Exactly};
-    let once =
-        if matches!(*repetition.ast, Ast::Dot(_)) { empty(Continuation::Unknown) } else { starts(&repetition.ast) };
+    let once = if matches!(*repetition.ast, Ast::Dot(_)) {
+        empty(Continuation::Unknown)
+    } else {
+        starts(&repetition.ast)
+    };
     match repetition.op.kind {
         RepetitionKind::ZeroOrOne => once.into_iter().chain(empty(Continuation::Complete)).collect(),
         RepetitionKind::ZeroOrMore | RepetitionKind::Range(Exactly(0) | AtLeast(0) | Bounded(0, _)) => {
@@ -127,7 +151,10 @@ fn repetition_starts(repetition: &Repetition) -> MatchStarts {
         _ => {
             let repeated = |start: MatchStart| {
                 if start.rest == Continuation::Complete {
-                    MatchStart { rest: Continuation::Unknown, ..start }
+                    MatchStart {
+                        rest: Continuation::Unknown,
+                        ..start
+                    }
                 } else {
                     start
                 }
@@ -148,24 +175,37 @@ fn class_starts(class: &ClassBracketed) -> MatchStarts {
         ClassSetItem::Range(range) => Some(range.start.c..=range.end.c),
         _ => None,
     };
-    let Some(ranges) = items.iter().map(range).collect::<Option<Vec<_>>>() else { return empty(Continuation::Unknown) };
+    let Some(ranges) = items.iter().map(range).collect::<Option<Vec<_>>>() else {
+        return empty(Continuation::Unknown);
+    };
     let has_slash = ranges.iter().any(|range| range.contains(&'/')) != class.negated;
     let members: Vec<_> = ranges.into_iter().flatten().take(MAX_CLASS + 1).collect();
     if !class.negated && members.len() <= MAX_CLASS {
         return members.into_iter().map(MatchStart::from_character).collect();
     }
-    empty(if has_slash { Continuation::Unknown } else { Continuation::SameSegment })
+    empty(if has_slash {
+        Continuation::Unknown
+    } else {
+        Continuation::SameSegment
+    })
 }
 
 fn empty(rest: Continuation) -> MatchStarts {
-    [MatchStart { text: String::new(), rest }].into()
+    [MatchStart {
+        text: String::new(),
+        rest,
+    }]
+    .into()
 }
 
 // === impl MatchStart ===
 
 impl MatchStart {
     fn from_character(character: char) -> Self {
-        Self { text: character.into(), rest: Continuation::Complete }
+        Self {
+            text: character.into(),
+            rest: Continuation::Complete,
+        }
     }
 
     fn can_be_path(&self) -> bool {

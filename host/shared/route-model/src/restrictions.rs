@@ -38,8 +38,18 @@ impl Restrictions {
         if all.is_empty() && target.checks.is_empty() && target.guard {
             all.push(json!(target.backend));
         }
-        all.extend(target.checks.iter().filter(|check| check.name != "rate-limit").map(|check| json!(check.id)));
-        Self(all.iter().map(|restriction| text::digest(&restriction.to_string(), 16)).collect())
+        all.extend(
+            target
+                .checks
+                .iter()
+                .filter(|check| check.name != "rate-limit")
+                .map(|check| json!(check.id)),
+        );
+        Self(
+            all.iter()
+                .map(|restriction| text::digest(&restriction.to_string(), 16))
+                .collect(),
+        )
     }
 
     /// Returns the winner if these are the restrictions of the pattern.
@@ -57,7 +67,9 @@ impl Restrictions {
 impl AccessControl {
     /// Returns whether each field with which `other` can deny a client has the same value here.
     pub fn has_conditions_of(&self, other: &Self) -> bool {
-        other.conditions().all(|wanted| self.conditions().any(|own| own == wanted))
+        other
+            .conditions()
+            .all(|wanted| self.conditions().any(|own| own == wanted))
     }
 }
 
@@ -65,9 +77,17 @@ fn level_restrictions(access: &AccessControl) -> Vec<Value> {
     let mut alternatives = Vec::new();
     let mut required = Vec::new();
     for (condition, field, value) in access.conditions() {
-        let value =
-            if field == "addresses" { json!([value, access.address_header, access.trusted_proxies]) } else { value };
-        if condition == Condition::Alternative { &mut alternatives } else { &mut required }.push(value);
+        let value = if field == "addresses" {
+            json!([value, access.address_header, access.trusted_proxies])
+        } else {
+            value
+        };
+        if condition == Condition::Alternative {
+            &mut alternatives
+        } else {
+            &mut required
+        }
+        .push(value);
     }
     if access.satisfy_any && alternatives.len() > 1 {
         alternatives = vec![alternatives.into()];

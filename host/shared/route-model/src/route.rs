@@ -104,9 +104,13 @@ pub struct MapEntry {
 impl Route {
     /// Adds the route's checks to each target.
     pub fn apply_checks(&mut self) -> Result<(), String> {
-        let checks = std::mem::take(&mut self.checks).into_iter().collect::<Result<Vec<_>, _>>();
+        let checks = std::mem::take(&mut self.checks)
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>();
         let checks = checks.map_err(|problem| format!("a check cannot be enforced: {problem}"))?;
-        self.targets.iter_mut().for_each(|target| target.checks.extend(checks.iter().cloned()));
+        self.targets
+            .iter_mut()
+            .for_each(|target| target.checks.extend(checks.iter().cloned()));
         Ok(())
     }
 
@@ -118,7 +122,13 @@ impl Route {
     /// Returns whether the route is only a host, a plain path and a backend, so that its map value can be the backend's
     /// name.
     pub fn is_plain(&self) -> bool {
-        let is_bare = |target: &Target| *target == Target { weight: target.weight, ..Target::new(&target.backend) };
+        let is_bare = |target: &Target| {
+            *target
+                == Target {
+                    weight: target.weight,
+                    ..Target::new(&target.backend)
+                }
+        };
         self.listener.is_none()
             && matches!(&self.targets[..], [target] if is_bare(target))
             && self.matching.tests.is_empty()
@@ -132,20 +142,39 @@ impl Route {
             return Ok(self.plain_entries(lookup));
         }
         let mut entries = RouteEntries {
-            backends: self.targets.iter().flat_map(Target::backends).map(str::to_owned).collect(),
-            guard: self.targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND),
+            backends: self
+                .targets
+                .iter()
+                .flat_map(Target::backends)
+                .map(str::to_owned)
+                .collect(),
+            guard: self
+                .targets
+                .iter()
+                .any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND),
             ..RouteEntries::default()
         };
         let Some(listener) = &self.listener else {
             entries.value = self.inline_value(lookup)?;
-            self.hosts.iter().for_each(|host| self.add_host(host, lookup, &mut entries));
+            self.hosts
+                .iter()
+                .for_each(|host| self.add_host(host, lookup, &mut entries));
             return Ok(entries);
         };
         // The ranks of a match are never positive.
-        entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
+        entries.order = self
+            .yields
+            .then_some(1)
+            .into_iter()
+            .chain(self.matching.order())
+            .collect();
         entries.guard_all_spellings(format!("{listener}|"));
         let decoded = decoded_path(&lookup.path).filter(|_| entries.guard);
-        for spelling in decoded.map(|path| Lookup { path, ..lookup.clone() }).iter().chain([lookup]) {
+        for spelling in decoded
+            .map(|path| Lookup { path, ..lookup.clone() })
+            .iter()
+            .chain([lookup])
+        {
             self.add_candidates(listener, spelling, &mut entries)?;
         }
         Ok(entries)
@@ -156,11 +185,22 @@ impl Route {
             PathType::Exact => format!("{}/?", lookup.path),
             _ => format!("{}/", lookup.path.trim_end_matches('/')),
         };
-        let keys = |path: &str| self.hosts.iter().map(|host| format!("{listener}|{host}|{path}")).collect::<Vec<_>>();
+        let keys = |path: &str| {
+            self.hosts
+                .iter()
+                .map(|host| format!("{listener}|{host}|{path}"))
+                .collect::<Vec<_>>()
+        };
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
         let value = self.value(key.len(), &tests, &targets);
         let condition = (!self.yields).then(|| digest_tests(&tests));
-        let candidate = Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false, condition };
+        let candidate = Candidate {
+            keys: keys(&key),
+            value,
+            order: None,
+            shadowed_by_guards: false,
+            condition,
+        };
         entries.candidates.push(candidate);
         let pattern = self.matching.path_pattern().filter(|_| key == "/" && !self.yields);
         // A pointer has the tests of its pattern and no targets.
@@ -179,9 +219,15 @@ impl Route {
 
     fn plain_entries(&self, lookup: &Lookup) -> RouteEntries {
         let value = self.targets[0].backend.clone();
-        let mut entries = RouteEntries { guard: value == CLOSED_BACKEND, value, ..RouteEntries::default() };
+        let mut entries = RouteEntries {
+            guard: value == CLOSED_BACKEND,
+            value,
+            ..RouteEntries::default()
+        };
         for (map, path) in lookup.keys() {
-            self.hosts.iter().for_each(|host| entries.add(map, encode_key(host, &path), None));
+            self.hosts
+                .iter()
+                .for_each(|host| entries.add(map, encode_key(host, &path), None));
         }
         entries
     }
@@ -231,8 +277,12 @@ impl Route {
     fn stored_texts(&self, lookup: &Lookup, fragments: &mut Fragments) -> Result<(Vec<String>, String), String> {
         let mut tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
         if tests.iter().map(String::len).sum::<usize>() > INLINE_TEST_BYTES {
-            tests =
-                self.matching.tests.iter().map(|test| test.encode_with(&mut |text| fragments.shorten(text))).collect();
+            tests = self
+                .matching
+                .tests
+                .iter()
+                .map(|test| test.encode_with(&mut |text| fragments.shorten(text)))
+                .collect();
         }
         let mut targets = self.weighted(self.encode_targets(lookup, &mut |value| value));
         if targets.len() > INLINE_TARGET_BYTES {
@@ -247,12 +297,18 @@ impl Route {
     }
 
     fn encode_targets(&self, lookup: &Lookup, shorten: &mut dyn FnMut(String) -> String) -> Vec<String> {
-        let name = if self.shared { self.name.trim_end_matches(|c| c != '/') } else { &self.name };
+        let name = if self.shared {
+            self.name.trim_end_matches(|c| c != '/')
+        } else {
+            &self.name
+        };
         let encode = |target: &Target| {
             let mut target = Cow::Borrowed(target);
             if let Some(prefix) = target.filters.prefix.clone() {
                 let filters = &mut target.to_mut().filters;
-                filters.cut.get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
+                filters
+                    .cut
+                    .get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
                 filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
             }
             target.encode_with(name, shorten)
@@ -261,8 +317,11 @@ impl Route {
     }
 
     fn weighted(&self, encoded: Vec<String>) -> String {
-        let weighted =
-            self.targets.iter().zip(encoded).map(|(target, text)| format!("{}*{text}", target.weight.unwrap_or(1)));
+        let weighted = self
+            .targets
+            .iter()
+            .zip(encoded)
+            .map(|(target, text)| format!("{}*{text}", target.weight.unwrap_or(1)));
         weighted.collect::<Vec<_>>().join("!")
     }
 
@@ -282,7 +341,10 @@ impl Route {
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
         let encode_key = |path: &str| encode_key(host, path);
         entries.guard_all_spellings(encode_key(""));
-        for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
+        for (map, key) in lookup
+            .keys()
+            .into_iter()
+            .filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
         {
             entries.add(map, encode_key(&key), None);
             if let Some(decoded) = decoded_path(&key).filter(|_| entries.guard) {
@@ -294,11 +356,19 @@ impl Route {
         let owner = format!("{namespace}:{}", text::digest(name, 12));
         let regex = text::encode(&pattern.regex, "/()?$*.");
         let prefix = pattern.prefix.to_ascii_lowercase();
-        let described = format!("{}:{}:{regex}", pattern.rank, if lookup.kind == PathType::Regex { "" } else { "+" });
+        let described = format!(
+            "{}:{}:{regex}",
+            pattern.rank,
+            if lookup.kind == PathType::Regex { "" } else { "+" }
+        );
         entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
         entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), described);
         if !self.claimed.contains(&prefix) {
-            entries.join("path-regex.map", encode_key(&prefix), format!("{}:{owner}", prefix.len()));
+            entries.join(
+                "path-regex.map",
+                encode_key(&prefix),
+                format!("{}:{owner}", prefix.len()),
+            );
         }
     }
 }
@@ -307,29 +377,49 @@ impl Route {
 fn digest_tests(tests: &[String]) -> String {
     let mut tests = tests.to_vec();
     tests.sort();
-    if tests.is_empty() { "-".to_owned() } else { text::digest(&tests.join("&"), 16) }
+    if tests.is_empty() {
+        "-".to_owned()
+    } else {
+        text::digest(&tests.join("&"), 16)
+    }
 }
 
 /// Returns the other spelling of a path with escapes, because a backend reads `/%40admin` and `/@admin` as the same.
 fn decoded_path(path: &str) -> Option<String> {
-    let decoded = text::rewrite_escapes(path, |byte| b"@:!$&'()*+,=".contains(&byte).then(|| char::from(byte).into()));
+    let decoded = text::rewrite_escapes(path, |byte| {
+        b"@:!$&'()*+,=".contains(&byte).then(|| char::from(byte).into())
+    });
     (decoded != path).then_some(decoded)
 }
 
 /// Returns the key for a host's path, or for the host itself.
 fn encode_key(host: &str, path: &str) -> String {
-    if host.is_empty() && path.is_empty() { "*".to_owned() } else { [host, path].concat() }
+    if host.is_empty() && path.is_empty() {
+        "*".to_owned()
+    } else {
+        [host, path].concat()
+    }
 }
 
 // === impl RouteEntries ===
 
 impl RouteEntries {
     fn add(&mut self, map: &'static str, key: String, value: Option<String>) {
-        self.entries.push(MapEntry { map, key, value, join: None });
+        self.entries.push(MapEntry {
+            map,
+            key,
+            value,
+            join: None,
+        });
     }
 
     fn join(&mut self, map: &'static str, key: String, value: String) {
-        self.entries.push(MapEntry { map, key, value: Some(value), join: Some('^') });
+        self.entries.push(MapEntry {
+            map,
+            key,
+            value: Some(value),
+            join: Some('^'),
+        });
     }
 
     /// Makes HAProxy apply a guard to every spelling of its path.

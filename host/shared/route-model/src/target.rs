@@ -63,7 +63,10 @@ impl Target {
     const MAX_ADDED_BYTES: usize = 16_384;
 
     pub fn new(backend: &str) -> Self {
-        Self { backend: backend.to_owned(), ..Self::default() }
+        Self {
+            backend: backend.to_owned(),
+            ..Self::default()
+        }
     }
 
     /// Returns an error unless HAProxy's buffers can hold each target of the route `name`, which has a listener.
@@ -79,7 +82,9 @@ impl Target {
         if targets.iter().try_fold(Self::MAX_PASSED_BYTES, remaining).is_some() {
             return fragments;
         }
-        for target in targets.iter_mut().filter(|target| target.validate().and_then(|()| target.check_size("")).is_ok())
+        for target in targets
+            .iter_mut()
+            .filter(|target| target.validate().and_then(|()| target.check_size("")).is_ok())
         {
             // These depend on the match.
             let prefix = target.filters.prefix.take();
@@ -91,7 +96,11 @@ impl Target {
             };
             target.guard = target.restricts_access();
             target.stored = Some(stored);
-            target.filters = Filters { prefix, cut, ..Filters::default() };
+            target.filters = Filters {
+                prefix,
+                cut,
+                ..Filters::default()
+            };
             target.policy = Policy::default();
             target.checks = Vec::new();
             target.checks_after = None;
@@ -132,15 +141,24 @@ impl Target {
         if self.has_policy() {
             parameters.push(("policy", encode(serde_json::json!(self.policy))));
         }
-        let own = parameters.into_iter().map(|(name, value)| [name, "=", &shorten(value)].concat());
-        own.chain(self.stored.iter().flat_map(|stored| stored.parameters.clone())).collect()
+        let own = parameters
+            .into_iter()
+            .map(|(name, value)| [name, "=", &shorten(value)].concat());
+        own.chain(self.stored.iter().flat_map(|stored| stored.parameters.clone()))
+            .collect()
     }
 
     /// Returns the target and the name of its route, or `None` if the text has an unknown or invalid field.
     pub fn decode(encoded: &str) -> Option<(Self, String)> {
         let mut parts = encoded.splitn(3, '|');
         let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
-        Some((Self { backend: text::decode(backend)?, ..Self::decode_parameters(parameters)? }, text::decode(route)?))
+        Some((
+            Self {
+                backend: text::decode(backend)?,
+                ..Self::decode_parameters(parameters)?
+            },
+            text::decode(route)?,
+        ))
     }
 
     /// Returns a target without a backend from the third part of its text.
@@ -162,9 +180,22 @@ impl Target {
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
-        let mirrors = self.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
-        let stored = self.stored.iter().flat_map(|stored| &stored.backends).map(String::as_str);
-        [self.backend.as_str()].into_iter().chain(mirrors).chain(self.policy.backends()).chain(stored)
+        let mirrors = self
+            .filters
+            .mirror
+            .iter()
+            .flatten()
+            .filter_map(|mirror| Some(mirror.split_once(':')?.1));
+        let stored = self
+            .stored
+            .iter()
+            .flat_map(|stored| &stored.backends)
+            .map(String::as_str);
+        [self.backend.as_str()]
+            .into_iter()
+            .chain(mirrors)
+            .chain(self.policy.backends())
+            .chain(stored)
     }
 
     pub(crate) fn needs_policy_rules(&self) -> bool {
@@ -175,8 +206,16 @@ impl Target {
     }
 
     fn check_size(&self, route: &str) -> Result<(), String> {
-        for (side, headers) in [("request", &self.filters.request_add), ("response", &self.filters.response_add)] {
-            let bytes: usize = headers.iter().flat_map(|headers| &headers.0).flatten().map(String::len).sum();
+        for (side, headers) in [
+            ("request", &self.filters.request_add),
+            ("response", &self.filters.response_add),
+        ] {
+            let bytes: usize = headers
+                .iter()
+                .flat_map(|headers| &headers.0)
+                .flatten()
+                .map(String::len)
+                .sum();
             if bytes > Self::MAX_ADDED_BYTES {
                 return Err(format!(
                     "its filters add {bytes} bytes of {side} headers, and HAProxy has room for {}; shorten them",
@@ -194,10 +233,16 @@ impl Target {
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
-        if let Some(name) = self.backends().find(|name| !text::is_word(name, 1..=usize::MAX, "._:-")) {
+        if let Some(name) = self
+            .backends()
+            .find(|name| !text::is_word(name, 1..=usize::MAX, "._:-"))
+        {
             return Err(format!("`{name}` is not the name of a backend"));
         }
-        if self.weight.is_some_and(|weight| !(1..=Self::MAX_WEIGHT).contains(&weight)) {
+        if self
+            .weight
+            .is_some_and(|weight| !(1..=Self::MAX_WEIGHT).contains(&weight))
+        {
             return Err(format!("a weight must be a number from 1 to {}", Self::MAX_WEIGHT));
         }
         if self.filters.plain.is_some() && self.has_policy() {

@@ -13,7 +13,10 @@ const VECTORS: &str = include_str!("policies.txt");
 
 fn entries(fields: Value) -> Result<RouteEntries, String> {
     let mut route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [{ "backend": "web" }] });
-    route.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    route
+        .as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
     let route: Route = serde_json::from_value(route).map_err(|error| error.to_string())?;
     let lookup = route.matching.lookup().normalized();
     route.entries(&lookup)
@@ -21,11 +24,17 @@ fn entries(fields: Value) -> Result<RouteEntries, String> {
 
 #[test]
 fn valid_vectors_encode_to_the_same_text_and_invalid_ones_are_rejected() {
-    let vectors: Vec<_> =
-        VECTORS.lines().filter(|line| !line.starts_with('#')).map(|line| line.split_once(' ').unwrap()).collect();
+    let vectors: Vec<_> = VECTORS
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .map(|line| line.split_once(' ').unwrap())
+        .collect();
     assert!(vectors.len() > 20);
     for (verdict, policy) in vectors {
-        let encoded = format!("web|shop/web|policy={policy}{}", if verdict == "guard" { "&guard=1" } else { "" });
+        let encoded = format!(
+            "web|shop/web|policy={policy}{}",
+            if verdict == "guard" { "&guard=1" } else { "" }
+        );
         let again =
             Target::decode(&format!("web|shop/web|policy={policy}")).map(|(target, route)| target.encode(&route));
         assert_eq!(again, (verdict != "invalid").then_some(encoded), "{policy}");
@@ -42,7 +51,10 @@ fn any_text_survives_encoding_and_adds_no_separator() {
         target.filters.request_add = Some(Headers(vec![["a".to_owned(), value.clone()]]));
         target.policy.hash = Some(value.clone());
         let encoded = target.encode(&value);
-        assert!(encoded.chars().all(|c| c.is_ascii_graphic() && !r"^!*>;\<".contains(c)), "{encoded}");
+        assert!(
+            encoded.chars().all(|c| c.is_ascii_graphic() && !r"^!*>;\<".contains(c)),
+            "{encoded}"
+        );
         assert_eq!(Target::decode(&encoded), Some((target, value)));
     }
 }
@@ -52,10 +64,27 @@ fn a_restriction_covers_every_spelling_of_its_path() {
     let target = json!({ "backend": "web", "policy": { "addresses": [["deny", "10.0.0.0/8"]] } });
     let route = entries(json!({ "match": { "type": "exact", "path": "/x/../%40a" }, "targets": [target] })).unwrap();
     assert!(route.guard && route.value.ends_with("&guard=1"));
-    let keys: Vec<_> = route.entries.iter().map(|entry| format!("{} {}", entry.map, entry.key)).collect();
-    assert_eq!(keys, ["decoded-hosts.map a.test", "path-exact.map a.test/%40a", "path-exact.map a.test/@a"]);
+    let keys: Vec<_> = route
+        .entries
+        .iter()
+        .map(|entry| format!("{} {}", entry.map, entry.key))
+        .collect();
+    assert_eq!(
+        keys,
+        [
+            "decoded-hosts.map a.test",
+            "path-exact.map a.test/%40a",
+            "path-exact.map a.test/@a"
+        ]
+    );
     let route = entries(json!({ "listener": "l", "match": { "path": "/%24a" }, "targets": [target] })).unwrap();
-    assert!(route.candidates.iter().flat_map(|candidate| &candidate.keys).eq(["l|a.test|/$a/", "l|a.test|/%24a/"]));
+    assert!(
+        route
+            .candidates
+            .iter()
+            .flat_map(|candidate| &candidate.keys)
+            .eq(["l|a.test|/$a/", "l|a.test|/%24a/"])
+    );
 }
 
 #[test]
@@ -82,8 +111,9 @@ fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
     target.filters.prefix = Some("/new".to_owned());
     target.policy =
         serde_json::from_value(json!({ "addresses": [["deny", "all"]], "hash": "h".repeat(5000) })).unwrap();
-    let tests: Vec<_> =
-        (0..32).map(|index| json!(["header", format!("h{index}"), "equals", " ".repeat(4096)])).collect();
+    let tests: Vec<_> = (0..32)
+        .map(|index| json!(["header", format!("h{index}"), "equals", " ".repeat(4096)]))
+        .collect();
     let plain = vec![target.clone(); 16];
     let mut stored = plain.clone();
     let shared = Target::store_large(&mut stored);
@@ -92,7 +122,10 @@ fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
         let matching = json!({ "path": "/app", "tests": tests });
         let mut route = entries(json!({ "listener": "l", "match": matching, "targets": targets })).unwrap();
         let value = route.candidates.remove(0).value;
-        assert!(route.guard && value.starts_with("??5&header:h0:equals:@") && value.len() < 4500, "{value}");
+        assert!(
+            route.guard && value.starts_with("??5&header:h0:equals:@") && value.len() < 4500,
+            "{value}"
+        );
         fragments.extend(route.fragments);
         assert_eq!(fragments.values().filter(|text| text.contains("hhhh")).count(), 1);
         let expand = |text: &str| Fragments::expand(text, |key| fragments[key].clone());
@@ -107,8 +140,14 @@ fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
 fn a_target_must_fit_into_the_buffers() {
     let header = |bytes: usize| json!([["a", "x".repeat(bytes)]]);
     for (filters, expected) in [
-        (json!({ "response_add": header(16_384) }), "16385 bytes of response headers"),
-        (json!({ "request_add": header(12_000), "response_add": header(12_000) }), "30000"),
+        (
+            json!({ "response_add": header(16_384) }),
+            "16385 bytes of response headers",
+        ),
+        (
+            json!({ "request_add": header(12_000), "response_add": header(12_000) }),
+            "30000",
+        ),
     ] {
         let mut targets: Vec<Target> =
             serde_json::from_value(json!([{ "backend": "web", "filters": filters }])).unwrap();
@@ -137,7 +176,11 @@ fn a_path_test_names_prefixes_and_their_parents() {
         assert_eq!(prefixes::from_pattern(pattern).join(" "), expected, "{pattern}");
     }
     assert!(prefixes::from_pattern(&format!("/x{}", "/[ab]/c".repeat(50))).len() <= 32);
-    assert!([r"\.php$", "api/.*", "[a-z]+", ""].iter().all(|pattern| !can_match_path(pattern)));
+    assert!(
+        [r"\.php$", "api/.*", "[a-z]+", ""]
+            .iter()
+            .all(|pattern| !can_match_path(pattern))
+    );
 }
 
 #[test]
@@ -150,7 +193,10 @@ fn a_path_pattern_stays_on_the_root_and_its_prefixes_get_pointers() {
     let open = route(json!({ "target": { "backend": "web" } }));
     assert!(
         open.iter()
-            .map(|candidate| format!("{} {} {}", candidate.keys[0], candidate.value, candidate.shadowed_by_guards))
+            .map(|candidate| format!(
+                "{} {} {}",
+                candidate.keys[0], candidate.value, candidate.shadowed_by_guards
+            ))
             .eq([
                 "l|a.test|/ ?1&path::matches:%2Fa%2Fb>1*web|shop/web false",
                 "l|a.test|/a/ ?3&path::matches:%2Fa%2Fb>|shop/web true",
@@ -162,7 +208,10 @@ fn a_path_pattern_stays_on_the_root_and_its_prefixes_get_pointers() {
             .iter()
             .all(|candidate| !candidate.shadowed_by_guards)
     );
-    assert_eq!(route(json!({ "target": { "backend": "web" }, "yields": true })).len(), 1);
+    assert_eq!(
+        route(json!({ "target": { "backend": "web" }, "yields": true })).len(),
+        1
+    );
 }
 
 #[test]
@@ -172,13 +221,19 @@ fn rejects_targets_that_would_not_do_what_they_declare() {
         (json!({ "policy": { "adresses": [] } }), "adresses"),
         (json!({ "policy": { "addresses": [["deny", "10.0.0.0/33"]] } }), "/33"),
         (json!({ "policy": { "addresses": [["allow", "10.0.0.0/8"]] } }), "deny"),
-        (json!({ "policy": { "silent": true }, "filters": { "plain": "any" } }), "plain"),
+        (
+            json!({ "policy": { "silent": true }, "filters": { "plain": "any" } }),
+            "plain",
+        ),
         (json!({ "policy": { "hash": "x".repeat(15_000) } }), "15000"),
         (json!({ "filters": { "plain": "any", "https": 308 } }), "plain"),
         (json!({ "filters": { "path": "/a b" } }), "path"),
         (json!({ "filters": { "redirect": 200 } }), "redirect"),
         (json!({ "filters": { "request_add": [["a", "b\r\nc: d"]] } }), "control"),
-        (json!({ "filters": { "request_remove": ["Content-Length"] } }), "Content-Length"),
+        (
+            json!({ "filters": { "request_remove": ["Content-Length"] } }),
+            "Content-Length",
+        ),
         (json!({ "weight": 0 }), "weight"),
     ] {
         target["backend"] = "web".into();
@@ -197,7 +252,12 @@ fn a_regex_is_filed_under_the_start_of_all_its_matches() {
         (r"/a[|]\|", PathType::Regex, "/a"),
         ("/*", PathType::Regex, "/"),
     ] {
-        let lookup = Match { kind: PathType::Regex, path: path.to_owned(), ..Match::default() }.lookup();
+        let lookup = Match {
+            kind: PathType::Regex,
+            path: path.to_owned(),
+            ..Match::default()
+        }
+        .lookup();
         assert_eq!((lookup.kind, lookup.path.as_str()), (kind, prefix), "{path}");
     }
 }
@@ -207,33 +267,59 @@ fn accepts_only_patterns_that_pcre_compiles() {
     for valid in [r"(a)\1", "(?!a)b", "(?<=a)b", r"\p{L}", "a{65535}"] {
         assert!(pattern::is_pcre(valid), "{valid}");
     }
-    for invalid in ["(", r"\1", "(?<=a+)b", r"[\p{Nope}]", "a{65536}", "((ab){100}){100}", "a\n"] {
+    for invalid in [
+        "(",
+        r"\1",
+        "(?<=a+)b",
+        r"[\p{Nope}]",
+        "a{65536}",
+        "((ab){100}){100}",
+        "a\n",
+    ] {
         assert!(!pattern::is_pcre(invalid), "{invalid}");
     }
 }
 
 #[test]
 fn normalizes_paths_like_haproxy() {
-    for (path, normal) in [("/", "/"), ("//a/./b/", "/a/b/"), ("/../a/b/..", "/a/"), ("/%61%2f/x/%2E%2e/c", "/a%2F/c")]
-    {
+    for (path, normal) in [
+        ("/", "/"),
+        ("//a/./b/", "/a/b/"),
+        ("/../a/b/..", "/a/"),
+        ("/%61%2f/x/%2E%2e/c", "/a%2F/c"),
+    ] {
         assert_eq!(text::normalize_path(path), normal);
     }
 }
 
 fn check(digit: char, name: &str) -> Check {
-    Check { id: digit.to_string().repeat(16), name: name.to_owned(), ..Check::default() }
+    Check {
+        id: digit.to_string().repeat(16),
+        name: name.to_owned(),
+        ..Check::default()
+    }
 }
 
 #[test]
 fn checks_follow_their_level() {
     let gateway = check('a', "jwt");
-    let own = Check { reads_body: true, is_optional: true, ..check('b', "plugin:x") };
+    let own = Check {
+        reads_body: true,
+        is_optional: true,
+        ..check('b', "plugin:x")
+    };
     let ids = format!("checks={},{}&checks_body=1", gateway.id, own.id);
     let encoded = |policy: Value| {
-        let mut target = Target { checks: vec![own.clone()], ..Target::new("web") };
+        let mut target = Target {
+            checks: vec![own.clone()],
+            ..Target::new("web")
+        };
         target.filters.body = Some(1);
         target.policy = serde_json::from_value(policy).unwrap();
-        let outer = crate::OuterPolicy { checks: vec![gateway.clone()], ..Default::default() };
+        let outer = crate::OuterPolicy {
+            checks: vec![gateway.clone()],
+            ..Default::default()
+        };
         target.enclose(&[crate::OuterPolicy::default(), outer]);
         let text = target.encode("shop/web");
         assert_eq!(Target::decode(&text).unwrap().0.encode("shop/web"), text);
@@ -244,18 +330,30 @@ fn checks_follow_their_level() {
     assert_eq!(encoded(json!({})), format!("web|shop/web|body=1&{parameters}&guard=1"));
 
     let mut alone = Target::new("web");
-    alone.enclose(&[crate::OuterPolicy { checks: vec![gateway.clone()], ..Default::default() }]);
-    assert_eq!(alone.encode("shop/web"), format!("web|shop/web|checks={}&check_names=jwt&guard=1", gateway.id));
+    alone.enclose(&[crate::OuterPolicy {
+        checks: vec![gateway.clone()],
+        ..Default::default()
+    }]);
+    assert_eq!(
+        alone.encode("shop/web"),
+        format!("web|shop/web|checks={}&check_names=jwt&guard=1", gateway.id)
+    );
 }
 
 #[test]
 fn checks_survive_the_storing_of_a_large_target() {
-    let mut target = Target { checks: vec![check('a', "jwt")], ..Target::new("web") };
+    let mut target = Target {
+        checks: vec![check('a', "jwt")],
+        ..Target::new("web")
+    };
     target.policy.hash = Some("x".repeat(13_000));
     let mut targets = [target];
     assert!(!Target::store_large(&mut targets).is_empty());
     let text = targets[0].encode("shop/web");
-    assert!(text.matches("checks=").count() == 1 && text.ends_with("&guard=1"), "{text}");
+    assert!(
+        text.matches("checks=").count() == 1 && text.ends_with("&guard=1"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -278,6 +376,10 @@ fn a_pattern_wins_only_with_all_restrictions_of_the_prefix() {
         (&either, &listed, Winner::Neither),
         (&both, &token, Winner::Neither),
     ] {
-        assert_eq!(restrictions(pattern).against_prefix(&restrictions(prefix)), winner, "{pattern} {prefix}");
+        assert_eq!(
+            restrictions(pattern).against_prefix(&restrictions(prefix)),
+            winner,
+            "{pattern} {prefix}"
+        );
     }
 }

@@ -31,7 +31,9 @@ pub fn is_lower_word(text: &str, length: RangeInclusive<usize>, others: &str) ->
 
 /// Returns the longest start of the text that has only ASCII letters, digits and `others`.
 pub fn word_prefix<'a>(text: &'a str, others: &str) -> &'a str {
-    &text[..text.find(|c: char| !c.is_ascii_alphanumeric() && !others.contains(c)).unwrap_or(text.len())]
+    &text[..text
+        .find(|c: char| !c.is_ascii_alphanumeric() && !others.contains(c))
+        .unwrap_or(text.len())]
 }
 
 /// Returns whether the text has no control characters, and at most `limit` characters.
@@ -53,8 +55,16 @@ pub fn is_host(text: &str) -> bool {
 /// Returns whether the text is an IP address or network. An IPv4 address within an IPv6 one would never match.
 pub fn is_network(text: &str) -> bool {
     let (address, length) = text.split_once('/').unwrap_or((text, "0"));
-    let Some(bits) = length.parse::<u8>().ok().filter(|bits| bits.to_string() == length) else { return false };
-    address.parse::<IpAddr>().is_ok_and(|ip| if ip.is_ipv4() { bits <= 32 } else { bits <= 128 && !text.contains('.') })
+    let Some(bits) = length.parse::<u8>().ok().filter(|bits| bits.to_string() == length) else {
+        return false;
+    };
+    address.parse::<IpAddr>().is_ok_and(|ip| {
+        if ip.is_ipv4() {
+            bits <= 32
+        } else {
+            bits <= 128 && !text.contains('.')
+        }
+    })
 }
 
 /// Returns whether the text is an absolute path with only URL path characters, escapes and `others`.
@@ -120,7 +130,11 @@ pub fn digest(text: &str, digits: usize) -> String {
 
 /// Returns two lower-case digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| &percent_encode_byte(*byte)[1..]).collect::<String>().to_ascii_lowercase()
+    bytes
+        .iter()
+        .map(|byte| &percent_encode_byte(*byte)[1..])
+        .collect::<String>()
+        .to_ascii_lowercase()
 }
 
 fn escaped_byte(after_percent: &str) -> Option<u8> {
@@ -132,13 +146,21 @@ fn is_unreserved(byte: u8) -> bool {
 }
 
 fn encode_byte(byte: u8, is_kept: bool) -> String {
-    if is_kept { char::from(byte).into() } else { percent_encode_byte(byte).into() }
+    if is_kept {
+        char::from(byte).into()
+    } else {
+        percent_encode_byte(byte).into()
+    }
 }
 
 fn encode_unless(text: &str, is_kept: impl Fn(u8) -> bool) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
-        if is_kept(byte) { encoded.push(char::from(byte)) } else { encoded.push_str(percent_encode_byte(byte)) }
+        if is_kept(byte) {
+            encoded.push(char::from(byte))
+        } else {
+            encoded.push_str(percent_encode_byte(byte))
+        }
     }
     encoded
 }

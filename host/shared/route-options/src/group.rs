@@ -30,13 +30,25 @@ mod tests {
     /// An unrelated option with the prefix of a group would be removed with that group.
     #[test]
     fn a_group_has_exactly_the_options_that_are_declared_together() {
-        let position = |option| OptionName::ALL.iter().position(|other| *other == option).expect("ALL is complete");
+        let position = |option| {
+            OptionName::ALL
+                .iter()
+                .position(|other| *other == option)
+                .expect("ALL is complete")
+        };
         for (group, first, last) in [
             (OptionGroup::ExternalAuth, OptionName::AuthUrl, OptionName::AuthBlock),
-            (OptionGroup::ClientCertificate, OptionName::ClientCaSecret, OptionName::ClientPassCertificate),
+            (
+                OptionGroup::ClientCertificate,
+                OptionName::ClientCaSecret,
+                OptionName::ClientPassCertificate,
+            ),
         ] {
-            let members: Vec<_> =
-                OptionName::ALL.iter().copied().filter(|option| group.contains(option.as_str())).collect();
+            let members: Vec<_> = OptionName::ALL
+                .iter()
+                .copied()
+                .filter(|option| group.contains(option.as_str()))
+                .collect();
             assert_eq!(members, OptionName::ALL[position(first)..=position(last)]);
         }
     }

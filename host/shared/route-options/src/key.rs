@@ -62,6 +62,11 @@ pub fn field_name(key: &str) -> String {
 
 /// Returns the native key for a field of a RoutePolicy.
 pub fn key_name(field: &str) -> String {
-    let dashed = |c: char| c.is_ascii_uppercase().then_some('-').into_iter().chain([c.to_ascii_lowercase()]);
+    let dashed = |c: char| {
+        c.is_ascii_uppercase()
+            .then_some('-')
+            .into_iter()
+            .chain([c.to_ascii_lowercase()])
+    };
     field.chars().flat_map(dashed).collect()
 }

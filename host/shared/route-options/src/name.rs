@@ -108,7 +108,10 @@ impl OptionName {
     /// Returns the option that a field of a RoutePolicy sets.
     pub fn from_field(field: &str) -> Option<Self> {
         let name = key_name(field);
-        Self::ALL.iter().copied().find(|option| option.native_key().is_some() && option.key_name() == name)
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|option| option.native_key().is_some() && option.key_name() == name)
     }
 
     /// Returns the name of the native key, without its prefix.
@@ -146,16 +149,25 @@ mod tests {
     fn each_option_is_found_by_its_name_and_by_its_field() {
         for &option in OptionName::ALL {
             assert_eq!(OptionName::find(option.as_str()), Some(option));
-            assert_eq!(OptionName::from_field(&field_name(option.key_name())), option.native_key().map(|_| option));
+            assert_eq!(
+                OptionName::from_field(&field_name(option.key_name())),
+                option.native_key().map(|_| option)
+            );
         }
     }
 
     #[test]
     fn a_key_that_closes_routes_has_a_role_in_access_control() {
         // An invalid origin closes a route, but CORS denies no client.
-        for option in OptionName::ALL.iter().filter(|option| option.needs() != [OptionName::Cors]) {
+        for option in OptionName::ALL
+            .iter()
+            .filter(|option| option.needs() != [OptionName::Cors])
+        {
             let closes = option.native_key().is_some_and(|key| key.access);
-            assert!(!closes || option.access().role().is_some(), "set `access` for {option:?}");
+            assert!(
+                !closes || option.access().role().is_some(),
+                "set `access` for {option:?}"
+            );
         }
     }
 }

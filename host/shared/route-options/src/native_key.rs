@@ -43,7 +43,16 @@ pub enum Syntax {
 
 impl NativeKey {
     pub(crate) const fn new(syntax: Syntax, text: &'static str) -> Self {
-        Self { name: None, syntax, text, min: 0, max: None, access: false, basic: false, reload: false }
+        Self {
+            name: None,
+            syntax,
+            text,
+            min: 0,
+            max: None,
+            access: false,
+            basic: false,
+            reload: false,
+        }
     }
 
     pub(crate) const fn form(form: Form, text: &'static str) -> Self {
@@ -59,7 +68,10 @@ impl NativeKey {
     }
 
     pub(crate) const fn named(self, name: &'static str) -> Self {
-        Self { name: Some(name), ..self }
+        Self {
+            name: Some(name),
+            ..self
+        }
     }
 
     pub(crate) const fn min(self, min: u64) -> Self {
@@ -90,8 +102,14 @@ impl Syntax {
     pub fn values(self) -> Vec<(String, Value)> {
         match self {
             Self::Form(_) | Self::Pattern { .. } => Vec::new(),
-            Self::Words(words) => words.iter().map(|&(word, value)| (word.to_owned(), value.into())).collect(),
-            Self::Numbers(numbers) => numbers.iter().map(|&number| (number.to_string(), number.into())).collect(),
+            Self::Words(words) => words
+                .iter()
+                .map(|&(word, value)| (word.to_owned(), value.into()))
+                .collect(),
+            Self::Numbers(numbers) => numbers
+                .iter()
+                .map(|&number| (number.to_string(), number.into()))
+                .collect(),
             Self::TrueOrFalse => [true, false].map(|flag| (flag.to_string(), flag.into())).into(),
         }
     }

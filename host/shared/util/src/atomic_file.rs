@@ -28,23 +28,39 @@ impl AtomicFile {
         let path = path.into();
         // A process ID would not be unique: containers that share a volume have the same one.
         let temporary = path.with_file_name(format!(".{:016x}.new", RandomState::new().hash_one(())));
-        Self { path, temporary, mode: 0o666, ignore_umask: false }
+        Self {
+            path,
+            temporary,
+            mode: 0o666,
+            ignore_umask: false,
+        }
     }
 
     /// Uses a fixed temporary name, so that crashes leave at most one file behind. The directory must have only one
     /// writer at a time.
     pub fn single_writer(self) -> Self {
-        Self { temporary: self.path.with_file_name(".new"), ..self }
+        Self {
+            temporary: self.path.with_file_name(".new"),
+            ..self
+        }
     }
 
     /// Sets the permissions, to which the umask applies.
     pub fn mode(self, mode: u32) -> Self {
-        Self { mode, ignore_umask: false, ..self }
+        Self {
+            mode,
+            ignore_umask: false,
+            ..self
+        }
     }
 
     /// Sets the permissions to exactly 0600. Other users never have access, not even to the temporary file.
     pub fn owner_only(self) -> Self {
-        Self { mode: OWNER_ONLY, ignore_umask: true, ..self }
+        Self {
+            mode: OWNER_ONLY,
+            ignore_umask: true,
+            ..self
+        }
     }
 
     pub fn write(self, content: &[u8]) -> io::Result<()> {
@@ -70,15 +86,21 @@ impl AtomicFile {
 
     /// Replaces the file with the output of `write`. On error, the file is unchanged.
     pub fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
-        self.stage(write).and_then(|()| fs::rename(&self.temporary, &self.path)).inspect_err(|_| {
-            let _ = fs::remove_file(&self.temporary);
-        })
+        self.stage(write)
+            .and_then(|()| fs::rename(&self.temporary, &self.path))
+            .inspect_err(|_| {
+                let _ = fs::remove_file(&self.temporary);
+            })
     }
 
     fn stage(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         // A leftover file would keep its own permissions. If it cannot be removed, `create_new` reports that.
         let _ = fs::remove_file(&self.temporary);
-        let file = OpenOptions::new().write(true).create_new(true).mode(self.mode).open(&self.temporary)?;
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(self.mode)
+            .open(&self.temporary)?;
         if self.ignore_umask {
             file.set_permissions(Permissions::from_mode(self.mode))?;
         }

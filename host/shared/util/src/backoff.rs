@@ -71,17 +71,27 @@ impl fmt::Debug for Jitter {
 impl Backoff {
     /// Creates settings with the same maximum for every kind of failure.
     pub const fn new(initial: Duration, max: Duration) -> Self {
-        Self { initial, max, max_unreachable: max }
+        Self {
+            initial,
+            max,
+            max_unreachable: max,
+        }
     }
 
     /// Returns `initial` doubled `doublings` times, at most `max`, without jitter.
     pub fn delay(self, doublings: u32) -> Duration {
-        self.initial.saturating_mul(2_u32.saturating_pow(doublings)).min(self.max)
+        self.initial
+            .saturating_mul(2_u32.saturating_pow(doublings))
+            .min(self.max)
     }
 
     /// Returns the delay that follows `previous`, without jitter.
     pub fn after(self, previous: Duration) -> Duration {
-        Self { initial: previous, ..self }.delay(1)
+        Self {
+            initial: previous,
+            ..self
+        }
+        .delay(1)
     }
 }
 
@@ -99,7 +109,12 @@ impl Default for Backoff {
 
 impl BackoffState {
     pub fn new(backoff: Backoff, jitter: Jitter) -> Self {
-        Self { backoff, jitter, count: 0, unreachable: false }
+        Self {
+            backoff,
+            jitter,
+            count: 0,
+            unreachable: false,
+        }
     }
 
     pub fn jitter(&self) -> &Jitter {
@@ -122,7 +137,11 @@ impl BackoffState {
             self.count = 0;
         }
         self.unreachable = unreachable;
-        let max = if unreachable { self.backoff.max_unreachable } else { self.backoff.max };
+        let max = if unreachable {
+            self.backoff.max_unreachable
+        } else {
+            self.backoff.max
+        };
         let next_delay = Backoff { max, ..self.backoff }.delay(self.count);
         self.count = self.count.saturating_add(1);
         let next_delay = self.jitter.at_least(0.5, next_delay);
@@ -154,7 +173,10 @@ mod tests {
     }
 
     fn error_response(retry_after: Option<u64>) -> Failure {
-        Failure { unreachable: false, retry_after: retry_after.map(Duration::from_secs) }
+        Failure {
+            unreachable: false,
+            retry_after: retry_after.map(Duration::from_secs),
+        }
     }
 
     fn state(random: f64) -> BackoffState {
@@ -174,7 +196,10 @@ mod tests {
     #[test]
     fn outage_does_not_lengthen_delay_after_first_rejection() {
         let mut state = state(1.0);
-        let timed_out = Failure { unreachable: true, retry_after: None };
+        let timed_out = Failure {
+            unreachable: true,
+            retry_after: None,
+        };
         let delays: Vec<_> = (0..6).map(|_| state.next_delay(Some(&timed_out)).as_millis()).collect();
         assert_eq!(delays, [500, 1000, 2000, 4000, 4000, 4000]);
         let gone = error_response(None);
@@ -212,6 +237,9 @@ mod tests {
         let samples: Vec<f64> = (0..64).map(|_| (jitter.0)()).collect();
         assert!(samples.iter().all(|number| (0.0..1.0).contains(number)));
         let sum: f64 = samples.iter().sum();
-        assert!((8.0..56.0).contains(&sum), "64 samples must not cluster at one end: {sum}");
+        assert!(
+            (8.0..56.0).contains(&sum),
+            "64 samples must not cluster at one end: {sum}"
+        );
     }
 }

@@ -31,9 +31,13 @@ pub fn threads() -> usize {
 }
 
 fn threads_for(limits: Limits, cores: usize) -> usize {
-    let for_cpu = limits.cpu_millicores.map_or(THREADS_WITHOUT_LIMIT, |millicores| millicores.div_ceil(1000));
+    let for_cpu = limits
+        .cpu_millicores
+        .map_or(THREADS_WITHOUT_LIMIT, |millicores| millicores.div_ceil(1000));
     let for_memory = limits.memory_bytes.map_or(u64::MAX, |bytes| bytes / BYTES_PER_THREAD);
-    usize::try_from(for_cpu.min(for_memory)).unwrap_or(cores).clamp(1, cores)
+    usize::try_from(for_cpu.min(for_memory))
+        .unwrap_or(cores)
+        .clamp(1, cores)
 }
 
 pub fn limits() -> Limits {
@@ -45,7 +49,12 @@ pub fn limits() -> Limits {
 /// When a cgroup exceeds its limit, the kernel may kill all of its processes, and in a pod it does. A child process must
 /// hit its own limit first, and leave its parent the memory to receive a result.
 pub fn memory_budget() -> Option<u64> {
-    let available = smallest(&read_or_empty(MEMBERSHIPS), &read_or_empty(MOUNTS), "memory", available_bytes)?;
+    let available = smallest(
+        &read_or_empty(MEMBERSHIPS),
+        &read_or_empty(MOUNTS),
+        "memory",
+        available_bytes,
+    )?;
     Some(available / 4 * 3)
 }
 
@@ -58,7 +67,10 @@ fn read_limits(memberships: &str, mounts: &str) -> Limits {
 
 /// Returns the smallest value among this process's cgroup and its ancestors.
 fn smallest(memberships: &str, mounts: &str, controller: &str, read: fn(&Path) -> Option<u64>) -> Option<u64> {
-    let directories = mounts.lines().filter_map(|mount| directories(mount, memberships, controller)).flatten();
+    let directories = mounts
+        .lines()
+        .filter_map(|mount| directories(mount, memberships, controller))
+        .flatten();
     directories.filter_map(|directory| read(&directory)).min()
 }
 
@@ -81,7 +93,12 @@ fn directories(mount: &str, memberships: &str, controller: &str) -> Option<Vec<P
     })?;
     // A container without a cgroup namespace sees its full path, while only its own subtree is mounted.
     let relative = own.strip_prefix(root.replace("\\134", "\\")).ok()?;
-    Some(relative.ancestors().map(|ancestor| mount_point.join(ancestor)).collect())
+    Some(
+        relative
+            .ancestors()
+            .map(|ancestor| mount_point.join(ancestor))
+            .collect(),
+    )
 }
 
 fn memory_bytes(directory: &Path) -> Option<u64> {
@@ -99,7 +116,10 @@ fn available_bytes(directory: &Path) -> Option<u64> {
 
     let (usage, page_cache) = match number(directory, "memory.current", 0) {
         Some(usage) => (usage, ["active_file", "inactive_file"]),
-        None => (number(directory, "memory.usage_in_bytes", 0)?, ["total_active_file", "total_inactive_file"]),
+        None => (
+            number(directory, "memory.usage_in_bytes", 0)?,
+            ["total_active_file", "total_inactive_file"],
+        ),
     };
     let reclaimable: u64 = page_cache.into_iter().filter_map(|name| stat_field(&stat, name)).sum();
 
@@ -107,7 +127,8 @@ fn available_bytes(directory: &Path) -> Option<u64> {
 }
 
 fn stat_field(stat: &str, name: &str) -> Option<u64> {
-    stat.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
+    stat.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
 }
 
 fn cpu_millicores(directory: &Path) -> Option<u64> {
@@ -118,7 +139,12 @@ fn cpu_millicores(directory: &Path) -> Option<u64> {
 
 /// Reads one word of a file. Returns `None` for `max` and -1, which mean unlimited.
 fn number(directory: &Path, file: &str, index: usize) -> Option<u64> {
-    fs::read_to_string(directory.join(file)).ok()?.split_whitespace().nth(index)?.parse().ok()
+    fs::read_to_string(directory.join(file))
+        .ok()?
+        .split_whitespace()
+        .nth(index)?
+        .parse()
+        .ok()
 }
 
 fn read_or_empty(path: impl AsRef<Path>) -> String {
@@ -167,8 +193,11 @@ mod tests {
         let mounts = "1 0 0:1 /pod/app ROOT/m rw - cgroup cgroup rw,memory\n\
                       2 0 0:2 /pod/app ROOT/c rw - cgroup cgroup rw,cpu,cpuacct";
         let with = |memory, quota| {
-            let files =
-                [("m/memory.limit_in_bytes", memory), ("c/cpu.cfs_quota_us", quota), ("c/cpu.cfs_period_us", "100")];
+            let files = [
+                ("m/memory.limit_in_bytes", memory),
+                ("c/cpu.cfs_quota_us", quota),
+                ("c/cpu.cfs_period_us", "100"),
+            ];
             limits_with(&files, memberships, mounts)
         };
         assert_eq!(with("4096", "50"), (Some(4096), Some(500)));
@@ -187,18 +216,36 @@ mod tests {
     #[test]
     fn a_hidden_ancestor_limits_the_available_memory_of_a_v1_group() {
         let unlimited = "9223372036854771712";
-        for (limit, inherited, available) in
-            [("1000", "1000", Some(600)), (unlimited, "1000", Some(600)), (unlimited, unlimited, None)]
-        {
+        for (limit, inherited, available) in [
+            ("1000", "1000", Some(600)),
+            (unlimited, "1000", Some(600)),
+            (unlimited, unlimited, None),
+        ] {
             let stat = format!("active_file 1\nhierarchical_memory_limit {inherited}\ntotal_inactive_file 200");
-            let files = [("memory.limit_in_bytes", limit), ("memory.usage_in_bytes", "600"), ("memory.stat", &stat)];
-            assert_eq!(available_bytes(directory_with(&files).path()), available, "{limit} {inherited}");
+            let files = [
+                ("memory.limit_in_bytes", limit),
+                ("memory.usage_in_bytes", "600"),
+                ("memory.stat", &stat),
+            ];
+            assert_eq!(
+                available_bytes(directory_with(&files).path()),
+                available,
+                "{limit} {inherited}"
+            );
         }
     }
 
     #[test]
     fn threads_follow_the_limits_and_not_the_node() {
-        let threads = |memory_bytes, cpu_millicores, cores| threads_for(Limits { memory_bytes, cpu_millicores }, cores);
+        let threads = |memory_bytes, cpu_millicores, cores| {
+            threads_for(
+                Limits {
+                    memory_bytes,
+                    cpu_millicores,
+                },
+                cores,
+            )
+        };
         assert_eq!(threads(None, None, 2), 2);
         assert_eq!(threads(Some(1 << 30), None, 96), 4);
         assert_eq!(threads(Some(1 << 30), Some(5_500), 96), 6);

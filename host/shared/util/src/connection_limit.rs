@@ -38,19 +38,27 @@ struct Connection {
 
 impl ConnectionLimit {
     pub fn new(limit: usize) -> Self {
-        Self { limit, open: Arc::default() }
+        Self {
+            limit,
+            open: Arc::default(),
+        }
     }
 
     /// Admits a connection. Returns `None` if the limit is reached and every connection is busy.
     pub fn admit(&self) -> Option<ConnectionSlot> {
         let mut open = self.open.lock();
         if open.len() >= self.limit {
-            let oldest_idle = open.iter().position(|connection| !connection.busy.load(Ordering::Relaxed))?;
+            let oldest_idle = open
+                .iter()
+                .position(|connection| !connection.busy.load(Ordering::Relaxed))?;
             open.remove(oldest_idle)?.evicted.cancel();
         }
         let connection = Arc::<Connection>::default();
         open.push_back(connection.clone());
-        Some(ConnectionSlot { connection, open: self.open.clone() })
+        Some(ConnectionSlot {
+            connection,
+            open: self.open.clone(),
+        })
     }
 }
 
@@ -82,7 +90,9 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.open.lock().retain(|connection| !Arc::ptr_eq(connection, &self.connection));
+        self.open
+            .lock()
+            .retain(|connection| !Arc::ptr_eq(connection, &self.connection));
     }
 }
 
@@ -107,7 +117,9 @@ mod tests {
         let fourth = limit.admit().unwrap();
         assert!(is_evicted(&second));
         assert!(!is_evicted(&third) && !is_evicted(&fourth));
-        second.run(async { unreachable!("an evicted connection is not served") }).await;
+        second
+            .run(async { unreachable!("an evicted connection is not served") })
+            .await;
     }
 
     #[tokio::test]

@@ -34,7 +34,10 @@ fn listen_dual_stack(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 fn is_ipv6_unavailable(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::AFNOSUPPORT | Errno::PROTONOSUPPORT | Errno::ADDRNOTAVAIL))
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::AFNOSUPPORT | Errno::PROTONOSUPPORT | Errno::ADDRNOTAVAIL)
+    )
 }
 
 #[cfg(test)]

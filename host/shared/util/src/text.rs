@@ -36,7 +36,10 @@ pub fn truncate(text: &str, max_bytes: usize) -> String {
     if text.len() <= max_bytes {
         return text.to_owned();
     }
-    format!("{}…", &text[..text.floor_char_boundary(max_bytes.saturating_sub('…'.len_utf8()))])
+    format!(
+        "{}…",
+        &text[..text.floor_char_boundary(max_bytes.saturating_sub('…'.len_utf8()))]
+    )
 }
 
 /// Escapes `text` for an element or a quoted attribute of HTML or XML.

@@ -53,8 +53,14 @@ pub fn size(text: &str, multiples: Multiples) -> Option<u64> {
         None if written == "m" && multiples == Multiples::Decimal => return None,
         None => {
             let prefix = unit.strip_suffix('b').unwrap_or(&unit);
-            let letter = prefix.strip_suffix('i').filter(|letter| !letter.is_empty()).unwrap_or(prefix);
-            let power = (0..).zip(["", "k", "m", "g", "t", "p", "e"]).find(|(_, known)| *known == letter)?.0;
+            let letter = prefix
+                .strip_suffix('i')
+                .filter(|letter| !letter.is_empty())
+                .unwrap_or(prefix);
+            let power = (0..)
+                .zip(["", "k", "m", "g", "t", "p", "e"])
+                .find(|(_, known)| *known == letter)?
+                .0;
             let is_binary = letter != prefix || multiples == Multiples::Binary;
             (if is_binary { 1024_u128 } else { 1000 }).pow(power)
         }
@@ -95,7 +101,10 @@ fn time_unit(unit: &str) -> Option<u128> {
 
 /// Returns the leading number, and what follows it and one space.
 fn split_number(text: &str) -> (&str, &str) {
-    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let (number, rest) = text.split_at(
+        text.find(|c: char| !c.is_ascii_digit() && c != '.')
+            .unwrap_or(text.len()),
+    );
     (number, rest.strip_prefix(' ').unwrap_or(rest))
 }
 
@@ -104,7 +113,14 @@ fn scale(number: &str, factor: u128) -> Option<(u128, bool)> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let divisor = 10_u128.pow(u32::try_from(fraction.len()).ok().filter(|digits| *digits <= 18)?);
     let part = fraction.parse::<u128>().ok()?.checked_mul(factor)?;
-    Some((whole.parse::<u128>().ok()?.checked_mul(factor)?.checked_add(part / divisor)?, part % divisor != 0))
+    Some((
+        whole
+            .parse::<u128>()
+            .ok()?
+            .checked_mul(factor)?
+            .checked_add(part / divisor)?,
+        part % divisor != 0,
+    ))
 }
 
 #[cfg(test)]
@@ -123,7 +139,20 @@ mod tests {
         ] {
             assert_eq!(milliseconds(text), Some(expected), "{text}");
         }
-        for text in ["", "2", "s", "1.s", ".5s", "-1s", "1M", "1s2", "1..2s", "1ss", "1y", "99999999999999999999999h"] {
+        for text in [
+            "",
+            "2",
+            "s",
+            "1.s",
+            ".5s",
+            "-1s",
+            "1M",
+            "1s2",
+            "1..2s",
+            "1ss",
+            "1y",
+            "99999999999999999999999h",
+        ] {
             assert_eq!(duration(text), None, "{text}");
         }
     }

@@ -71,7 +71,13 @@ mod tests {
         let der = issue(&key);
         let fields = CertificateFields::parse(&der).expect("parse the certificate");
 
-        assert_eq!(fields.validity(), Some(Validity { not_before: 1_577_836_800, not_after: 2_840_140_800 }));
+        assert_eq!(
+            fields.validity(),
+            Some(Validity {
+                not_before: 1_577_836_800,
+                not_after: 2_840_140_800
+            })
+        );
         assert_eq!(fields.common_name().as_deref(), Some("rcgen self signed cert"));
         assert!(fields.is_self_issued());
         assert_eq!(fields.key_algorithm(), [0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]);

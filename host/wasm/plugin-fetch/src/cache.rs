@@ -54,7 +54,10 @@ impl DataSlot {
     pub fn new(namespace: &str, plugin: &str, file: &str) -> Self {
         let mut framer = Framer::default();
         framer.field(namespace).field(plugin).field(file);
-        Self { plugin: plugin.to_owned(), id: framer.finish() }
+        Self {
+            plugin: plugin.to_owned(),
+            id: framer.finish(),
+        }
     }
 
     fn file_name(&self) -> String {
@@ -67,8 +70,18 @@ impl DataSlot {
 impl Cache {
     /// Creates the directory with owner-only permissions.
     pub fn open(dir: &Path) -> Result<Self, CacheError> {
-        let failed = |action| move |source| CacheError { action, path: dir.to_owned(), source };
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed("creating the directory"))?;
+        let failed = |action| {
+            move |source| CacheError {
+                action,
+                path: dir.to_owned(),
+                source,
+            }
+        };
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(dir)
+            .map_err(failed("creating the directory"))?;
         fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed("setting permissions on"))?;
         Ok(Self { dir: dir.to_owned() })
     }
@@ -129,7 +142,11 @@ impl Cache {
         let (Some((digest, content)), Ok(path)) = (self.last_good(slot), FilePath::new(&slot.file_name())) else {
             return Vec::new();
         };
-        let mut files = if exported.contains(&digest) { Vec::new() } else { self.export(digest, content, None) };
+        let mut files = if exported.contains(&digest) {
+            Vec::new()
+        } else {
+            self.export(digest, content, None)
+        };
         files.push(File::new(path, FileKind::General, Bytes::from(digest.to_string())));
         files
     }
@@ -154,12 +171,22 @@ impl Cache {
     pub(crate) fn export(&self, digest: Digest, module: Bytes, image: Option<&ImageReference>) -> Vec<File> {
         let signatures = image.and_then(|image| {
             let path = self.signatures_path(digest, image);
-            read_at_most(&path, MAX_SIGNATURES_BYTES).ok().map(|text| (path, Bytes::from(text)))
+            read_at_most(&path, MAX_SIGNATURES_BYTES)
+                .ok()
+                .map(|text| (path, Bytes::from(text)))
         });
         let file = |(path, content): (PathBuf, Bytes)| {
-            Some(File::new(FilePath::new(path.file_name()?.to_str()?).ok()?, FileKind::General, content))
+            Some(File::new(
+                FilePath::new(path.file_name()?.to_str()?).ok()?,
+                FileKind::General,
+                content,
+            ))
         };
-        signatures.into_iter().chain([(self.module_path(digest), module)]).filter_map(file).collect()
+        signatures
+            .into_iter()
+            .chain([(self.module_path(digest), module)])
+            .filter_map(file)
+            .collect()
     }
 
     pub(crate) fn import(&self, file: &File) -> Result<(), CacheError> {
@@ -174,8 +201,13 @@ impl Cache {
             .filter_map(|entry| {
                 let entry = entry.ok()?;
                 let name = entry.file_name();
-                let is_in_use = in_use.iter().any(|in_use| name.to_string_lossy().starts_with(in_use.as_str()));
-                let metadata = entry.metadata().ok().filter(|metadata| metadata.is_file() && !is_in_use)?;
+                let is_in_use = in_use
+                    .iter()
+                    .any(|in_use| name.to_string_lossy().starts_with(in_use.as_str()));
+                let metadata = entry
+                    .metadata()
+                    .ok()
+                    .filter(|metadata| metadata.is_file() && !is_in_use)?;
                 Some((metadata.modified().ok()?, metadata.len(), entry.path()))
             })
             .collect();
@@ -207,7 +239,11 @@ fn read_slot(path: &Path) -> Option<Digest> {
 
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), CacheError> {
     let written = AtomicFile::new(path).owner_only().write(bytes);
-    written.map_err(|source| CacheError { action: "writing the cache file", path: path.to_owned(), source })
+    written.map_err(|source| CacheError {
+        action: "writing the cache file",
+        path: path.to_owned(),
+        source,
+    })
 }
 
 #[cfg(test)]

@@ -101,7 +101,11 @@ impl SignedManifest {
 
 pub(crate) fn digest_mismatch(image: &ImageReference, found: Digest, pin: Digest) -> FetchError {
     let message = format!("the module of {image} has sha256 {found}, but {pin} is pinned");
-    FetchError::new(Reason::DigestMismatch, message, "if the change is intended, pin the new digest")
+    FetchError::new(
+        Reason::DigestMismatch,
+        message,
+        "if the change is intended, pin the new digest",
+    )
 }
 
 // === impl Evidence ===

@@ -62,12 +62,18 @@ struct AuthEntry {
 
 impl Credentials {
     pub fn new(username: impl Into<String>, password: impl Into<String>) -> Self {
-        Self { username: Some(username.into()), secret: password.into() }
+        Self {
+            username: Some(username.into()),
+            secret: password.into(),
+        }
     }
 
     /// Creates credentials from an OAuth 2 refresh token, which Docker calls an identity token.
     pub fn identity_token(token: impl Into<String>) -> Self {
-        Self { username: None, secret: token.into() }
+        Self {
+            username: None,
+            secret: token.into(),
+        }
     }
 
     /// Returns the header value for basic authentication, or `None` for an identity token.
@@ -92,12 +98,17 @@ impl fmt::Debug for Credentials {
 impl Authorization {
     /// Returns `None` if the user name has a colon, which the server would take for its end.
     pub fn basic(username: &str, password: &str) -> Option<Self> {
-        Credentials::new(username, password).basic().filter(|_| !username.contains(':')).map(Self)
+        Credentials::new(username, password)
+            .basic()
+            .filter(|_| !username.contains(':'))
+            .map(Self)
     }
 
     /// Returns `None` if the token is empty or has control characters.
     pub fn bearer(token: &str) -> Option<Self> {
-        sensitive(&format!("Bearer {token}")).filter(|_| !token.is_empty()).map(Self)
+        sensitive(&format!("Bearer {token}"))
+            .filter(|_| !token.is_empty())
+            .map(Self)
     }
 }
 
@@ -119,19 +130,31 @@ impl DockerConfig {
         for (registry, entry) in file.auths {
             entries.insert(registry, entry.credentials()?);
         }
-        Ok(Self { entries, helpers: file.cred_helpers.unwrap_or_default(), default_helper: file.creds_store })
+        Ok(Self {
+            entries,
+            helpers: file.cred_helpers.unwrap_or_default(),
+            default_helper: file.creds_store,
+        })
     }
 
     /// Returns the name of the credential helper for the image's registry, without `docker-credential-`.
     pub fn helper_for(&self, image: &ImageReference) -> Option<&str> {
-        let helper = [image.login_server(), image.registry()].into_iter().find_map(|server| self.helpers.get(server));
+        let helper = [image.login_server(), image.registry()]
+            .into_iter()
+            .find_map(|server| self.helpers.get(server));
         // An empty name selects the entries in the file.
-        helper.or(self.default_helper.as_ref()).map(String::as_str).filter(|helper| !helper.is_empty())
+        helper
+            .or(self.default_helper.as_ref())
+            .map(String::as_str)
+            .filter(|helper| !helper.is_empty())
     }
 
     /// Returns the fields that identify these credentials, so that changing them starts a new fetch.
     pub(crate) fn identity(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
-        let all = self.entries.iter().flat_map(|(registry, all)| all.iter().map(move |one| (registry.as_str(), one)));
+        let all = self
+            .entries
+            .iter()
+            .flat_map(|(registry, all)| all.iter().map(move |one| (registry.as_str(), one)));
         all.flat_map(|(registry, Credentials { username, secret })| {
             [registry, username.as_deref().unwrap_or("<token>"), secret].map(|field| field.as_bytes().to_vec())
         })
@@ -146,7 +169,10 @@ impl DockerConfig {
             .filter_map(|(pattern, credentials)| Some((specificity(pattern, image)?, pattern, credentials)))
             .collect();
         matching.sort_by(|a, b| (b.0, b.1).cmp(&(a.0, a.1)));
-        matching.into_iter().flat_map(|(_, _, credentials)| credentials.clone()).collect()
+        matching
+            .into_iter()
+            .flat_map(|(_, _, credentials)| credentials.clone())
+            .collect()
     }
 }
 
@@ -157,23 +183,38 @@ impl AuthEntry {
             return Ok(self.password()?.into_iter().collect());
         };
         // Next to a token, `docker login` saves a user name without a password.
-        let password = self.password().ok().flatten().filter(|credentials| !credentials.secret.is_empty());
-        Ok([Credentials::identity_token(token)].into_iter().chain(password).collect())
+        let password = self
+            .password()
+            .ok()
+            .flatten()
+            .filter(|credentials| !credentials.secret.is_empty());
+        Ok([Credentials::identity_token(token)]
+            .into_iter()
+            .chain(password)
+            .collect())
     }
 
     fn password(self) -> Result<Option<Credentials>, InvalidDockerConfig> {
         match self {
-            Self { username: Some(username), password: Some(password), .. } => {
-                Ok(Some(Credentials::new(username, password)))
-            }
+            Self {
+                username: Some(username),
+                password: Some(password),
+                ..
+            } => Ok(Some(Credentials::new(username, password))),
             Self { auth: Some(auth), .. } if !auth.is_empty() => {
-                let bytes = BASE64_STANDARD.decode(auth.trim()).map_err(|_| InvalidDockerConfig::AuthEntry)?;
+                let bytes = BASE64_STANDARD
+                    .decode(auth.trim())
+                    .map_err(|_| InvalidDockerConfig::AuthEntry)?;
                 let text = String::from_utf8(bytes).map_err(|_| InvalidDockerConfig::AuthEntry)?;
                 let (username, password) = text.split_once(':').ok_or(InvalidDockerConfig::AuthEntry)?;
                 // Container tools pad with NUL bytes.
                 Ok(Some(Credentials::new(username, password.trim_matches('\0'))))
             }
-            Self { username: None, password: None, .. } => Ok(None),
+            Self {
+                username: None,
+                password: None,
+                ..
+            } => Ok(None),
             _ => Err(InvalidDockerConfig::AuthEntry),
         }
     }
@@ -184,28 +225,47 @@ fn specificity(pattern: &str, image: &ImageReference) -> Option<(usize, usize)> 
     let bare = pattern.split_once("://").map_or(pattern, |(_, bare)| bare);
     let (authority, path) = bare.split_once('/').unwrap_or((bare, ""));
     // Docker Hub is conventionally written `https://index.docker.io/v1/`, where the path is an API version.
-    let path = if matches!(path.trim_end_matches('/'), "v1" | "v2") { "" } else { path.trim_end_matches('/') };
+    let path = if matches!(path.trim_end_matches('/'), "v1" | "v2") {
+        ""
+    } else {
+        path.trim_end_matches('/')
+    };
     let authority = match authority {
         "index.docker.io" | "registry-1.docker.io" => "docker.io",
         other => other,
     };
-    let port = |authority: &str| authority.strip_prefix(strip_port(authority)).unwrap_or_default().to_owned();
+    let port = |authority: &str| {
+        authority
+            .strip_prefix(strip_port(authority))
+            .unwrap_or_default()
+            .to_owned()
+    };
     if port(authority) != port(image.registry()) {
         return None;
     }
     let wanted: Vec<&str> = strip_port(authority).split('.').collect();
     let found: Vec<&str> = strip_port(image.registry()).split('.').collect();
-    let hosts =
-        wanted.len() == found.len() && wanted.iter().zip(&found).all(|(wanted, found)| label_matches(wanted, found));
+    let hosts = wanted.len() == found.len()
+        && wanted
+            .iter()
+            .zip(&found)
+            .all(|(wanted, found)| label_matches(wanted, found));
     let paths = path.is_empty()
-        || image.repository().strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        || image
+            .repository()
+            .strip_prefix(path)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     (hosts && paths).then_some((path.len(), authority.len() - authority.matches('*').count()))
 }
 
 /// Matches one host label, where `*` matches any sequence of characters.
 fn label_matches(pattern: &str, text: &str) -> bool {
-    let Some((before, after)) = pattern.split_once('*') else { return pattern.eq_ignore_ascii_case(text) };
-    let Some(rest) = text.strip_prefix(before) else { return false };
+    let Some((before, after)) = pattern.split_once('*') else {
+        return pattern.eq_ignore_ascii_case(text);
+    };
+    let Some(rest) = text.strip_prefix(before) else {
+        return false;
+    };
     (0..=rest.len()).any(|at| rest.is_char_boundary(at) && label_matches(after, &rest[at..]))
 }
 
@@ -243,7 +303,10 @@ mod tests {
         assert_eq!(names(&config, "acme/p:1"), ["hub"]);
         assert_eq!(names(&config, "registry.example/other/p:1"), ["plain", "star"]);
         assert_eq!(names(&config, "registry.example:5000/p"), ["port"]);
-        assert_eq!(names(&config, "registry.example/team/deep"), ["deep", "team", "plain", "star"]);
+        assert_eq!(
+            names(&config, "registry.example/team/deep"),
+            ["deep", "team", "plain", "star"]
+        );
         assert_eq!(names(&config, "registry.example/teammate/p"), ["plain", "star"]);
         assert_eq!(names(&config, "a.b.example/p"), Vec::<String>::new());
     }
@@ -275,16 +338,23 @@ mod tests {
         let helpers = json!({ "a.example": "a", "file.example": "", "https://index.docker.io/v1/": "hub" });
         let config = json!({ "credHelpers": helpers, "credsStore": "store" });
         let config = DockerConfig::parse(config.to_string().as_bytes()).unwrap();
-        for (image, helper) in
-            [("a.example/p", Some("a")), ("b.example/p", Some("store")), ("file.example/p", None), ("p", Some("hub"))]
-        {
+        for (image, helper) in [
+            ("a.example/p", Some("a")),
+            ("b.example/p", Some("store")),
+            ("file.example/p", None),
+            ("p", Some("hub")),
+        ] {
             assert_eq!(config.helper_for(&image.parse().unwrap()), helper, "{image}");
         }
     }
 
     #[test]
     fn errors_do_not_leak_passwords() {
-        for text in ["hunter2", r#"{"auths":{"a":{"auth":"hunter2"}}}"#, r#"{"auths":{"a":{"username":"hunter2"}}}"#] {
+        for text in [
+            "hunter2",
+            r#"{"auths":{"a":{"auth":"hunter2"}}}"#,
+            r#"{"auths":{"a":{"username":"hunter2"}}}"#,
+        ] {
             let error = DockerConfig::parse(text.as_bytes()).unwrap_err();
             assert!(!format!("{error} {error:?}").contains("hunter2"));
         }

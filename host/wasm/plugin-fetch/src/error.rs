@@ -64,7 +64,11 @@ pub enum Stage {
 
 impl FetchError {
     pub fn new(reason: Reason, message: impl Into<String>, next_step: impl Into<Cow<'static, str>>) -> Self {
-        Self { reason, message: message.into(), next_step: next_step.into() }
+        Self {
+            reason,
+            message: message.into(),
+            next_step: next_step.into(),
+        }
     }
 }
 

@@ -31,9 +31,7 @@ pub enum Source {
         authorization: Option<Authorization>,
     },
     /// A local file.
-    File {
-        path: PathBuf,
-    },
+    File { path: PathBuf },
 }
 
 /// A request for a module.
@@ -127,7 +125,9 @@ impl ModuleRequest {
             }
         }
         let pin = self.pin.map_or_else(String::new, |pin| pin.to_string());
-        framer.field(pin.as_bytes()).field(self.cosign_key.as_deref().unwrap_or_default().as_bytes());
+        framer
+            .field(pin.as_bytes())
+            .field(self.cosign_key.as_deref().unwrap_or_default().as_bytes());
         if let Some(interval) = self.refresh() {
             framer.field(interval.as_millis().to_le_bytes());
         }
@@ -144,7 +144,10 @@ impl ModuleRequest {
 
     fn pin(&self) -> Result<Digest, FetchError> {
         self.pin.ok_or_else(|| {
-            let message = format!("{} is not pinned to a digest, so it was not fetched", self.source.redacted());
+            let message = format!(
+                "{} is not pinned to a digest, so it was not fetched",
+                self.source.redacted()
+            );
             FetchError::new(
                 Reason::NotPinned,
                 message,
@@ -157,7 +160,11 @@ impl ModuleRequest {
         let key = self.cosign_key.as_deref().map(PublicKey::from_pem).transpose();
         key.map_err(|error| {
             let message = format!("invalid cosignKey: {error}");
-            FetchError::new(Reason::InvalidKey, message, "set cosignKey to the contents of cosign.pub")
+            FetchError::new(
+                Reason::InvalidKey,
+                message,
+                "set cosignKey to the contents of cosign.pub",
+            )
         })
     }
 }
@@ -167,7 +174,11 @@ impl ModuleRequest {
 impl Fetcher {
     /// Creates a fetcher. Without a cache, every fetch goes to the source.
     pub fn new(transport: Transport, cache: Option<Cache>) -> Self {
-        Self { transport, cache, kind: ContentKind::Module }
+        Self {
+            transport,
+            cache,
+            kind: ContentKind::Module,
+        }
     }
 
     fn for_kind(&self, kind: ContentKind) -> Self {
@@ -184,23 +195,35 @@ impl Fetcher {
         let own = self.for_kind(wanted.kind);
         let redacted = wanted.source.redacted();
         if let (Some(_), Source::Http { url, authorization }) = (wanted.refresh(), &wanted.source) {
-            return own.transport.with_timeout(&redacted, own.fetch_http(url, authorization.as_ref())).await;
+            return own
+                .transport
+                .with_timeout(&redacted, own.fetch_http(url, authorization.as_ref()))
+                .await;
         }
         let pin = wanted.pin()?;
         let key = wanted.public_key()?;
         if let Some(cached) = self.cached(wanted).await {
             return Ok(cached);
         }
-        let fetched = own.transport.with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref())).await?;
-        let Some(cache) = self.source_cache(&wanted.source).cloned() else { return Ok(fetched.module) };
+        let fetched = own
+            .transport
+            .with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref()))
+            .await?;
+        let Some(cache) = self.source_cache(&wanted.source).cloned() else {
+            return Ok(fetched.module);
+        };
         let fetcher = self.clone();
         let request = wanted.clone();
         let module = fetched.module.clone();
         blocking(move || {
             if let Some((image, signed)) = &fetched.signed {
-                cache.store_signatures(pin, image, signed).map_err(|error| cache_failed(&error))?;
+                cache
+                    .store_signatures(pin, image, signed)
+                    .map_err(|error| cache_failed(&error))?;
             }
-            cache.store_module(&fetched.module).map_err(|error| cache_failed(&error))?;
+            cache
+                .store_module(&fetched.module)
+                .map_err(|error| cache_failed(&error))?;
             // Read the module back. A disk that loses it would otherwise cause an endless loop of fetches without an
             // error.
             fetcher.open(&request).map(|_| ()).ok_or_else(|| {
@@ -223,7 +246,11 @@ impl Fetcher {
     ) -> Result<PulledImage, FetchError> {
         let pull = self.pull_with_any(image, credentials, pin, key);
         let (fetched, image) = self.transport.with_timeout(&image.to_string(), pull).await?;
-        Ok(PulledImage { module: fetched.module, image, annotations: fetched.annotations })
+        Ok(PulledImage {
+            module: fetched.module,
+            image,
+            annotations: fetched.annotations,
+        })
     }
 
     /// Reads a module from the cache and verifies its digest and signature again. Blocks.
@@ -233,11 +260,15 @@ impl Fetcher {
         if let (Source::File { path }, None) = (&wanted.source, &key) {
             // Local files are read in place instead of being cached. The cache has those of a restored configuration.
             let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok();
-            return module.filter(|module| Digest::compute(module) == pin).or_else(|| self.cache.as_ref()?.module(pin));
+            return module
+                .filter(|module| Digest::compute(module) == pin)
+                .or_else(|| self.cache.as_ref()?.module(pin));
         }
         let cache = self.cache.as_ref()?;
         if let Some(key) = key {
-            let Source::Oci { image, .. } = &wanted.source else { return None };
+            let Source::Oci { image, .. } = &wanted.source else {
+                return None;
+            };
             let image = image.parse().ok()?;
             cache.signatures(pin, &image)?.verify(&key, &image, pin).ok()?;
         }
@@ -246,9 +277,13 @@ impl Fetcher {
 
     /// Returns why a local file is not the pinned module. Blocks.
     pub(crate) fn local_file_error(&self, wanted: &ModuleRequest) -> Option<FetchError> {
-        let (Source::File { path }, Some(pin)) = (&wanted.source, wanted.pin) else { return None };
+        let (Source::File { path }, Some(pin)) = (&wanted.source, wanted.pin) else {
+            return None;
+        };
         let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes);
-        module.and_then(|module| Fetched::plain(module, &wanted.source.redacted(), pin)).err()
+        module
+            .and_then(|module| Fetched::plain(module, &wanted.source.redacted(), pin))
+            .err()
     }
 
     /// Returns whether [`Self::open`] can return a module from this source after [`Self::fetch`].
@@ -277,11 +312,17 @@ impl Fetcher {
             Source::Oci { image, pull_secret } => self.fetch_oci(image, pull_secret.as_ref(), pin, key).await,
             _ if key.is_some() => {
                 let message = format!("cosignKey is set, but {} cannot have a signature", source.redacted());
-                Err(FetchError::new(Reason::SignatureMissing, message, "use a module of type oci, or remove cosignKey"))
+                Err(FetchError::new(
+                    Reason::SignatureMissing,
+                    message,
+                    "use a module of type oci, or remove cosignKey",
+                ))
             }
-            Source::Http { url, authorization } => {
-                Fetched::plain(self.fetch_http(url, authorization.as_ref()).await?, &source.redacted(), pin)
-            }
+            Source::Http { url, authorization } => Fetched::plain(
+                self.fetch_http(url, authorization.as_ref()).await?,
+                &source.redacted(),
+                pin,
+            ),
             Source::File { path } => {
                 let path = path.clone();
                 let limit = self.transport.limits.module_bytes;
@@ -354,7 +395,10 @@ impl Fetcher {
         }
         let limit = self.transport.limits.module_bytes;
         if layer.size > limit {
-            let message = format!("the module of {image} is {} bytes, which exceeds the limit of {limit}", layer.size);
+            let message = format!(
+                "the module of {image} is {} bytes, which exceeds the limit of {limit}",
+                layer.size
+            );
             return Err(FetchError::new(
                 Reason::TooLarge,
                 message,
@@ -366,13 +410,23 @@ impl Fetcher {
             None => None,
             Some(key) => {
                 let evidence = gather(&repository, image, raw.digest).await?;
-                let signed = SignedManifest { manifest: Base64(raw.bytes.to_vec()), evidence };
+                let signed = SignedManifest {
+                    manifest: Base64(raw.bytes.to_vec()),
+                    evidence,
+                };
                 signed.verify(key, image, pin)?;
                 Some((image.clone(), signed))
             }
         };
         let module = repository.blob(pin, limit).await?;
-        Ok((Fetched { module, signed, annotations: manifest.annotations }, image.at(raw.digest)))
+        Ok((
+            Fetched {
+                module,
+                signed,
+                annotations: manifest.annotations,
+            },
+            image.at(raw.digest),
+        ))
     }
 
     async fn fetch_http(&self, url: &str, authorization: Option<&Authorization>) -> Result<Bytes, FetchError> {
@@ -381,9 +435,10 @@ impl Fetcher {
                 "module.http.url",
                 "correct the credentials in module.http.url, or serve the module without authentication",
             ),
-            ContentKind::Data | ContentKind::RefreshedData(_) => {
-                ("http.url", "set credentialsSecret, or correct the credentials in that Secret")
-            }
+            ContentKind::Data | ContentKind::RefreshedData(_) => (
+                "http.url",
+                "set credentialsSecret, or correct the credentials in that Secret",
+            ),
         };
         let invalid = || {
             let message = format!("{field} is not an http:// or https:// URL");
@@ -398,9 +453,18 @@ impl Fetcher {
         if !url.username().is_empty() {
             if authorization.is_some() {
                 let message = format!("both {field} and credentialsSecret have credentials");
-                return Err(FetchError::new(Reason::InvalidSource, message, "remove those in the URL"));
+                return Err(FetchError::new(
+                    Reason::InvalidSource,
+                    message,
+                    "remove those in the URL",
+                ));
             }
-            let decode = |text: &str| percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| invalid());
+            let decode = |text: &str| {
+                percent_decode_str(text)
+                    .decode_utf8()
+                    .map(String::from)
+                    .map_err(|_| invalid())
+            };
             let credentials = Credentials::new(decode(url.username())?, decode(url.password().unwrap_or_default())?);
             request.authorization = credentials.basic();
             let stripped = url.set_username("").is_ok() && url.set_password(None).is_ok();
@@ -412,7 +476,10 @@ impl Fetcher {
         let response = self.transport.send(request).await?;
         success(response)
             .map_err(|error| match error.reason {
-                Reason::Unauthorized => FetchError { next_step: if_unauthorized.into(), ..error },
+                Reason::Unauthorized => FetchError {
+                    next_step: if_unauthorized.into(),
+                    ..error
+                },
                 _ => error,
             })?
             .read(self.transport.limits.module_bytes)
@@ -431,10 +498,18 @@ impl Fetched {
     fn plain(module: Bytes, redacted: &str, pin: Digest) -> Result<Self, FetchError> {
         let actual = Digest::compute(&module);
         if actual == pin {
-            return Ok(Self { module, signed: None, annotations: BTreeMap::new() });
+            return Ok(Self {
+                module,
+                signed: None,
+                annotations: BTreeMap::new(),
+            });
         }
         let message = format!("{redacted} has sha256 {actual}, but {pin} is pinned");
-        Err(FetchError::new(Reason::DigestMismatch, message, "if the change is intended, pin the new digest"))
+        Err(FetchError::new(
+            Reason::DigestMismatch,
+            message,
+            "if the change is intended, pin the new digest",
+        ))
     }
 }
 
@@ -442,7 +517,10 @@ impl Fetched {
 fn missing_entry(secret: &DockerConfig, image: &ImageReference, error: FetchError) -> FetchError {
     let registry = image.registry();
     if secret.helper_for(image).is_none() {
-        return FetchError { next_step: format!("add an entry for {registry} to the pullSecret").into(), ..error };
+        return FetchError {
+            next_step: format!("add an entry for {registry} to the pullSecret").into(),
+            ..error
+        };
     }
     let message = format!(
         "{error}: the pullSecret leaves the credentials for {registry} to a credential helper (`credHelpers` or \
@@ -461,7 +539,11 @@ fn from_file(path: &Path, limit: u64) -> Result<Bytes, FetchError> {
         }
         ReadError::TooLarge => {
             let message = format!("the module {redacted} exceeds the limit of {limit} bytes");
-            FetchError::new(Reason::TooLarge, message, "optimize the plugin for size, or use a smaller data file")
+            FetchError::new(
+                Reason::TooLarge,
+                message,
+                "optimize the plugin for size, or use a smaller data file",
+            )
         }
         ReadError::Failed(error) => {
             let absent = error.kind() == std::io::ErrorKind::NotFound;
@@ -473,7 +555,9 @@ fn from_file(path: &Path, limit: u64) -> Result<Bytes, FetchError> {
 }
 
 fn cache_failed(error: &CacheError) -> FetchError {
-    let cause = std::error::Error::source(error).map(|source| format!(": {source}")).unwrap_or_default();
+    let cause = std::error::Error::source(error)
+        .map(|source| format!(": {source}"))
+        .unwrap_or_default();
     FetchError::new(
         Reason::CacheFailed,
         format!("{error}{cause}"),

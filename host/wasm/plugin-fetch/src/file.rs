@@ -27,7 +27,11 @@ pub(crate) fn read_at_most(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError
     }
     let mut bytes = Vec::with_capacity(usize::try_from(reported_size).unwrap_or_default());
     file.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > limit { Err(ReadError::TooLarge) } else { Ok(bytes) }
+    if bytes.len() as u64 > limit {
+        Err(ReadError::TooLarge)
+    } else {
+        Ok(bytes)
+    }
 }
 
 // === impl ReadError ===
@@ -52,7 +56,10 @@ mod tests {
         assert_eq!(read_at_most(&path, 4).unwrap(), b"0123");
         assert!(matches!(read_at_most(&path, 3), Err(ReadError::TooLarge)));
         assert!(matches!(read_at_most(dir.path(), 4), Err(ReadError::NotAFile)));
-        assert!(matches!(read_at_most(&dir.path().join("absent"), 4), Err(ReadError::Failed(_))));
+        assert!(matches!(
+            read_at_most(&dir.path().join("absent"), 4),
+            Err(ReadError::Failed(_))
+        ));
     }
 
     /// Files in /proc report a size of 0, which simulates a file that grows after its size was checked.

@@ -96,7 +96,11 @@ impl Default for FetchBackoff {
 impl FetchBackoff {
     /// Returns the delay after `failures` consecutive failures, of which `error` is the latest.
     fn delay(self, failures: u32, error: &FetchError) -> Duration {
-        let backoff = if error.reason.is_permanent() { self.permanent } else { self.transient };
+        let backoff = if error.reason.is_permanent() {
+            self.permanent
+        } else {
+            self.transient
+        };
         backoff.delay(failures.saturating_sub(1))
     }
 }
@@ -139,7 +143,11 @@ impl Modules {
     }
 
     pub fn state(&self, wanted: &ModuleRequest) -> ModuleState {
-        self.states.lock().get(&wanted.key()).cloned().unwrap_or(ModuleState::Pending)
+        self.states
+            .lock()
+            .get(&wanted.key())
+            .cloned()
+            .unwrap_or(ModuleState::Pending)
     }
 
     /// Returns the digest of what [`Self::open`] would return. A failed refresh leaves the previous download available.
@@ -232,8 +240,11 @@ impl Modules {
         let mut wanted = self.wanted.subscribe();
         let mut attempts = Attempts::default();
         loop {
-            let pins: Vec<Digest> =
-                wanted.borrow_and_update().values().filter_map(|requested| requested.wanted.pin).collect();
+            let pins: Vec<Digest> = wanted
+                .borrow_and_update()
+                .values()
+                .filter_map(|requested| requested.wanted.pin)
+                .collect();
             attempts.reconcile(&self);
             let fetcher = self.fetcher.clone();
             let pruned = tokio::task::spawn_blocking(move || fetcher.prune(&pins));
@@ -279,13 +290,26 @@ impl Modules {
 
     /// Makes one attempt. A panic becomes an ordinary failure, so that backoff applies.
     async fn fetch(&self, wanted: &ModuleRequest) -> Result<Download, FetchError> {
-        let content = AssertUnwindSafe(self.fetcher.fetch(wanted)).catch_unwind().await.unwrap_or_else(|_| {
-            let message = format!("fetching {} panicked", wanted.source.redacted());
-            Err(FetchError::new(Reason::ServerError, message, "report this as a bug and include the log"))
-        })?;
+        let content = AssertUnwindSafe(self.fetcher.fetch(wanted))
+            .catch_unwind()
+            .await
+            .unwrap_or_else(|_| {
+                let message = format!("fetching {} panicked", wanted.source.redacted());
+                Err(FetchError::new(
+                    Reason::ServerError,
+                    message,
+                    "report this as a bug and include the log",
+                ))
+            })?;
         match wanted.pin {
             Some(digest) => Ok(Download { digest, content }),
-            None => blocking(move || Download { digest: Digest::compute(&content), content }).await,
+            None => {
+                blocking(move || Download {
+                    digest: Digest::compute(&content),
+                    content,
+                })
+                .await
+            }
         }
     }
 
@@ -339,7 +363,9 @@ impl Attempts {
     fn reconcile(&mut self, modules: &Arc<Modules>) {
         let now = modules.wanted.borrow().clone();
         self.running.retain(|key, attempt| {
-            let is_current = now.get(key).is_some_and(|requested| requested.generation == attempt.generation);
+            let is_current = now
+                .get(key)
+                .is_some_and(|requested| requested.generation == attempt.generation);
             if !is_current {
                 attempt.task.abort();
             }

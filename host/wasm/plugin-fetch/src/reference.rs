@@ -59,17 +59,26 @@ impl ImageReference {
 
     /// Returns the name under which `docker login` saves the credentials for the registry.
     pub fn login_server(&self) -> &str {
-        if self.registry == DOCKER_HUB { "https://index.docker.io/v1/" } else { &self.registry }
+        if self.registry == DOCKER_HUB {
+            "https://index.docker.io/v1/"
+        } else {
+            &self.registry
+        }
     }
 
     /// Returns the name by which to request the manifest: the digest if present, otherwise the tag.
     pub(crate) fn manifest_name(&self) -> String {
-        self.digest.map_or_else(|| self.tag.clone(), |digest| format!("sha256:{digest}"))
+        self.digest
+            .map_or_else(|| self.tag.clone(), |digest| format!("sha256:{digest}"))
     }
 
     /// Returns `https://host`, or `http://host` for a loopback registry.
     pub(crate) fn origin(&self) -> String {
-        let host = if self.registry == DOCKER_HUB { DOCKER_HUB_REGISTRY } else { &self.registry };
+        let host = if self.registry == DOCKER_HUB {
+            DOCKER_HUB_REGISTRY
+        } else {
+            &self.registry
+        };
         let scheme = if is_loopback(strip_port(host)) { "http" } else { "https" };
         format!("{scheme}://{host}")
     }
@@ -77,7 +86,10 @@ impl ImageReference {
     /// Returns a reference to `digest` in the same repository.
     #[must_use]
     pub fn at(&self, digest: Digest) -> Self {
-        Self { digest: Some(digest), ..self.clone() }
+        Self {
+            digest: Some(digest),
+            ..self.clone()
+        }
     }
 }
 
@@ -87,9 +99,14 @@ impl FromStr for ImageReference {
     fn from_str(image: &str) -> Result<Self, Self::Err> {
         let invalid = |problem| {
             // Redact a reference that seems to contain credentials.
-            let user = image.split_once('@').is_some_and(|(_, after)| !after.starts_with("sha256:"));
+            let user = image
+                .split_once('@')
+                .is_some_and(|(_, after)| !after.starts_with("sha256:"));
             let image = if user { "…" } else { image };
-            InvalidReference { image: image.chars().take(256).collect(), problem }
+            InvalidReference {
+                image: image.chars().take(256).collect(),
+                problem,
+            }
         };
         if image.contains("://") {
             return Err(invalid("remove the scheme, as in ghcr.io/acme/plugin:1.0"));
@@ -98,7 +115,10 @@ impl FromStr for ImageReference {
             None => (image, None),
             Some((name, digest)) => {
                 let digest = digest.strip_prefix("sha256:").and_then(|hex| hex.parse().ok());
-                (name, Some(digest.ok_or_else(|| invalid("`@` must be followed by sha256: and 64 hex digits"))?))
+                (
+                    name,
+                    Some(digest.ok_or_else(|| invalid("`@` must be followed by sha256: and 64 hex digits"))?),
+                )
             }
         };
         let (registry, path) = match name.split_once('/') {
@@ -114,9 +134,15 @@ impl FromStr for ImageReference {
             other => other,
         };
         let single = registry == DOCKER_HUB && !repository.contains('/');
-        let repository = if single { format!("library/{repository}") } else { repository.to_owned() };
+        let repository = if single {
+            format!("library/{repository}")
+        } else {
+            repository.to_owned()
+        };
         if !is_registry(registry) {
-            return Err(invalid("the part before the first `/` must be a host with an optional port"));
+            return Err(invalid(
+                "the part before the first `/` must be a host with an optional port",
+            ));
         }
         if !is_repository(&repository) {
             return Err(invalid(
@@ -126,7 +152,12 @@ impl FromStr for ImageReference {
         if !is_tag(tag) {
             return Err(invalid("the tag must be at most 128 letters, digits, `.`, `_` and `-`"));
         }
-        Ok(Self { registry: registry.to_ascii_lowercase(), repository, tag: tag.to_owned(), digest })
+        Ok(Self {
+            registry: registry.to_ascii_lowercase(),
+            repository,
+            tag: tag.to_owned(),
+            digest,
+        })
     }
 }
 
@@ -158,9 +189,13 @@ fn is_registry(registry: &str) -> bool {
     let host = strip_port(registry);
     let named = !host.is_empty()
         && !host.starts_with(['.', '-'])
-        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-');
+        && host
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-');
     let v6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let port = registry.strip_prefix(host).is_some_and(|port| port.is_empty() || port[1..].parse::<u16>().is_ok());
+    let port = registry
+        .strip_prefix(host)
+        .is_some_and(|port| port.is_empty() || port[1..].parse::<u16>().is_ok());
     port && (named || v6.is_some_and(|host| host.parse::<Ipv6Addr>().is_ok()))
 }
 
@@ -176,7 +211,9 @@ fn is_repository(repository: &str) -> bool {
 fn is_tag(tag: &str) -> bool {
     tag.len() <= MAX_TAG_BYTES
         && tag.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_')
-        && tag.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        && tag
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
 #[cfg(test)]
@@ -187,32 +224,66 @@ mod tests {
 
     fn check(image: &str, whole: &str, origin: &str) {
         let parsed: ImageReference = image.parse().unwrap();
-        assert_eq!((parsed.to_string().as_str(), parsed.origin().as_str()), (whole, origin), "{image}");
+        assert_eq!(
+            (parsed.to_string().as_str(), parsed.origin().as_str()),
+            (whole, origin),
+            "{image}"
+        );
     }
 
     #[test]
     fn parses_references_like_container_tools() {
         let digest = "a".repeat(64);
-        check("nginx", "docker.io/library/nginx:latest", "https://registry-1.docker.io");
+        check(
+            "nginx",
+            "docker.io/library/nginx:latest",
+            "https://registry-1.docker.io",
+        );
         check("acme/p:1", "docker.io/acme/p:1", "https://registry-1.docker.io");
-        check("index.docker.io/acme/p:1", "docker.io/acme/p:1", "https://registry-1.docker.io");
-        check("ghcr.io/acme/plugins/p:v1.0", "ghcr.io/acme/plugins/p:v1.0", "https://ghcr.io");
+        check(
+            "index.docker.io/acme/p:1",
+            "docker.io/acme/p:1",
+            "https://registry-1.docker.io",
+        );
+        check(
+            "ghcr.io/acme/plugins/p:v1.0",
+            "ghcr.io/acme/plugins/p:v1.0",
+            "https://ghcr.io",
+        );
         check("localhost:5000/p", "localhost:5000/p:latest", "http://localhost:5000");
         check("127.0.0.1:5000/p:1", "127.0.0.1:5000/p:1", "http://127.0.0.1:5000");
         check("[::1]:5000/p:1", "[::1]:5000/p:1", "http://[::1]:5000");
-        check("registry.example:5000/p:1", "registry.example:5000/p:1", "https://registry.example:5000");
-        check(&format!("ghcr.io/p:1@sha256:{digest}"), &format!("ghcr.io/p@sha256:{digest}"), "https://ghcr.io");
+        check(
+            "registry.example:5000/p:1",
+            "registry.example:5000/p:1",
+            "https://registry.example:5000",
+        );
+        check(
+            &format!("ghcr.io/p:1@sha256:{digest}"),
+            &format!("ghcr.io/p@sha256:{digest}"),
+            "https://ghcr.io",
+        );
     }
 
     #[test]
     fn rejects_invalid_references() {
-        let problem =
-            ["", "https://ghcr.io/p", "ghcr.io/P", "ghcr.io/p:", "ghcr.io/a//b", "ghcr.io/../p", "ghcr.io/p@sha256:1"];
+        let problem = [
+            "",
+            "https://ghcr.io/p",
+            "ghcr.io/P",
+            "ghcr.io/p:",
+            "ghcr.io/a//b",
+            "ghcr.io/../p",
+            "ghcr.io/p@sha256:1",
+        ];
         for image in problem {
             assert!(image.parse::<ImageReference>().is_err(), "{image}");
         }
         assert!("ghcr.io:99999/p".parse::<ImageReference>().is_err());
-        for image in ["user:secret@ghcr.io/p".to_owned(), format!("user:secret@ghcr.io/p@sha256:{}", "a".repeat(64))] {
+        for image in [
+            "user:secret@ghcr.io/p".to_owned(),
+            format!("user:secret@ghcr.io/p@sha256:{}", "a".repeat(64)),
+        ] {
             let error = image.parse::<ImageReference>().unwrap_err();
             assert!(!error.to_string().contains("secret"), "{error}");
         }

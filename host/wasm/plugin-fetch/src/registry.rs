@@ -57,7 +57,13 @@ impl<'a> Repository<'a> {
         credentials: Option<&'a Credentials>,
         access: RepositoryAccess,
     ) -> Self {
-        Self { transport, image, credentials, authorization: Mutex::default(), access }
+        Self {
+            transport,
+            image,
+            credentials,
+            authorization: Mutex::default(),
+            access,
+        }
     }
 
     /// Fetches a manifest by tag or digest. Returns `None` if it does not exist.
@@ -70,7 +76,10 @@ impl<'a> Repository<'a> {
         let redacted = response.redacted().to_owned();
         let bytes = success(response)?.read(MAX_MANIFEST_BYTES).await?;
         let digest = Digest::compute(&bytes);
-        if name.strip_prefix("sha256:").is_some_and(|wanted| wanted != digest.to_string()) {
+        if name
+            .strip_prefix("sha256:")
+            .is_some_and(|wanted| wanted != digest.to_string())
+        {
             let message = format!("{redacted} returned a manifest with sha256 {digest}");
             return Err(FetchError::new(
                 Reason::DigestMismatch,
@@ -83,7 +92,9 @@ impl<'a> Repository<'a> {
 
     /// Fetches a blob and verifies its digest.
     pub(crate) async fn blob(&self, digest: Digest, limit: u64) -> Result<Bytes, FetchError> {
-        let response = self.send(FetchRequest::get(self.url(&format!("blobs/sha256:{digest}"))?)).await?;
+        let response = self
+            .send(FetchRequest::get(self.url(&format!("blobs/sha256:{digest}"))?))
+            .await?;
         let redacted = response.redacted().to_owned();
         let bytes = success(response)?.read(limit).await?;
         let actual = Digest::compute(&bytes);
@@ -106,7 +117,9 @@ impl<'a> Repository<'a> {
         let found = if response.status.is_success() {
             Some(response.read(MAX_MANIFEST_BYTES).await?)
         } else {
-            self.manifest(&format!("sha256-{of}")).await?.map(|manifest| manifest.bytes)
+            self.manifest(&format!("sha256-{of}"))
+                .await?
+                .map(|manifest| manifest.bytes)
         };
         Ok(found.and_then(|bytes| Index::parse(&bytes)).unwrap_or_default())
     }
@@ -126,24 +139,39 @@ impl<'a> Repository<'a> {
         if response.status != StatusCode::UNAUTHORIZED {
             return Ok(response);
         }
-        let Some(authorization) = self.authorize(&response.headers).await? else { return Ok(response) };
+        let Some(authorization) = self.authorize(&response.headers).await? else {
+            return Ok(response);
+        };
         *self.authorization.lock() = Some(authorization.clone());
-        self.transport.send(with_authorization(&request, Some(authorization))).await
+        self.transport
+            .send(with_authorization(&request, Some(authorization)))
+            .await
     }
 
     /// Builds the `Authorization` value for the registry's challenge. Returns `None` if the scheme is unsupported or
     /// needs missing credentials.
     async fn authorize(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, FetchError> {
-        let challenges: Vec<&str> =
-            headers.get_all(header::WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok()).collect();
-        let basic = challenges.iter().any(|challenge| challenge.to_ascii_lowercase().starts_with("basic"));
-        match challenges.iter().find_map(|challenge| token::Challenge::parse(challenge)) {
+        let challenges: Vec<&str> = headers
+            .get_all(header::WWW_AUTHENTICATE)
+            .iter()
+            .filter_map(|value| value.to_str().ok())
+            .collect();
+        let basic = challenges
+            .iter()
+            .any(|challenge| challenge.to_ascii_lowercase().starts_with("basic"));
+        match challenges
+            .iter()
+            .find_map(|challenge| token::Challenge::parse(challenge))
+        {
             Some(bearer) => {
                 let scope = match self.access {
                     RepositoryAccess::Pull => format!("repository:{}:pull", self.image.repository()),
                     RepositoryAccess::PullAndPush => format!("repository:{}:pull,push", self.image.repository()),
                 };
-                bearer.token(self.transport, self.image, self.credentials, &scope).await.map(Some)
+                bearer
+                    .token(self.transport, self.image, self.credentials, &scope)
+                    .await
+                    .map(Some)
             }
             None if basic => Ok(self.credentials.and_then(Credentials::basic)),
             None => Ok(None),
@@ -162,5 +190,9 @@ fn with_authorization(request: &FetchRequest, authorization: Option<HeaderValue>
 }
 
 pub(crate) fn success(response: HttpResponse) -> Result<HttpResponse, FetchError> {
-    if response.status.is_success() { Ok(response) } else { Err(response.status_error()) }
+    if response.status.is_success() {
+        Ok(response)
+    } else {
+        Err(response.status_error())
+    }
 }

@@ -72,8 +72,14 @@ impl Transport {
     /// Creates a transport that also trusts the given PEM CA certificates.
     pub fn with_ca_certificates(limits: Limits, ca_certificates: &[&[u8]]) -> Result<Self, TransportError> {
         let certificates = ca_certificates.iter().map(|pem| Certificate::from_pem(pem));
-        let ca_certificates: Vec<_> = certificates.collect::<Result<_, _>>().map_err(TransportError::Authority)?;
-        Ok(Self { client: Arc::default(), ca_certificates: ca_certificates.into(), limits })
+        let ca_certificates: Vec<_> = certificates
+            .collect::<Result<_, _>>()
+            .map_err(TransportError::Authority)?;
+        Ok(Self {
+            client: Arc::default(),
+            ca_certificates: ca_certificates.into(),
+            limits,
+        })
     }
 
     fn client(&self) -> Result<&Client, FetchError> {
@@ -101,7 +107,11 @@ impl Transport {
         let total = self.limits.total;
         tokio::time::timeout(total, fetch).await.unwrap_or_else(|_| {
             let message = format!("fetching {description} took longer than {total:?}");
-            Err(FetchError::new(Reason::TimedOut, message, "check the server's load and the network path to it"))
+            Err(FetchError::new(
+                Reason::TimedOut,
+                message,
+                "check the server's load and the network path to it",
+            ))
         })
     }
 
@@ -112,12 +122,20 @@ impl Transport {
             let redacted: Arc<str> = redact(&request.url).into();
             let response = self.exchange(&request, &redacted).await?;
             let status = response.status();
-            let location = response.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
+            let location = response
+                .headers()
+                .get(header::LOCATION)
+                .and_then(|location| location.to_str().ok());
             let followed = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308)
                 && matches!(request.method, Method::GET | Method::HEAD);
             let (Some(location), true) = (location, followed) else {
                 let headers = response.headers().clone();
-                return Ok(HttpResponse { status, headers, response, redacted });
+                return Ok(HttpResponse {
+                    status,
+                    headers,
+                    response,
+                    redacted,
+                });
             };
             let next = redirected(&request.url, location, &redacted)?;
             if next.origin() != first.origin() {
@@ -126,7 +144,11 @@ impl Transport {
             request.url = next;
         }
         let message = format!("{} redirects more than {MAX_REDIRECTS} times", redact(&first));
-        Err(FetchError::new(Reason::RedirectRefused, message, "use the final URL of the redirects"))
+        Err(FetchError::new(
+            Reason::RedirectRefused,
+            message,
+            "use the final URL of the redirects",
+        ))
     }
 
     async fn exchange(&self, request: &FetchRequest, redacted: &str) -> Result<reqwest::Response, FetchError> {
@@ -144,7 +166,11 @@ impl Transport {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { module_bytes: MAX_MODULE_BYTES, total: Duration::from_mins(2), connect: Duration::from_secs(10) }
+        Self {
+            module_bytes: MAX_MODULE_BYTES,
+            total: Duration::from_mins(2),
+            connect: Duration::from_secs(10),
+        }
     }
 }
 
@@ -156,7 +182,13 @@ impl FetchRequest {
     }
 
     pub(crate) fn new(method: Method, url: Url) -> Self {
-        Self { method, url, headers: HeaderMap::new(), authorization: None, body: Bytes::new() }
+        Self {
+            method,
+            url,
+            headers: HeaderMap::new(),
+            authorization: None,
+            body: Bytes::new(),
+        }
     }
 
     pub(crate) fn header(mut self, name: HeaderName, value: &'static str) -> Self {
@@ -178,7 +210,11 @@ impl HttpResponse {
         let redacted = self.redacted;
         let too_large = || {
             let message = format!("{redacted} exceeds the limit of {limit} bytes");
-            FetchError::new(Reason::TooLarge, message, "optimize the plugin for size, or correct the URL")
+            FetchError::new(
+                Reason::TooLarge,
+                message,
+                "optimize the plugin for size, or correct the URL",
+            )
         };
         if self.response.content_length().is_some_and(|length| length > limit) {
             return Err(too_large());
@@ -202,7 +238,11 @@ impl HttpResponse {
         match status {
             404 | 410 => {
                 let message = format!("{redacted} was not found (HTTP {status})");
-                FetchError::new(Reason::NotFound, message, "correct the URL, or publish the module there")
+                FetchError::new(
+                    Reason::NotFound,
+                    message,
+                    "correct the URL, or publish the module there",
+                )
             }
             401 | 403 | 407 => {
                 let message = format!("access to {redacted} was denied (HTTP {status})");
@@ -214,7 +254,11 @@ impl HttpResponse {
             }
             _ => {
                 let message = format!("{redacted} returned HTTP {status}");
-                FetchError::new(Reason::ServerError, message, "check the server; the fetch will be retried")
+                FetchError::new(
+                    Reason::ServerError,
+                    message,
+                    "check the server; the fetch will be retried",
+                )
             }
         }
     }
@@ -235,9 +279,14 @@ fn redirected(from: &Url, location: &str, redacted: &str) -> Result<Url, FetchEr
             "use the redirect's target URL directly, including its scheme",
         )
     };
-    let mut next = from.join(location).map_err(|_| status_error(format!("{redacted} redirects to an invalid URL")))?;
+    let mut next = from
+        .join(location)
+        .map_err(|_| status_error(format!("{redacted} redirects to an invalid URL")))?;
     if next.scheme() != from.scheme() {
-        return Err(status_error(format!("{redacted} redirects to another scheme, {}", redact(&next))));
+        return Err(status_error(format!(
+            "{redacted} redirects to another scheme, {}",
+            redact(&next)
+        )));
     }
     // Drop any credentials that the server put in the redirect URL.
     let stripped = next.set_username("").is_ok() && next.set_password(None).is_ok();
@@ -250,10 +299,18 @@ fn redirected(from: &Url, location: &str, redacted: &str) -> Result<Url, FetchEr
 fn transport_error(error: reqwest::Error, redacted: &str) -> FetchError {
     if error.is_timeout() && !error.is_connect() {
         let message = format!("{redacted} did not respond in time");
-        return FetchError::new(Reason::TimedOut, message, "check the server's load and the network path to it");
+        return FetchError::new(
+            Reason::TimedOut,
+            message,
+            "check the server's load and the network path to it",
+        );
     }
     // The error includes the full URL, which may contain secrets.
     let error = error.without_url();
     let message = format!("{redacted} cannot be reached: {}", root_cause(&error));
-    FetchError::new(Reason::Unreachable, message, "check that the server is running and reachable")
+    FetchError::new(
+        Reason::Unreachable,
+        message,
+        "check that the server is running and reachable",
+    )
 }

@@ -43,7 +43,11 @@ pub(crate) struct Cache {
 #[derive(Debug, Error)]
 pub enum CacheError {
     #[error("{action} {path} for compiled plugins")]
-    Io { action: &'static str, path: PathBuf, source: io::Error },
+    Io {
+        action: &'static str,
+        path: PathBuf,
+        source: io::Error,
+    },
     #[error(
         "{path} for compiled plugins must be owned by the user that runs haptic and be inaccessible to others; \
          remove it, or run `chmod {mode} {path}`"
@@ -68,16 +72,24 @@ impl Cache {
     /// Opens the directory `compiled` under `root`. Creates it with a new key on first use.
     pub(crate) fn open(root: &Path, engine: &Engine) -> Result<Self, CacheError> {
         let dir = root.join("compiled");
-        DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(|source| CacheError::Io {
-            action: "creating the directory",
-            path: dir.clone(),
-            source,
-        })?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&dir)
+            .map_err(|source| CacheError::Io {
+                action: "creating the directory",
+                path: dir.clone(),
+                source,
+            })?;
         check_private(&dir, "700")?;
         let key = key(&dir)?;
         let mut hasher = DefaultHasher::new();
         engine.precompile_compatibility_hash().hash(&mut hasher);
-        Ok(Self { dir, key, compatibility: hasher.finish() })
+        Ok(Self {
+            dir,
+            key,
+            compatibility: hasher.finish(),
+        })
     }
 
     /// Returns the module's compiled image, if it is cached and its MAC verifies.
@@ -117,14 +129,18 @@ impl Cache {
         if self.mac(module, image) != *mac {
             return Err(CacheMiss::Mac);
         }
-        TrustedImage::assume_trusted(image).component(engine).map_err(CacheMiss::Runtime)
+        TrustedImage::assume_trusted(image)
+            .component(engine)
+            .map_err(CacheMiss::Runtime)
     }
 
     fn write(&self, module: &Digest, image: &[u8]) -> io::Result<()> {
-        AtomicFile::new(self.image_path(module)).owner_only().write_with(|file| {
-            file.write_all(self.mac(module, image).as_bytes())?;
-            file.write_all(image)
-        })
+        AtomicFile::new(self.image_path(module))
+            .owner_only()
+            .write_with(|file| {
+                file.write_all(self.mac(module, image).as_bytes())?;
+                file.write_all(image)
+            })
     }
 
     fn prune(&self) -> io::Result<()> {
@@ -146,7 +162,10 @@ impl Cache {
     fn mac(&self, module: &Digest, image: &[u8]) -> blake3::Hash {
         // Every input except the image has a fixed length, so the concatenation is unambiguous.
         let mut mac = blake3::Hasher::new_keyed(&self.key);
-        mac.update(MAC_CONTEXT).update(module.as_bytes()).update(&self.compatibility.to_be_bytes()).update(image);
+        mac.update(MAC_CONTEXT)
+            .update(module.as_bytes())
+            .update(&self.compatibility.to_be_bytes())
+            .update(image);
         mac.finalize()
     }
 }
@@ -163,7 +182,10 @@ fn key(dir: &Path) -> Result<[u8; KEY_BYTES], CacheError> {
         File::open("/dev/urandom")
             .and_then(|mut random| random.read_exact(&mut key))
             .map_err(io("generating the key"))?;
-        AtomicFile::new(&path).owner_only().write_if_absent(&key).map_err(io("writing the key"))?;
+        AtomicFile::new(&path)
+            .owner_only()
+            .write_if_absent(&key)
+            .map_err(io("writing the key"))?;
     }
     check_private(&path, "600")?;
     let bytes = fs::read(&path).map_err(io("reading the key"))?;
@@ -187,7 +209,10 @@ fn check_private(path: &Path, mode: &'static str) -> Result<(), CacheError> {
     })?;
     let user = rustix::process::geteuid().as_raw();
     if metadata.is_symlink() || metadata.uid() != user || metadata.mode() & 0o077 != 0 {
-        return Err(CacheError::Exposed { path: path.to_owned(), mode });
+        return Err(CacheError::Exposed {
+            path: path.to_owned(),
+            mode,
+        });
     }
     Ok(())
 }
@@ -223,8 +248,11 @@ mod tests {
                 start.wait();
                 key(directory.path()).unwrap()
             };
-            let keys =
-                thread::scope(|scope| [(); THREADS].map(|()| scope.spawn(open)).map(|thread| thread.join().unwrap()));
+            let keys = thread::scope(|scope| {
+                [(); THREADS]
+                    .map(|()| scope.spawn(open))
+                    .map(|thread| thread.join().unwrap())
+            });
             assert_eq!(keys, [keys[0]; THREADS]);
             assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
         }

@@ -169,8 +169,13 @@ impl Drop for Call {
 
 impl WasiView for Call {
     fn ctx(&mut self) -> WasiCtxView<'_> {
-        let ctx = self.wasi.get_or_insert_with(|| wasi::context(&self.stderr, &self.sources));
-        WasiCtxView { ctx, table: &mut self.table }
+        let ctx = self
+            .wasi
+            .get_or_insert_with(|| wasi::context(&self.stderr, &self.sources));
+        WasiCtxView {
+            ctx,
+            table: &mut self.table,
+        }
     }
 }
 
@@ -217,13 +222,19 @@ mod tests {
         let aborted = AtomicBool::new(false);
         thread::scope(|scope| {
             let started = Instant::now();
-            let limits = Limits { timeout, ..Limits::default() };
+            let limits = Limits {
+                timeout,
+                ..Limits::default()
+            };
             let mut store = store(&engine, &Arc::new(Totals::new("p".into())), limits);
             before(&mut store);
             scope.spawn(|| tick(&engine, &aborted));
-            let instance =
-                Linker::new(&engine).instantiate(&mut store, &component).expect("the component has no imports");
-            let run = instance.get_typed_func::<(), ()>(&mut store, "run").expect("`run` is exported");
+            let instance = Linker::new(&engine)
+                .instantiate(&mut store, &component)
+                .expect("the component has no imports");
+            let run = instance
+                .get_typed_func::<(), ()>(&mut store, "run")
+                .expect("`run` is exported");
             let outcome = run.call(&mut store, ());
             aborted.store(true, SeqCst);
             assert_eq!(outcome.is_err(), store.data().aborted.is_some());

@@ -24,7 +24,11 @@ impl Arguments {
             return None;
         }
         let owned = |text: &String| canonical(text).into_owned();
-        let mut named: Vec<_> = call.named.iter().map(|(name, value)| (name.clone(), owned(value))).collect();
+        let mut named: Vec<_> = call
+            .named
+            .iter()
+            .map(|(name, value)| (name.clone(), owned(value)))
+            .collect();
         named.sort_by(|(one, _), (other, _)| one.cmp(other));
         Some(Self {
             value: canonical(call.value).into_owned(),
@@ -34,7 +38,12 @@ impl Arguments {
     }
 
     pub(crate) fn for_filter<'a>(&'a self, filter: &'a str) -> FilterCall<'a> {
-        FilterCall { filter, value: &self.value, positional: &self.positional, named: &self.named }
+        FilterCall {
+            filter,
+            value: &self.value,
+            positional: &self.positional,
+            named: &self.named,
+        }
     }
 }
 
@@ -46,13 +55,19 @@ fn canonical(text: &str) -> Cow<'_, str> {
     if is_compact_and_sorted(text.as_bytes()) {
         return text.into();
     }
-    let Ok(mut value) = serde_json::from_str::<Value>(text) else { return text.into() };
+    let Ok(mut value) = serde_json::from_str::<Value>(text) else {
+        return text.into();
+    };
     if has_fraction(&value) {
         return text.into();
     }
     value.sort_all_objects();
     let serialized = value.to_string();
-    if serialized == text { text.into() } else { serialized.into() }
+    if serialized == text {
+        text.into()
+    } else {
+        serialized.into()
+    }
 }
 
 /// Detects text that needs no change, without parsing it. May return false negatives.
@@ -122,7 +137,10 @@ mod tests {
     #[test]
     fn equal_values_have_one_canonical_form() {
         for (text, serialized) in [
-            (r#"{"b":1,"a":[{"d":null,"c":""}]}"#, r#"{"a":[{"c":"","d":null}],"b":1}"#),
+            (
+                r#"{"b":1,"a":[{"d":null,"c":""}]}"#,
+                r#"{"a":[{"c":"","d":null}],"b":1}"#,
+            ),
             (" [ 1 , 2 ]\n", "[1,2]"),
             (r#""\u0061\/""#, r#""a/""#),
             (r#""\u000A""#, r#""\n""#),
@@ -139,9 +157,16 @@ mod tests {
 
     #[test]
     fn leaves_text_unchanged_if_round_trip_is_lossy() {
-        for text in
-            ["1.0", "-0", "[0.1, 1e400]", "123456789012345678901234567890", "[ 1e2 ]", "not json", "", "\"\u{7f}é\""]
-        {
+        for text in [
+            "1.0",
+            "-0",
+            "[0.1, 1e400]",
+            "123456789012345678901234567890",
+            "[ 1e2 ]",
+            "not json",
+            "",
+            "\"\u{7f}é\"",
+        ] {
             assert_eq!(canonical(text), text);
         }
     }
@@ -160,7 +185,12 @@ mod tests {
     #[test]
     fn sorts_named_arguments() {
         let named = [("b".to_owned(), "1".to_owned()), ("a".to_owned(), "2".to_owned())];
-        let call = FilterCall { filter: "f", value: "1", positional: &[], named: &named };
+        let call = FilterCall {
+            filter: "f",
+            value: "1",
+            positional: &[],
+            named: &named,
+        };
         let arguments = Arguments::from_call(call).unwrap();
         assert_eq!(arguments.for_filter("f").named[0].0, "a");
         assert!(Arguments::from_call(arguments.for_filter("f")).is_none());

@@ -138,7 +138,11 @@ impl Cost {
             return Err(TooCostly::FunctionJoins { joins });
         }
         self.joins += joins;
-        if self.joins > MAX_JOINS { Err(TooCostly::Joins) } else { Ok(()) }
+        if self.joins > MAX_JOINS {
+            Err(TooCostly::Joins)
+        } else {
+            Ok(())
+        }
     }
 
     /// Estimates a function's joins. Each edge into a block merges the block's values (at most those of the widest

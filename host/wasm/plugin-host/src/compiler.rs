@@ -82,13 +82,20 @@ impl Compiler {
 
 impl Default for CompileLimits {
     fn default() -> Self {
-        Self { memory_bytes: 1 << 30, processor_time: Duration::from_mins(1), time: Duration::from_mins(5) }
+        Self {
+            memory_bytes: 1 << 30,
+            processor_time: Duration::from_mins(1),
+            time: Duration::from_mins(5),
+        }
     }
 }
 
 impl CompileFailure {
     /// Returns whether compilation exceeded a resource limit.
     pub fn is_cost(&self) -> bool {
-        matches!(self, Self::Memory { .. } | Self::ProcessorTime { .. } | Self::Time { .. })
+        matches!(
+            self,
+            Self::Memory { .. } | Self::ProcessorTime { .. } | Self::Time { .. }
+        )
     }
 }

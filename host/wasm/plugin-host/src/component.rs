@@ -32,7 +32,10 @@ impl PluginHost {
     /// Returns whether the host has an image of the module. A load still compiles the module if the image is invalid.
     pub fn is_cached(&self, bytes: &[u8]) -> bool {
         self.embedded.iter().any(|embedded| embedded.module == bytes)
-            || self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::compute(bytes)).is_file())
+            || self
+                .cache
+                .as_ref()
+                .is_some_and(|cache| cache.image_path(&Digest::compute(bytes)).is_file())
     }
 
     pub(crate) fn component(&self, digest: Digest, bytes: &[u8]) -> Result<(Arc<Component>, Origin), LoadErrorReason> {
@@ -48,7 +51,9 @@ impl PluginHost {
         if let Some(component) = slot.upgrade() {
             return Ok((component, Origin::Shared));
         }
-        let cached = self.embedded(bytes).or_else(|| self.cache.as_ref()?.get(&self.engine, &digest));
+        let cached = self
+            .embedded(bytes)
+            .or_else(|| self.cache.as_ref()?.get(&self.engine, &digest));
         let (component, origin) = match cached {
             Some(component) => (component, Origin::Cache),
             None => {
@@ -69,7 +74,9 @@ impl PluginHost {
         let image = self.embedded.iter().find(|embedded| embedded.module == bytes)?.image;
         let image = zstd::decode_all(image).map_err(wasmtime::Error::from);
         let loaded = image.and_then(|image| TrustedImage::assume_trusted(&image).component(&self.engine));
-        loaded.inspect_err(|error| tracing::warn!(%error, "ignoring the embedded plugin image; compiling")).ok()
+        loaded
+            .inspect_err(|error| tracing::warn!(%error, "ignoring the embedded plugin image; compiling"))
+            .ok()
     }
 }
 
@@ -88,7 +95,9 @@ pub(crate) fn compile(
         CompileError::Rejected(error) => LoadErrorReason::NotAComponent(error),
         CompileError::Failed(failure) => LoadErrorReason::Compile(failure),
     })?;
-    let component = TrustedImage::assume_trusted(&image).component(engine).map_err(LoadErrorReason::NotAComponent)?;
+    let component = TrustedImage::assume_trusted(&image)
+        .component(engine)
+        .map_err(LoadErrorReason::NotAComponent)?;
     Ok((component, image))
 }
 
@@ -115,14 +124,20 @@ fn make_images(component: &Component) {
 /// Reports a component that does not fit the instance pool as the limit that it would exceed at startup. Wasmtime
 /// detects this earlier and returns an untyped error, so this matches on the message. Tests pin the wording.
 pub(crate) fn classify_pool_error(reason: LoadErrorReason, limits: Limits) -> LoadErrorReason {
-    let LoadErrorReason::NotAComponent(error) = &reason else { return reason };
+    let LoadErrorReason::NotAComponent(error) = &reason else {
+        return reason;
+    };
     let words = format!("{error:#}");
     if !words.contains("pooling allocator") || !words.contains("exceeds") {
         return reason;
     }
     LoadErrorReason::Start(if words.contains("minimum") {
-        PluginFailureKind::MemoryLimit { limit_bytes: limits.memory_bytes }
+        PluginFailureKind::MemoryLimit {
+            limit_bytes: limits.memory_bytes,
+        }
     } else {
-        PluginFailureKind::PartsLimit { message: printable(&words, MAX_MESSAGE_BYTES) }
+        PluginFailureKind::PartsLimit {
+            message: printable(&words, MAX_MESSAGE_BYTES),
+        }
     })
 }

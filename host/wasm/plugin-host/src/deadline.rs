@@ -28,14 +28,21 @@ pub fn thread_cpu_time() -> Duration {
 impl Deadline {
     /// Starts a deadline now.
     pub(crate) fn start(timeout: Duration) -> Self {
-        Self { cpu_start: Some(thread_cpu_time()), ..Self::lazy(Instant::now(), timeout) }
+        Self {
+            cpu_start: Some(thread_cpu_time()),
+            ..Self::lazy(Instant::now(), timeout)
+        }
     }
 
     /// Starts a deadline at `now`, but counts CPU time only from its first check. Reading that clock is a system call,
     /// which costs about as much as a short filter call.
     pub(crate) fn lazy(now: Instant, timeout: Duration) -> Self {
         let at = now.checked_add(timeout).unwrap_or(now);
-        Self { at, guaranteed_cpu: timeout / GUARANTEED_CPU_DIVISOR, cpu_start: None }
+        Self {
+            at,
+            guaranteed_cpu: timeout / GUARANTEED_CPU_DIVISOR,
+            cpu_start: None,
+        }
     }
 
     /// Returns whether the deadline has passed and the call has had its guaranteed CPU time.

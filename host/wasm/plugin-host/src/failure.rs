@@ -23,29 +23,42 @@ pub(crate) fn classify(store: &Store<Call>, error: &wasmtime::Error) -> PluginFa
     match call.aborted {
         Some(AbortReason::Timeout) => return timeout(call),
         Some(AbortReason::Input { bytes }) => {
-            return PluginFailureKind::InputLimit { limit_bytes: call.limits.input_bytes, bytes };
+            return PluginFailureKind::InputLimit {
+                limit_bytes: call.limits.input_bytes,
+                bytes,
+            };
         }
         None => {}
     }
     // A guest usually panics after a denied allocation, so report the denial as the cause.
     if call.limiter.denied() {
-        return PluginFailureKind::MemoryLimit { limit_bytes: call.limits.memory_bytes };
+        return PluginFailureKind::MemoryLimit {
+            limit_bytes: call.limits.memory_bytes,
+        };
     }
     let cause = error.root_cause().to_string();
     if let Some(exit) = error.downcast_ref::<I32Exit>() {
-        return PluginFailureKind::Trap { message: explain(call, &format!("called exit({})", exit.0)) };
+        return PluginFailureKind::Trap {
+            message: explain(call, &format!("called exit({})", exit.0)),
+        };
     }
     match error.downcast_ref::<Trap>() {
         Some(Trap::StackOverflow) => PluginFailureKind::StackLimit,
         Some(Trap::Interrupt) => timeout(call),
-        Some(trap) => PluginFailureKind::Trap { message: explain(call, &trap.to_string()) },
-        None if is_out_of_handles(error, &cause) => PluginFailureKind::HandleLimit { limit: MAX_HANDLES as u64 },
+        Some(trap) => PluginFailureKind::Trap {
+            message: explain(call, &trap.to_string()),
+        },
+        None if is_out_of_handles(error, &cause) => PluginFailureKind::HandleLimit {
+            limit: MAX_HANDLES as u64,
+        },
         // Wasmtime returns these errors untyped, so match on the message. Tests pin the wording.
-        None if cause.contains("fuel allocated for hostcalls") => {
-            PluginFailureKind::OutputLimit { limit_bytes: call.limits.output_bytes }
-        }
+        None if cause.contains("fuel allocated for hostcalls") => PluginFailureKind::OutputLimit {
+            limit_bytes: call.limits.output_bytes,
+        },
         None if cause.starts_with("resource limit exceeded") => PluginFailureKind::PartsLimit { message: cause },
-        None => PluginFailureKind::Contract { message: crate::report::printable(&cause, MAX_TRAP_BYTES) },
+        None => PluginFailureKind::Contract {
+            message: crate::report::printable(&cause, MAX_TRAP_BYTES),
+        },
     }
 }
 
@@ -70,7 +83,11 @@ fn explain(call: &Call, trap: &str) -> String {
     let trap = trap.strip_prefix("wasm trap: ").unwrap_or(trap);
     let stderr = call.stderr.text();
     let output = stderr.trim();
-    let text = if output.is_empty() { trap.to_owned() } else { format!("{trap}: {output}") };
+    let text = if output.is_empty() {
+        trap.to_owned()
+    } else {
+        format!("{trap}: {output}")
+    };
     crate::report::printable(&text, MAX_TRAP_BYTES)
 }
 

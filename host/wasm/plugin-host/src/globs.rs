@@ -17,8 +17,11 @@ pub(crate) struct Globs {
 
 impl Globs {
     pub(crate) fn new(plugin: &Arc<str>, patterns: &[String]) -> Result<Self, InvalidPluginSet> {
-        let invalid =
-            |glob: &str, source| InvalidPluginSet::Glob { plugin: Arc::clone(plugin), glob: glob.to_owned(), source };
+        let invalid = |glob: &str, source| InvalidPluginSet::Glob {
+            plugin: Arc::clone(plugin),
+            glob: glob.to_owned(),
+            source,
+        };
         let mut set = GlobSetBuilder::new();
         let mut prefixes = Vec::new();
         for pattern in patterns {
@@ -28,7 +31,10 @@ impl Globs {
         }
         prefixes.sort_unstable();
         prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
-        Ok(Self { set: set.build().map_err(|error| invalid(&patterns.join(", "), error))?, prefixes })
+        Ok(Self {
+            set: set.build().map_err(|error| invalid(&patterns.join(", "), error))?,
+            prefixes,
+        })
     }
 
     pub(crate) fn matches(&self, file: &File) -> bool {
@@ -43,7 +49,9 @@ impl Globs {
     fn candidates<'a>(&self, files: &'a FileSet) -> impl Iterator<Item = &'a File> {
         self.prefixes.iter().flat_map(move |prefix| {
             let following = files.range::<_, str>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-            following.map(|(_, file)| file).take_while(move |file| file.path.as_str().starts_with(prefix.as_str()))
+            following
+                .map(|(_, file)| file)
+                .take_while(move |file| file.path.as_str().starts_with(prefix.as_str()))
         })
     }
 }
@@ -55,10 +63,20 @@ mod tests {
     use super::*;
 
     fn files(certificates: usize) -> FileSet {
-        let fixed = ["a", "general/a.http", "general/b/c.http", "general/spoe-a.conf", "haproxy.cfg"];
-        let paths = (0..certificates).map(|number| format!("ssl/{number}.pem")).chain(fixed.map(str::to_owned));
+        let fixed = [
+            "a",
+            "general/a.http",
+            "general/b/c.http",
+            "general/spoe-a.conf",
+            "haproxy.cfg",
+        ];
+        let paths = (0..certificates)
+            .map(|number| format!("ssl/{number}.pem"))
+            .chain(fixed.map(str::to_owned));
         let paths = paths.map(|path| FilePath::new(&path).expect("the path is valid"));
-        paths.map(|path| (path.clone(), File::new(path, FileKind::General, ""))).collect()
+        paths
+            .map(|path| (path.clone(), File::new(path, FileKind::General, "")))
+            .collect()
     }
 
     fn globs(patterns: &[&str]) -> Globs {
@@ -69,8 +87,17 @@ mod tests {
     #[test]
     fn selects_the_same_files_as_matching_every_path() {
         let files = files(200);
-        let patterns =
-            ["**", "**/*.http", "general/**", "general/**/a.http", "{a,ssl/1.pem}", "ssl/[12]?.pem", "\\a", "a", "z*"];
+        let patterns = [
+            "**",
+            "**/*.http",
+            "general/**",
+            "general/**/a.http",
+            "{a,ssl/1.pem}",
+            "ssl/[12]?.pem",
+            "\\a",
+            "a",
+            "z*",
+        ];
         for first in patterns {
             for second in patterns {
                 let globs = globs(&[first, second]);

@@ -49,7 +49,10 @@ pub(crate) struct ComponentShape {
 pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
     let engine = engine().map_err(LoadErrorReason::Runtime)?;
     let (component, _) = compile(&engine, &Compiler::InProcess, bytes)?;
-    Ok(Inspection::new(bytes, ComponentShape::from_component(&component, &engine)))
+    Ok(Inspection::new(
+        bytes,
+        ComponentShape::from_component(&component, &engine),
+    ))
 }
 
 // === impl PluginHost ===
@@ -58,7 +61,10 @@ impl PluginHost {
     /// Like [`inspect`], but reuses a module that is already loaded or cached.
     pub fn inspect(&self, bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
         let (component, _) = self.component(Digest::compute(bytes), bytes)?;
-        Ok(Inspection::new(bytes, ComponentShape::from_component(&component, &self.engine)))
+        Ok(Inspection::new(
+            bytes,
+            ComponentShape::from_component(&component, &self.engine),
+        ))
     }
 }
 
@@ -82,12 +88,16 @@ impl Inspection {
 
 /// Extracts the `haptic:plugin` version from an interface name.
 pub(crate) fn generation(name: &str) -> Option<&str> {
-    name.strip_prefix(v1::PACKAGE)?.split_once('@').map(|(_, version)| version)
+    name.strip_prefix(v1::PACKAGE)?
+        .split_once('@')
+        .map(|(_, version)| version)
 }
 
 /// Returns whether `name` is `interface` in a 1.x version of `haptic:plugin`.
 fn is_v1_interface(name: &str, interface: &str) -> bool {
-    let version_suffix = name.strip_prefix(v1::PACKAGE).and_then(|name| name.strip_prefix(interface));
+    let version_suffix = name
+        .strip_prefix(v1::PACKAGE)
+        .and_then(|name| name.strip_prefix(interface));
     version_suffix.is_some_and(|version| version.starts_with("@1."))
 }
 
@@ -121,7 +131,11 @@ impl ComponentShape {
         imports.sort();
         exports.sort();
         functions.sort();
-        Self { imports, exports, functions }
+        Self {
+            imports,
+            exports,
+            functions,
+        }
     }
 
     /// Returns the version of `haptic:plugin` whose contracts the component exports.
@@ -145,7 +159,11 @@ impl ComponentShape {
 
     /// Returns the imports that no plugin may use.
     pub(crate) fn forbidden_imports(&self) -> Vec<String> {
-        self.imports.iter().filter(|name| !offered(name) && !is_offered_wasi(name)).cloned().collect()
+        self.imports
+            .iter()
+            .filter(|name| !offered(name) && !is_offered_wasi(name))
+            .cloned()
+            .collect()
     }
 
     /// Returns the imports that a pure plugin may not use.
@@ -161,5 +179,7 @@ fn is_offered_wasi(name: &str) -> bool {
 
 fn offered(name: &str) -> bool {
     v1::IMPORTS.iter().any(|interface| is_v1_interface(name, interface))
-        || v1::GRANTED_IMPORTS.iter().any(|interface| is_v1_1_interface(name, interface))
+        || v1::GRANTED_IMPORTS
+            .iter()
+            .any(|interface| is_v1_1_interface(name, interface))
 }

@@ -52,7 +52,12 @@ pub(crate) struct Limiter {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { timeout: Duration::from_secs(1), memory_bytes: 64 << 20, output_bytes: 1 << 20, input_bytes: 32 << 20 }
+        Self {
+            timeout: Duration::from_secs(1),
+            memory_bytes: 64 << 20,
+            output_bytes: 1 << 20,
+            input_bytes: 32 << 20,
+        }
     }
 }
 
@@ -60,7 +65,12 @@ impl Default for Limits {
 
 impl Limiter {
     pub(crate) fn new(limit: u64) -> Self {
-        Self { limit, held: 0, denied: false, budget: None }
+        Self {
+            limit,
+            held: 0,
+            denied: false,
+            budget: None,
+        }
     }
 
     /// Returns the allocated bytes. Memory is never freed, so this is also the peak.

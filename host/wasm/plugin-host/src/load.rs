@@ -162,7 +162,16 @@ impl PluginHost {
         let embedded = Vec::new();
         let compiled = Mutex::default();
         let totals = AllTotals::default();
-        Ok(Self { engine, linker, ticker, cache, embedded, compiled, compiler, totals })
+        Ok(Self {
+            engine,
+            linker,
+            ticker,
+            cache,
+            embedded,
+            compiled,
+            compiler,
+            totals,
+        })
     }
 
     /// Makes the host load these modules without compiling them.
@@ -206,8 +215,9 @@ impl PluginHost {
         let started = Instant::now();
         let digest = verify(bytes, expected)?;
         let name = &totals.name;
-        let (component, origin) =
-            self.component(digest, bytes).map_err(|reason| classify_pool_error(reason, settings.limits))?;
+        let (component, origin) = self
+            .component(digest, bytes)
+            .map_err(|reason| classify_pool_error(reason, settings.limits))?;
         let compile_time = started.elapsed();
         let shape = ComponentShape::from_component(&component, &self.engine);
         check_shape(&shape, settings.purity)?;
@@ -261,7 +271,10 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Call>> {
 
 pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorReason> {
     if bytes.len() > MAX_MODULE_BYTES {
-        return Err(LoadErrorReason::TooLarge { bytes: bytes.len(), limit: MAX_MODULE_BYTES });
+        return Err(LoadErrorReason::TooLarge {
+            bytes: bytes.len(),
+            limit: MAX_MODULE_BYTES,
+        });
     }
     let actual = Digest::compute(bytes);
     match expected {
@@ -274,8 +287,14 @@ pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, L
 pub(crate) fn check_shape(shape: &ComponentShape, purity: Purity) -> Result<(), LoadErrorReason> {
     let rejected = shape.forbidden_imports();
     let names = shape.exports.iter().chain(&rejected);
-    if let Some(found) = names.filter_map(|name| generation(name)).find(|version| !version.starts_with("1.")) {
-        return Err(LoadErrorReason::Generation { found: printable(found, MAX_NAME_BYTES), served: v1::GENERATION });
+    if let Some(found) = names
+        .filter_map(|name| generation(name))
+        .find(|version| !version.starts_with("1."))
+    {
+        return Err(LoadErrorReason::Generation {
+            found: printable(found, MAX_NAME_BYTES),
+            served: v1::GENERATION,
+        });
     }
     if !rejected.is_empty() {
         return Err(LoadErrorReason::ForeignImports(rejected));
@@ -294,7 +313,12 @@ pub(crate) fn check_shape(shape: &ComponentShape, purity: Purity) -> Result<(), 
 pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
     let _in_flight = plugin.ticker.enter();
     let mut store = plugin.store();
-    let Exports { auxiliary_file, rendered_output, template_filters, request } = &plugin.exports;
+    let Exports {
+        auxiliary_file,
+        rendered_output,
+        template_filters,
+        request,
+    } = &plugin.exports;
     let result = stack::with_guest_stack(|| {
         let instance = plugin.pre.instantiate(&mut store)?;
         let config = plugin.config.as_str();
@@ -324,7 +348,9 @@ pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec
     match result {
         Err(error) if format!("{error:#}").contains("mmap failed to reserve") => Err(LoadErrorReason::AddressSpace),
         Err(error) => Err(LoadErrorReason::Start(classify(&store, &error))),
-        Ok((Err(message), _)) => Err(LoadErrorReason::Config { message: printable(&message, MAX_MESSAGE_BYTES) }),
+        Ok((Err(message), _)) => Err(LoadErrorReason::Config {
+            message: printable(&message, MAX_MESSAGE_BYTES),
+        }),
         Ok((Ok(()), declared)) => declarations(&plugin.name, declared),
     }
 }
@@ -335,7 +361,10 @@ fn declarations(
 ) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
     let invalid = |message| Err(LoadErrorReason::Declaration { message });
     if declared.len() > MAX_FILTERS {
-        return invalid(format!("the plugin declares {} filters, more than {MAX_FILTERS}", declared.len()));
+        return invalid(format!(
+            "the plugin declares {} filters, more than {MAX_FILTERS}",
+            declared.len()
+        ));
     }
     let mut filters: Vec<FilterDeclaration> = Vec::with_capacity(declared.len());
     for v1::template_filters::Declaration { name, doc } in declared {
@@ -348,7 +377,11 @@ fn declarations(
         if filters.iter().any(|other| other.name == name) {
             return invalid(format!("`{name}` is declared twice"));
         }
-        filters.push(FilterDeclaration { name, plugin: Arc::clone(plugin), doc: doc.trim().to_owned() });
+        filters.push(FilterDeclaration {
+            name,
+            plugin: Arc::clone(plugin),
+            doc: doc.trim().to_owned(),
+        });
     }
     Ok(filters)
 }
@@ -356,7 +389,9 @@ fn declarations(
 fn is_filter_name(name: &str) -> bool {
     name.len() <= MAX_FILTER_NAME_BYTES
         && name.starts_with(|first: char| first.is_ascii_lowercase())
-        && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')
 }
 
 /// Formats import or export names for a message, sanitized and truncated.
@@ -364,7 +399,10 @@ fn list(names: &[String]) -> String {
     if names.is_empty() {
         return "nothing".to_owned();
     }
-    let sanitized = names.iter().take(MAX_NAMES).map(|name| format!("`{}`", printable(name, MAX_NAME_BYTES)));
+    let sanitized = names
+        .iter()
+        .take(MAX_NAMES)
+        .map(|name| format!("`{}`", printable(name, MAX_NAME_BYTES)));
     let sanitized = haptic_util::join(sanitized, ", ");
     match names.len().saturating_sub(MAX_NAMES) {
         0 => sanitized,

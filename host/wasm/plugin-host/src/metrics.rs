@@ -31,7 +31,9 @@ impl Collector for PluginMetrics {
                 for (labels, value) in values(totals) {
                     // Skip zero counters, which would add forty series per plugin.
                     if value > 0 {
-                        family.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(&value, None)?;
+                        family
+                            .encode_family(&labels)?
+                            .encode_counter::<NoLabelSet, _, u64>(&value, None)?;
                     }
                 }
                 Ok(())
@@ -39,11 +41,21 @@ impl Collector for PluginMetrics {
         };
         counter("haptic_plugin_calls", "Plugin calls by verdict", &calls)?;
         counter("haptic_plugin_failures", "Failed plugin calls by reason", &failures)?;
-        counter("haptic_plugin_loads", "Plugin loads by origin of the compiled module", &loads)?;
-        counter("haptic_plugin_load_failures", "Failed plugin loads by reason", &load_failures)?;
-        counter("haptic_plugin_notes_dropped", "Plugin log messages dropped by rate limiting", &|totals| {
-            vec![(named(totals), totals.dropped())]
-        })?;
+        counter(
+            "haptic_plugin_loads",
+            "Plugin loads by origin of the compiled module",
+            &loads,
+        )?;
+        counter(
+            "haptic_plugin_load_failures",
+            "Failed plugin loads by reason",
+            &load_failures,
+        )?;
+        counter(
+            "haptic_plugin_notes_dropped",
+            "Plugin log messages dropped by rate limiting",
+            &|totals| vec![(named(totals), totals.dropped())],
+        )?;
 
         let mut histogram = encoder.encode_descriptor(
             "haptic_plugin_call_duration_seconds",
@@ -52,7 +64,9 @@ impl Collector for PluginMetrics {
             MetricType::Histogram,
         )?;
         each(&all, |totals| {
-            write_contract_metrics(totals, |labels, contract| encode_histogram(&mut histogram, &labels, contract))
+            write_contract_metrics(totals, |labels, contract| {
+                encode_histogram(&mut histogram, &labels, contract)
+            })
         })?;
 
         gauge(
@@ -94,11 +108,18 @@ fn failures(totals: &Totals) -> Vec<(Labels<'_>, u64)> {
 }
 
 fn loads(totals: &Totals) -> Vec<(Labels<'_>, u64)> {
-    totals.loads().map(|(origin, count)| (with(named(totals), "module", origin), count)).collect()
+    totals
+        .loads()
+        .map(|(origin, count)| (with(named(totals), "module", origin), count))
+        .collect()
 }
 
 fn load_failures(totals: &Totals) -> Vec<(Labels<'_>, u64)> {
-    totals.load_failures().into_iter().map(|(reason, count)| (with(named(totals), "reason", reason), count)).collect()
+    totals
+        .load_failures()
+        .into_iter()
+        .map(|(reason, count)| (with(named(totals), "reason", reason), count))
+        .collect()
 }
 
 fn by_contract<'a>(
@@ -108,7 +129,11 @@ fn by_contract<'a>(
 ) -> Vec<(Labels<'a>, u64)> {
     let mut all = Vec::new();
     let done = write_contract_metrics(totals, |labels, contract| {
-        all.extend(counts(contract).into_iter().map(|(value, count)| (with(labels.clone(), label, value), count)));
+        all.extend(
+            counts(contract)
+                .into_iter()
+                .map(|(value, count)| (with(labels.clone(), label, value), count)),
+        );
         Ok(())
     });
     done.expect("the callback cannot fail");
@@ -133,12 +158,17 @@ fn write_contract_metrics<'a>(
 const CONTRACT_LABELS: [&str; CONTRACTS.len()] = ["auxiliary-file", "rendered-output", "template-filter", "request"];
 
 fn encode_histogram(family: &mut MetricEncoder<'_>, labels: &Labels<'_>, contract: &ContractTotals) -> fmt::Result {
-    let bounds = BOUNDS_NANOS.into_iter().map(|nanos| Duration::from_nanos(nanos).as_secs_f64()).chain([f64::INFINITY]);
+    let bounds = BOUNDS_NANOS
+        .into_iter()
+        .map(|nanos| Duration::from_nanos(nanos).as_secs_f64())
+        .chain([f64::INFINITY]);
     let buckets: Vec<_> = bounds.zip(contract.buckets()).collect();
     // Sum the buckets instead of the verdicts, so that a concurrent call cannot make the count and buckets disagree.
     let count = buckets.iter().map(|(_, count)| count).sum();
     let sum = contract.time().as_secs_f64();
-    family.encode_family(labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
+    family
+        .encode_family(labels)?
+        .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
 }
 
 fn gauge<V: EncodeGaugeValue>(
@@ -149,7 +179,9 @@ fn gauge<V: EncodeGaugeValue>(
     value: impl Fn(&Totals) -> V,
 ) -> fmt::Result {
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    each(all, |totals| family.encode_family(&named(totals))?.encode_gauge(&value(totals)))
+    each(all, |totals| {
+        family.encode_family(&named(totals))?.encode_gauge(&value(totals))
+    })
 }
 
 fn each(all: &[Arc<Totals>], mut work: impl FnMut(&Totals) -> fmt::Result) -> fmt::Result {

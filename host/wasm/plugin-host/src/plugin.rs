@@ -79,7 +79,12 @@ impl LoadedPlugin {
 
     /// Returns the exported contracts, in the order of [`Contract`]. Never empty.
     pub fn contracts(&self) -> Vec<Contract> {
-        let Exports { auxiliary_file, rendered_output, template_filters, request } = &self.exports;
+        let Exports {
+            auxiliary_file,
+            rendered_output,
+            template_filters,
+            request,
+        } = &self.exports;
         [
             auxiliary_file.as_ref().map(|_| Contract::AuxiliaryFile),
             rendered_output.as_ref().map(|_| Contract::RenderedOutput),
@@ -143,7 +148,10 @@ impl LoadedPlugin {
             if self.totals.may_log_failure() {
                 tracing::warn!(plugin = %self.name, failure = %kind, "plugin failed");
             }
-            PluginFailure { plugin: Arc::clone(&self.name), kind }
+            PluginFailure {
+                plugin: Arc::clone(&self.name),
+                kind,
+            }
         })
     }
 }

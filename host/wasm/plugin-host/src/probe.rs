@@ -72,7 +72,12 @@ impl LoadedPlugin {
         let call = store.data();
         let memory_bytes = call.limiter.held();
         let input_bytes = call.input_read;
-        ProbeResult { report: validate::report(self, request, elapsed, outcome), raw, memory_bytes, input_bytes }
+        ProbeResult {
+            report: validate::report(self, request, elapsed, outcome),
+            raw,
+            memory_bytes,
+            input_bytes,
+        }
     }
 
     /// Measures the fixed overhead of a call: instantiating, configuring and dropping the plugin. Returns `None` if the
@@ -86,7 +91,10 @@ impl LoadedPlugin {
     /// Returns uncached access to the plugin's filters, or `None` if it exports none.
     pub fn direct_filters(self: &Arc<Self>) -> Option<DirectFilters> {
         self.exports.template_filters.as_ref()?;
-        Some(DirectFilters { plugin: Arc::clone(self), instance: None })
+        Some(DirectFilters {
+            plugin: Arc::clone(self),
+            instance: None,
+        })
     }
 }
 
@@ -95,7 +103,9 @@ impl LoadedPlugin {
 impl DirectFilters {
     /// Returns the size of the instance's memories and tables, or 0 before the first call and after a failure.
     pub fn memory_bytes(&self) -> u64 {
-        self.instance.as_ref().map_or(0, |instance| instance.store.data().limiter.held())
+        self.instance
+            .as_ref()
+            .map_or(0, |instance| instance.store.data().limiter.held())
     }
 
     /// Returns the plugin's timeout per call.
@@ -107,8 +117,13 @@ impl DirectFilters {
     pub fn call_within(&mut self, call: FilterCall<'_>, timeout: Duration) -> Result<String, FilterError> {
         let started = Instant::now();
         let outcome = session::apply(&mut self.instance, &self.plugin, call, started, timeout);
-        let result = self.plugin.count(Contract::TemplateFilter, started.elapsed(), outcome)?;
-        result.map_err(|message| FilterError::Rejected { filter: call.filter.to_owned(), message })
+        let result = self
+            .plugin
+            .count(Contract::TemplateFilter, started.elapsed(), outcome)?;
+        result.map_err(|message| FilterError::Rejected {
+            filter: call.filter.to_owned(),
+            message,
+        })
     }
 }
 
@@ -128,13 +143,27 @@ impl From<&types::Report> for RawReport {
             types::Verdict::Error => ProbeVerdict::Error,
         };
         let diagnostics = |findings: &[Finding]| findings.iter().map(diagnostic).collect();
-        Self { verdict, warnings: diagnostics(&report.warnings), errors: diagnostics(&report.errors) }
+        Self {
+            verdict,
+            warnings: diagnostics(&report.warnings),
+            errors: diagnostics(&report.errors),
+        }
     }
 }
 
 fn diagnostic(finding: &Finding) -> Diagnostic {
-    let Finding { path, line, column, message } = finding;
-    Diagnostic { path: path.clone(), line: *line, column: *column, message: message.clone() }
+    let Finding {
+        path,
+        line,
+        column,
+        message,
+    } = finding;
+    Diagnostic {
+        path: path.clone(),
+        line: *line,
+        column: *column,
+        message: message.clone(),
+    }
 }
 
 // === impl ProbeVerdict ===

@@ -40,7 +40,12 @@ impl TokenBucket {
     }
 
     fn new(size: u32, refill_interval: Duration, now: Instant) -> Self {
-        Self { tokens: size, size, refill_interval, last_refill: now }
+        Self {
+            tokens: size,
+            size,
+            refill_interval,
+            last_refill: now,
+        }
     }
 
     /// Takes a token if there is one.
@@ -78,7 +83,11 @@ impl DroppedLogs {
     pub(crate) fn add(&self, plugin: &str, messages: u64) {
         let total = self.count.fetch_add(messages, Relaxed) + messages;
         if self.is_due(Instant::now()) {
-            tracing::warn!(plugin, dropped_so_far = total, "dropping plugin log messages: rate limit exceeded");
+            tracing::warn!(
+                plugin,
+                dropped_so_far = total,
+                "dropping plugin log messages: rate limit exceeded"
+            );
         }
     }
 
@@ -123,6 +132,9 @@ mod tests {
         let dropped = DroppedLogs::default();
         let start = Instant::now();
         let due = |after: u64| dropped.is_due(start + Duration::from_secs(after));
-        assert_eq!([due(0), due(1), due(59), due(60), due(61)], [true, false, false, true, false]);
+        assert_eq!(
+            [due(0), due(1), due(59), due(60), due(61)],
+            [true, false, false, true, false]
+        );
     }
 }

@@ -30,8 +30,14 @@ pub(crate) fn validate_report(report: Report, files: &BTreeMap<&str, &Content>) 
             name(expected),
         ));
     }
-    let mut lines = LineIndex { files, starts: BTreeMap::new() };
-    Ok(ValidatedReport { warnings: lines.validate_all(report.warnings)?, errors: lines.validate_all(report.errors)? })
+    let mut lines = LineIndex {
+        files,
+        starts: BTreeMap::new(),
+    };
+    Ok(ValidatedReport {
+        warnings: lines.validate_all(report.warnings)?,
+        errors: lines.validate_all(report.errors)?,
+    })
 }
 
 /// Sanitizes plugin text for one line of a log, status or terminal. Replaces control characters with spaces, and
@@ -66,13 +72,24 @@ fn name(verdict: Verdict) -> &'static str {
 
 impl LineIndex<'_> {
     fn validate_all(&mut self, findings: Vec<Finding>) -> Result<Vec<Diagnostic>, String> {
-        findings.into_iter().map(|finding| self.validate_finding(finding)).collect()
+        findings
+            .into_iter()
+            .map(|finding| self.validate_finding(finding))
+            .collect()
     }
 
     fn validate_finding(&mut self, finding: Finding) -> Result<Diagnostic, String> {
-        let Finding { path, line, column, message } = finding;
+        let Finding {
+            path,
+            line,
+            column,
+            message,
+        } = finding;
         let Some((&path, content)) = self.files.get_key_value(path.as_str()) else {
-            return Err(format!("a finding names `{}`, which was not in the request", printable(&path, 200)));
+            return Err(format!(
+                "a finding names `{}`, which was not in the request",
+                printable(&path, 200)
+            ));
         };
         if message.trim().is_empty() {
             return Err(format!("a finding in `{path}` line {line} has no message"));
@@ -84,7 +101,10 @@ impl LineIndex<'_> {
             let starts = self.starts.entry(path).or_insert_with(|| line_starts(content));
             let index = line as usize - 1;
             let Some(&start) = starts.get(index) else {
-                return Err(format!("a finding names line {line} of `{path}`, which ends at line {}", starts.len()));
+                return Err(format!(
+                    "a finding names line {line} of `{path}`, which ends at line {}",
+                    starts.len()
+                ));
             };
             // Exclude the line feed, which the last line does not have.
             let end = starts.get(index + 1).map_or(content.len(), |next| next - 1);
@@ -96,7 +116,12 @@ impl LineIndex<'_> {
             }
         }
         let message = printable(&message, usize::MAX);
-        Ok(Diagnostic { path: path.to_owned(), line, column, message })
+        Ok(Diagnostic {
+            path: path.to_owned(),
+            line,
+            column,
+            message,
+        })
     }
 }
 
@@ -122,29 +147,55 @@ mod tests {
         let files = BTreeMap::from([("a.map", &content)]);
         let errors = errors
             .iter()
-            .map(|&(path, line, column)| Finding { path: path.to_owned(), line, column, message: "wrong".to_owned() })
+            .map(|&(path, line, column)| Finding {
+                path: path.to_owned(),
+                line,
+                column,
+                message: "wrong".to_owned(),
+            })
             .collect();
-        validate_report(Report { verdict, warnings: Vec::new(), errors }, &files)
+        validate_report(
+            Report {
+                verdict,
+                warnings: Vec::new(),
+                errors,
+            },
+            &files,
+        )
     }
 
     #[test]
     fn rejects_verdict_that_contradicts_the_findings() {
-        assert!(check(Verdict::Valid, &[("a.map", 1, 1)]).unwrap_err().contains("`valid` contradicts 1 errors"));
-        assert!(check(Verdict::Error, &[]).unwrap_err().contains("which require `valid`"));
+        assert!(
+            check(Verdict::Valid, &[("a.map", 1, 1)])
+                .unwrap_err()
+                .contains("`valid` contradicts 1 errors")
+        );
+        assert!(
+            check(Verdict::Error, &[])
+                .unwrap_err()
+                .contains("which require `valid`")
+        );
         assert!(check(Verdict::Warning, &[]).is_err());
     }
 
     #[test]
     fn accepts_positions_up_to_one_past_the_end() {
         for (line, column) in [(0, 0), (1, 0), (1, 1), (1, 4), (2, 4), (3, 0), (3, 1)] {
-            assert!(check(Verdict::Error, &[("a.map", line, column)]).is_ok(), "{line}:{column}");
+            assert!(
+                check(Verdict::Error, &[("a.map", line, column)]).is_ok(),
+                "{line}:{column}"
+            );
         }
     }
 
     #[test]
     fn rejects_positions_outside_the_file() {
         for (line, column) in [(0, 1), (1, 5), (3, 2), (4, 0), (u32::MAX, u32::MAX)] {
-            assert!(check(Verdict::Error, &[("a.map", line, column)]).is_err(), "{line}:{column}");
+            assert!(
+                check(Verdict::Error, &[("a.map", line, column)]).is_err(),
+                "{line}:{column}"
+            );
         }
     }
 

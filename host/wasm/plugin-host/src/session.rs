@@ -52,7 +52,10 @@ pub(crate) struct Instance {
 
 impl Session {
     pub(crate) fn new(filters: Arc<FilterIndex>) -> Self {
-        Self { filters, instances: Vec::new() }
+        Self {
+            filters,
+            instances: Vec::new(),
+        }
     }
 }
 
@@ -65,8 +68,14 @@ impl FilterSession for Session {
     }
 
     fn call_verbatim(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
-        let rejected = |message: String| FilterError::Rejected { filter: call.filter.to_owned(), message };
-        let entry = self.filters.get(call.filter).ok_or_else(|| rejected(UNKNOWN_FILTER.to_owned()))?;
+        let rejected = |message: String| FilterError::Rejected {
+            filter: call.filter.to_owned(),
+            message,
+        };
+        let entry = self
+            .filters
+            .get(call.filter)
+            .ok_or_else(|| rejected(UNKNOWN_FILTER.to_owned()))?;
         run(&mut self.instances, entry, call)?.map_err(rejected)
     }
 }
@@ -117,8 +126,13 @@ pub(crate) fn apply(
 }
 
 fn arguments(call: FilterCall<'_>) -> impl Iterator<Item = &str> {
-    let named = call.named.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
-    std::iter::once(call.value).chain(call.positional.iter().map(String::as_str)).chain(named)
+    let named = call
+        .named
+        .iter()
+        .flat_map(|(name, value)| [name.as_str(), value.as_str()]);
+    std::iter::once(call.value)
+        .chain(call.positional.iter().map(String::as_str))
+        .chain(named)
 }
 
 // === impl Instance ===
@@ -126,8 +140,15 @@ fn arguments(call: FilterCall<'_>) -> impl Iterator<Item = &str> {
 impl Instance {
     fn new(plugin: &LoadedPlugin, timeout: Duration) -> Result<Self, PluginFailureKind> {
         let in_flight = plugin.ticker.enter();
-        let mut store = plugin.store_within(Limits { timeout, ..plugin.limits });
-        let indices = plugin.exports.template_filters.as_ref().expect("only plugins with filters are in the index");
+        let mut store = plugin.store_within(Limits {
+            timeout,
+            ..plugin.limits
+        });
+        let indices = plugin
+            .exports
+            .template_filters
+            .as_ref()
+            .expect("only plugins with filters are in the index");
         let started = stack::with_guest_stack(|| {
             let instance = plugin.pre.instantiate(&mut store)?;
             let guest = indices.load(&mut store, &instance)?;
@@ -135,10 +156,14 @@ impl Instance {
         });
         match started {
             Err(error) => Err(classify(&store, &error)),
-            Ok((Err(message), _)) => {
-                Err(PluginFailureKind::Reported { message: printable(&message, MAX_MESSAGE_BYTES) })
-            }
-            Ok((Ok(()), guest)) => Ok(Self { store, guest, _in_flight: in_flight }),
+            Ok((Err(message), _)) => Err(PluginFailureKind::Reported {
+                message: printable(&message, MAX_MESSAGE_BYTES),
+            }),
+            Ok((Ok(()), guest)) => Ok(Self {
+                store,
+                guest,
+                _in_flight: in_flight,
+            }),
         }
     }
 
@@ -150,15 +175,18 @@ impl Instance {
         match result {
             Err(error) => Err(classify(store, &error)),
             Ok(Ok(json)) if !canonical::is_json(&json) => {
-                let message =
-                    format!("the filter `{}` returned `{}`, which is not JSON", call.filter, printable(&json, 60));
+                let message = format!(
+                    "the filter `{}` returned `{}`, which is not JSON",
+                    call.filter,
+                    printable(&json, 60)
+                );
                 Err(PluginFailureKind::Contract { message })
             }
             Ok(Ok(json)) => Ok(Ok(json)),
             Ok(Err(GuestError::Refused(message))) => Ok(Err(printable(&message, MAX_MESSAGE_BYTES))),
-            Ok(Err(GuestError::Failed(message))) => {
-                Err(PluginFailureKind::Reported { message: printable(&message, MAX_MESSAGE_BYTES) })
-            }
+            Ok(Err(GuestError::Failed(message))) => Err(PluginFailureKind::Reported {
+                message: printable(&message, MAX_MESSAGE_BYTES),
+            }),
         }
     }
 }

@@ -70,9 +70,17 @@ pub struct PluginSet {
 #[derive(Debug, Error)]
 pub enum InvalidPluginSet {
     #[error("plugin `{plugin}`: `{glob}` is not a glob: {source}")]
-    Glob { plugin: Arc<str>, glob: String, source: globset::Error },
+    Glob {
+        plugin: Arc<str>,
+        glob: String,
+        source: globset::Error,
+    },
     #[error("plugins `{first}` and `{second}` both provide the filter `{filter}`; remove one of them")]
-    DuplicateFilter { filter: String, first: Arc<str>, second: Arc<str> },
+    DuplicateFilter {
+        filter: String,
+        first: Arc<str>,
+        second: Arc<str>,
+    },
     #[error("plugin `{plugin}` is listed twice; list it once with all its validators")]
     DuplicatePlugin { plugin: Arc<str> },
     #[error("plugin `{plugin}` is named in `validators` but exports no validator")]
@@ -112,29 +120,49 @@ impl PluginSet {
         for PluginUse { plugin, validators } in uses {
             let name = plugin.name();
             if plugins.iter().any(|other| other.plugin.name() == name) {
-                return Err(InvalidPluginSet::DuplicatePlugin { plugin: Arc::clone(name) });
+                return Err(InvalidPluginSet::DuplicatePlugin {
+                    plugin: Arc::clone(name),
+                });
             }
             let exports = &plugin.exports;
             if !validators.is_empty() && exports.auxiliary_file.is_none() && exports.rendered_output.is_none() {
-                return Err(InvalidPluginSet::NoValidator { plugin: Arc::clone(name) });
+                return Err(InvalidPluginSet::NoValidator {
+                    plugin: Arc::clone(name),
+                });
             }
             if validators.iter().any(|scope| scope.reads_routes) && exports.rendered_output.is_none() {
-                return Err(InvalidPluginSet::NoRouteReader { plugin: Arc::clone(name) });
+                return Err(InvalidPluginSet::NoRouteReader {
+                    plugin: Arc::clone(name),
+                });
             }
             if exports.rendered_output.is_some()
-                && validators.windows(2).any(|pair| pair[0].enforcement != pair[1].enforcement)
+                && validators
+                    .windows(2)
+                    .any(|pair| pair[0].enforcement != pair[1].enforcement)
             {
-                return Err(InvalidPluginSet::MixedModes { plugin: Arc::clone(name) });
+                return Err(InvalidPluginSet::MixedModes {
+                    plugin: Arc::clone(name),
+                });
             }
             for declared in plugin.filters() {
-                let entry = FilterEntry { plugin: Arc::clone(&plugin), slot: plugins.len() };
+                let entry = FilterEntry {
+                    plugin: Arc::clone(&plugin),
+                    slot: plugins.len(),
+                };
                 if let Some(first) = filters.insert(declared.name.clone(), entry) {
                     let first = Arc::clone(first.plugin.name());
                     let second = Arc::clone(name);
-                    return Err(InvalidPluginSet::DuplicateFilter { filter: declared.name.clone(), first, second });
+                    return Err(InvalidPluginSet::DuplicateFilter {
+                        filter: declared.name.clone(),
+                        first,
+                        second,
+                    });
                 }
             }
-            let scopes = validators.iter().map(|scope| CompiledScope::new(name, scope)).collect::<Result<_, _>>()?;
+            let scopes = validators
+                .iter()
+                .map(|scope| CompiledScope::new(name, scope))
+                .collect::<Result<_, _>>()?;
             plugins.push(ScopedPlugin { plugin, scopes });
         }
         Ok(Self {
@@ -150,7 +178,10 @@ impl PluginSet {
     /// Lets templates declare request checks.
     #[must_use]
     pub fn with_request_checks(self, checks: Arc<dyn RequestChecks>) -> Self {
-        Self { request_checks: Some(checks), ..self }
+        Self {
+            request_checks: Some(checks),
+            ..self
+        }
     }
 
     #[must_use]
@@ -166,7 +197,10 @@ impl PluginSet {
     /// Sets the filters with which the pipeline builds that list.
     #[must_use]
     pub fn with_route_filters(self, filters: Arc<dyn TemplateFilters>) -> Self {
-        Self { route_filters: Some(filters), ..self }
+        Self {
+            route_filters: Some(filters),
+            ..self
+        }
     }
 
     /// Returns the plugins in their original order.
@@ -176,13 +210,17 @@ impl PluginSet {
 
     /// Returns the call totals of each plugin.
     pub fn counters(&self) -> PluginCounters {
-        self.plugins().map(|plugin| (Arc::clone(plugin.name()), plugin.counter())).collect()
+        self.plugins()
+            .map(|plugin| (Arc::clone(plugin.name()), plugin.counter()))
+            .collect()
     }
 }
 
 impl TemplateFilters for PluginSet {
     fn declared(&self) -> Vec<FilterDeclaration> {
-        self.plugins().flat_map(|plugin| plugin.filters().iter().cloned()).collect()
+        self.plugins()
+            .flat_map(|plugin| plugin.filters().iter().cloned())
+            .collect()
     }
 
     fn session(&self) -> Box<dyn FilterSession> {
@@ -209,7 +247,11 @@ impl OutputValidators for PluginSet {
                 let data_files = data.select(files);
                 let selected = checked.select(files).into_iter();
                 for file in selected.filter(|file| file.path.as_str() != CONFIG_PATH && !data.matches(file)) {
-                    let request = ValidatorRequest::AuxiliaryFile { file, data_files: data_files.clone(), now };
+                    let request = ValidatorRequest::AuxiliaryFile {
+                        file,
+                        data_files: data_files.clone(),
+                        now,
+                    };
                     calls.push(ValidatorCall {
                         plugin: &scoped.plugin,
                         request,
@@ -226,12 +268,19 @@ impl OutputValidators for PluginSet {
             .plugins
             .iter()
             .filter(|scoped| scoped.plugin.exports.rendered_output.is_some() && !scoped.scopes.is_empty());
-        let without_routes =
-            files.contains_key(ROUTES_PATH).then(|| files.without(ROUTES_PATH).without(CHANGED_ROUTES_PATH));
+        let without_routes = files
+            .contains_key(ROUTES_PATH)
+            .then(|| files.without(ROUTES_PATH).without(CHANGED_ROUTES_PATH));
         let mut calls = Vec::new();
         for scoped in selected {
-            let files = without_routes.as_ref().filter(|_| !scoped.reads_routes()).unwrap_or(files);
-            let is_audit = scoped.scopes.iter().all(|scope| scope.entry.enforcement < self.blocking_mode);
+            let files = without_routes
+                .as_ref()
+                .filter(|_| !scoped.reads_routes())
+                .unwrap_or(files);
+            let is_audit = scoped
+                .scopes
+                .iter()
+                .all(|scope| scope.entry.enforcement < self.blocking_mode);
             calls.push(ValidatorCall {
                 plugin: &scoped.plugin,
                 request: ValidatorRequest::RenderedOutput { files, now },
@@ -253,8 +302,14 @@ impl OutputValidators for PluginSet {
         let all_labels = std::mem::take(&mut options.labels);
         options.enforcement = Enforcement::Audit;
         for ScopedPlugin { plugin, scopes } in self.plugins.iter() {
-            for entry in scopes.iter().map(|scope| &scope.entry).filter(|entry| entry.reads_routes) {
-                options.labels.extend_from_slice(entry.labels.as_ref().unwrap_or(&all_labels));
+            for entry in scopes
+                .iter()
+                .map(|scope| &scope.entry)
+                .filter(|entry| entry.reads_routes)
+            {
+                options
+                    .labels
+                    .extend_from_slice(entry.labels.as_ref().unwrap_or(&all_labels));
                 options.annotations.extend_from_slice(&entry.annotations);
                 options.max_bytes = options.max_bytes.min(plugin.limits.input_bytes);
                 options.enforcement = options.enforcement.max(entry.enforcement);
@@ -266,7 +321,12 @@ impl OutputValidators for PluginSet {
     fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
         let mut scopes = self.plugins.iter().flat_map(|scoped| &scoped.scopes);
         let differs = scopes.any(|scope| scope.entry.enforcement == Enforcement::DenyNew);
-        differs.then(|| Arc::new(Self { blocking_mode: Enforcement::DenyNew, ..self.clone() }) as _)
+        differs.then(|| {
+            Arc::new(Self {
+                blocking_mode: Enforcement::DenyNew,
+                ..self.clone()
+            }) as _
+        })
     }
 }
 
@@ -284,7 +344,11 @@ impl CompiledScope {
     fn new(plugin: &Arc<str>, scope: &ValidatorScope) -> Result<Self, InvalidPluginSet> {
         let checked = Globs::new(plugin, &scope.files)?;
         let data = Globs::new(plugin, &scope.data_files)?;
-        Ok(Self { checked, data, entry: scope.clone() })
+        Ok(Self {
+            checked,
+            data,
+            entry: scope.clone(),
+        })
     }
 }
 
@@ -312,7 +376,9 @@ fn validate_all(calls: &[ValidatorCall<'_>]) -> Vec<PluginReport> {
     let work = || {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
-            let (Some(call), Some(report)) = (calls.get(index), reports.get(index)) else { return };
+            let (Some(call), Some(report)) = (calls.get(index), reports.get(index)) else {
+                return;
+            };
             report.get_or_init(|| call.run());
         }
     };
@@ -322,5 +388,8 @@ fn validate_all(calls: &[ValidatorCall<'_>]) -> Vec<PluginReport> {
         }
         work();
     });
-    reports.into_iter().map(|report| report.into_inner().expect("every call produced a report")).collect()
+    reports
+        .into_iter()
+        .map(|report| report.into_inner().expect("every call produced a report"))
+        .collect()
 }

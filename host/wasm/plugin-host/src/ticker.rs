@@ -50,8 +50,13 @@ impl Ticker {
             stopped: AtomicBool::new(false),
         });
         let ticking = Arc::clone(&shared);
-        let handle = thread::Builder::new().name("plugin-ticker".to_owned()).spawn(move || ticking.run(&engine))?;
-        let stop = Arc::new(Stop { shared: Arc::clone(&shared), thread: handle.thread().clone() });
+        let handle = thread::Builder::new()
+            .name("plugin-ticker".to_owned())
+            .spawn(move || ticking.run(&engine))?;
+        let stop = Arc::new(Stop {
+            shared: Arc::clone(&shared),
+            thread: handle.thread().clone(),
+        });
         Ok(Self { shared, stop })
     }
 

@@ -55,8 +55,12 @@ pub(crate) const REASONS: [&str; 11] = [
 /// names, including in rejected configurations.
 const MAX_NAMES: usize = 1000;
 
-pub(crate) const CONTRACTS: [Contract; 4] =
-    [Contract::AuxiliaryFile, Contract::RenderedOutput, Contract::TemplateFilter, Contract::Request];
+pub(crate) const CONTRACTS: [Contract; 4] = [
+    Contract::AuxiliaryFile,
+    Contract::RenderedOutput,
+    Contract::TemplateFilter,
+    Contract::Request,
+];
 
 /// All statistics of one plugin name. They persist across module and config changes, so that rates stay correct over a
 /// reload.
@@ -122,7 +126,10 @@ impl AllTotals {
         if all.len() >= MAX_NAMES && !all.contains_key(name) {
             all.retain(|_, totals| Arc::strong_count(totals) > 1);
         }
-        Arc::clone(all.entry(Arc::clone(name)).or_insert_with(|| Arc::new(Totals::new(Arc::clone(name)))))
+        Arc::clone(
+            all.entry(Arc::clone(name))
+                .or_insert_with(|| Arc::new(Totals::new(Arc::clone(name)))),
+        )
     }
 
     /// Returns the statistics of all plugins, sorted by name.
@@ -208,7 +215,9 @@ impl Totals {
     }
 
     pub(crate) fn loads(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        Origin::ALL.into_iter().map(|origin| (origin.label(), self.loads[origin as usize].load(Relaxed)))
+        Origin::ALL
+            .into_iter()
+            .map(|origin| (origin.label(), self.loads[origin as usize].load(Relaxed)))
     }
 
     pub(crate) fn load_failures(&self) -> BTreeMap<&'static str, u64> {
@@ -234,7 +243,12 @@ impl Totals {
     }
 
     pub(crate) fn counter(&self) -> PluginCounter {
-        let failures = |reason: &str| self.contracts.iter().map(|contract| contract.failures_for(reason)).sum::<u64>();
+        let failures = |reason: &str| {
+            self.contracts
+                .iter()
+                .map(|contract| contract.failures_for(reason))
+                .sum::<u64>()
+        };
         PluginCounter {
             calls: self.contracts.iter().map(ContractTotals::calls).sum(),
             failures: REASONS.iter().map(|reason| failures(reason)).sum(),
@@ -257,12 +271,16 @@ impl ContractTotals {
 
     /// Returns the call counts by verdict.
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        CallVerdict::ALL.into_iter().map(|verdict| (verdict.label(), self.verdicts[verdict as usize].load(Relaxed)))
+        CallVerdict::ALL
+            .into_iter()
+            .map(|verdict| (verdict.label(), self.verdicts[verdict as usize].load(Relaxed)))
     }
 
     /// Returns the failure counts by [`PluginFailureKind::reason`].
     pub(crate) fn failures(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        REASONS.into_iter().zip(self.failures.iter().map(|failures| failures.load(Relaxed)))
+        REASONS
+            .into_iter()
+            .zip(self.failures.iter().map(|failures| failures.load(Relaxed)))
     }
 
     pub(crate) fn time(&self) -> Duration {
@@ -275,15 +293,24 @@ impl ContractTotals {
     }
 
     fn failures_for(&self, reason: &str) -> u64 {
-        self.failures().filter(|(other, _)| *other == reason).map(|(_, count)| count).sum()
+        self.failures()
+            .filter(|(other, _)| *other == reason)
+            .map(|(_, count)| count)
+            .sum()
     }
 }
 
 // === impl CallVerdict ===
 
 impl CallVerdict {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Valid, Self::Warning, Self::Error, Self::Returned, Self::Rejected, Self::Failed];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Valid,
+        Self::Warning,
+        Self::Error,
+        Self::Returned,
+        Self::Rejected,
+        Self::Failed,
+    ];
 
     fn label(self) -> &'static str {
         match self {
@@ -326,7 +353,11 @@ impl HasVerdict for ValidatedReport {
 /// A filter's value, or its rejection message.
 impl HasVerdict for Result<String, String> {
     fn verdict(&self) -> CallVerdict {
-        if self.is_ok() { CallVerdict::Returned } else { CallVerdict::Rejected }
+        if self.is_ok() {
+            CallVerdict::Returned
+        } else {
+            CallVerdict::Rejected
+        }
     }
 }
 
@@ -351,15 +382,25 @@ mod tests {
     fn counts_by_contract_verdict_and_reason() {
         let totals = Totals::new("p".into());
         totals.count(Contract::TemplateFilter, Duration::from_nanos(999), &outcome(Ok("1")));
-        totals.count(Contract::TemplateFilter, Duration::from_hours(1), &outcome(Err(PluginFailureKind::StackLimit)));
+        totals.count(
+            Contract::TemplateFilter,
+            Duration::from_hours(1),
+            &outcome(Err(PluginFailureKind::StackLimit)),
+        );
         let filters = totals.contract(Contract::TemplateFilter);
         assert_eq!(
             filters.verdicts().filter(|(_, count)| *count > 0).collect::<Vec<_>>(),
             [("answered", 1), ("failed", 1)]
         );
-        assert_eq!(filters.failures().find(|(_, count)| *count > 0), Some(("stack_limit", 1)));
+        assert_eq!(
+            filters.failures().find(|(_, count)| *count > 0),
+            Some(("stack_limit", 1))
+        );
         let buckets: Vec<_> = filters.buckets().collect();
-        assert_eq!((buckets[0], buckets[BOUNDS_NANOS.len()], buckets.iter().sum()), (1, 1, 2_u64));
+        assert_eq!(
+            (buckets[0], buckets[BOUNDS_NANOS.len()], buckets.iter().sum()),
+            (1, 1, 2_u64)
+        );
         assert_eq!(totals.contract(Contract::AuxiliaryFile).calls(), 0);
         let counter = totals.counter();
         assert_eq!((counter.calls, counter.failures, counter.traps), (2, 1, 1));
@@ -377,10 +418,18 @@ mod tests {
             PluginFailureKind::InputLimit { limit_bytes, bytes: 2 },
             PluginFailureKind::StackLimit,
             PluginFailureKind::HandleLimit { limit },
-            PluginFailureKind::PartsLimit { message: message.clone() },
-            PluginFailureKind::Trap { message: message.clone() },
-            PluginFailureKind::Contract { message: message.clone() },
-            PluginFailureKind::Reported { message: message.clone() },
+            PluginFailureKind::PartsLimit {
+                message: message.clone(),
+            },
+            PluginFailureKind::Trap {
+                message: message.clone(),
+            },
+            PluginFailureKind::Contract {
+                message: message.clone(),
+            },
+            PluginFailureKind::Reported {
+                message: message.clone(),
+            },
             PluginFailureKind::NotLoaded { message },
         ];
         assert_eq!(kinds.each_ref().map(PluginFailureKind::reason), REASONS);

@@ -30,7 +30,11 @@ const MAX_ERROR_BYTES: usize = 1024;
 #[derive(Clone, Debug)]
 pub enum ValidatorRequest<'a> {
     /// One file and its data files.
-    AuxiliaryFile { file: &'a File, data_files: Vec<&'a File>, now: Now },
+    AuxiliaryFile {
+        file: &'a File,
+        data_files: Vec<&'a File>,
+        now: Now,
+    },
     /// `haproxy.cfg` and all other rendered files.
     RenderedOutput { files: &'a FileSet, now: Now },
 }
@@ -60,7 +64,13 @@ pub(crate) fn report(
 ) -> PluginReport {
     let (validated, failure) = match plugin.count(request.contract(), elapsed, outcome) {
         Ok(validated) => (validated, None),
-        Err(failure) => (ValidatedReport { warnings: Vec::new(), errors: Vec::new() }, Some(failure)),
+        Err(failure) => (
+            ValidatedReport {
+                warnings: Vec::new(),
+                errors: Vec::new(),
+            },
+            Some(failure),
+        ),
     };
     PluginReport {
         plugin: plugin.name.clone(),
@@ -98,7 +108,9 @@ pub(crate) fn guest_report(
     });
     match result {
         Err(error) => Err(classify(store, &error)),
-        Ok(Err(message)) => Err(PluginFailureKind::Reported { message: printable(&message, MAX_ERROR_BYTES) }),
+        Ok(Err(message)) => Err(PluginFailureKind::Reported {
+            message: printable(&message, MAX_ERROR_BYTES),
+        }),
         Ok(Ok(report)) => Ok(report),
     }
 }
@@ -122,9 +134,18 @@ fn auxiliary_file(
         return Ok(Err(message));
     }
     let file = lend(store, file)?;
-    let data_files = data_files.iter().map(|file| lend(store, file)).collect::<wasmtime::Result<_>>()?;
-    let request = auxiliary_file_validator::Request { file, data_files, now: now.0 };
-    Ok(guest.call_validate(&mut *store, &request)?.map_err(|PluginError { message }| message))
+    let data_files = data_files
+        .iter()
+        .map(|file| lend(store, file))
+        .collect::<wasmtime::Result<_>>()?;
+    let request = auxiliary_file_validator::Request {
+        file,
+        data_files,
+        now: now.0,
+    };
+    Ok(guest
+        .call_validate(&mut *store, &request)?
+        .map_err(|PluginError { message }| message))
 }
 
 fn rendered_output(plugin: &LoadedPlugin, store: &mut Store<Call>, files: &FileSet, now: Now) -> GuestResult {
@@ -142,13 +163,22 @@ fn rendered_output(plugin: &LoadedPlugin, store: &mut Store<Call>, files: &FileS
     let others = files.values().filter(|file| file.path != config.path);
     let others = others.map(|file| lend(store, file)).collect::<wasmtime::Result<_>>()?;
     let config = lend(store, config)?;
-    let request = rendered_output_validator::Request { config, files: others, now: now.0 };
-    Ok(guest.call_validate(&mut *store, &request)?.map_err(|PluginError { message }| message))
+    let request = rendered_output_validator::Request {
+        config,
+        files: others,
+        now: now.0,
+    };
+    Ok(guest
+        .call_validate(&mut *store, &request)?
+        .map_err(|PluginError { message }| message))
 }
 
 /// Creates a guest handle for a file without copying its content.
 fn lend(store: &mut Store<Call>, file: &File) -> wasmtime::Result<Resource<HostFile>> {
-    let file = HostFile { path: file.path.clone(), content: file.content.clone() };
+    let file = HostFile {
+        path: file.path.clone(),
+        content: file.content.clone(),
+    };
     call::lend(store, file)
 }
 
@@ -174,9 +204,9 @@ impl<'a> ValidatorRequest<'a> {
     pub(crate) fn files(&self) -> BTreeMap<&'a str, &'a haptic_model::Content> {
         let entry = |file: &'a File| (file.path.as_str(), &file.content);
         match self {
-            Self::AuxiliaryFile { file, data_files, .. } => {
-                std::iter::once(entry(file)).chain(data_files.iter().map(|file| entry(file))).collect()
-            }
+            Self::AuxiliaryFile { file, data_files, .. } => std::iter::once(entry(file))
+                .chain(data_files.iter().map(|file| entry(file)))
+                .collect(),
             Self::RenderedOutput { files, .. } => files.values().map(entry).collect(),
         }
     }

@@ -265,7 +265,10 @@ impl ManualClock {
 
 impl Default for Sources {
     fn default() -> Self {
-        Self { clock: Some(ManualClock::default()), real_random: false }
+        Self {
+            clock: Some(ManualClock::default()),
+            real_random: false,
+        }
     }
 }
 

@@ -30,7 +30,11 @@ impl TemplateFilters for Network {
              `10.0.0.0/8`.",
             networks::cidr_normalize,
         ),
-        Filter::new("ip_version", "Returns the IP version, 4 or 6, of an address or network.", networks::ip_version),
+        Filter::new(
+            "ip_version",
+            "Returns the IP version, 4 or 6, of an address or network.",
+            networks::ip_version,
+        ),
     ];
 
     fn new(_: NoConfig) -> Result<Self, String> {

@@ -30,7 +30,10 @@ pub(crate) fn cidr_collapse(_: &Network, value: Value, arguments: Arguments) -> 
     let mut v6 = Ipv6Net::aggregate(&v6);
     v4.sort();
     v6.sort();
-    let texts = v4.iter().map(ToString::to_string).chain(v6.iter().map(ToString::to_string));
+    let texts = v4
+        .iter()
+        .map(ToString::to_string)
+        .chain(v6.iter().map(ToString::to_string));
     Ok(texts.map(Value::from).collect())
 }
 
@@ -52,7 +55,9 @@ fn networks(value: &Value) -> Result<Vec<IpNet>, FilterError> {
     match value {
         Value::Array(values) => {
             let numbered = (1_usize..).zip(values);
-            numbered.map(|(number, value)| parse(value).ok_or_else(|| invalid(&format!("item {number}")))).collect()
+            numbered
+                .map(|(number, value)| parse(value).ok_or_else(|| invalid(&format!("item {number}"))))
+                .collect()
         }
         value => Ok(vec![network(value)?]),
     }
@@ -73,5 +78,7 @@ fn parse(value: &Value) -> Option<IpNet> {
 
 /// Names only the position, because lists come from ConfigMaps and URLs that the finding's reader may not read.
 fn invalid(position: &str) -> FilterError {
-    FilterError::refused(format!("{position} is not an IP address or network; use e.g. `10.0.0.0/8` or `2001:db8::1`"))
+    FilterError::refused(format!(
+        "{position} is not an IP address or network; use e.g. `10.0.0.0/8` or `2001:db8::1`"
+    ))
 }

@@ -68,7 +68,10 @@ pub(crate) fn can_restrict(directive: &Directive) -> bool {
             let named = matches!(directive.words().as_slice(), [name] if name.starts_with('@'));
             let proxies =
                 children.iter().any(is_backend_pass) && !children.iter().any(|child| child.name == "try_files");
-            !(named || proxies) || children.iter().any(|child| !is_backend_pass(child) && can_restrict(child))
+            !(named || proxies)
+                || children
+                    .iter()
+                    .any(|child| !is_backend_pass(child) && can_restrict(child))
         }
         ("types", _) => false,
         (_, Some(_)) => true,

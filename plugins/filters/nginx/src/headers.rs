@@ -29,7 +29,10 @@ pub(crate) fn response(directive: &Directive, variables: &Variables) -> Result<V
         ("proxy_hide_header", _) => return Err("expected one header name".into()),
         _ => ("set", more(directive, variables)?),
     };
-    Ok(headers.into_iter().map(|[name, value]| [operation.to_owned(), name, value]).collect())
+    Ok(headers
+        .into_iter()
+        .map(|[name, value]| [operation.to_owned(), name, value])
+        .collect())
 }
 
 /// Returns whether the directive only sets up WebSocket or keep-alive connections, which HAProxy does by itself.
@@ -40,7 +43,10 @@ pub(crate) fn manages_connection(directive: &Directive) -> bool {
     matches!(
         (name.to_ascii_lowercase().as_str(), value.to_ascii_lowercase().as_str()),
         ("upgrade", "$http_upgrade")
-            | ("connection", "" | "upgrade" | "keep-alive" | "$connection_upgrade" | "$http_connection")
+            | (
+                "connection",
+                "" | "upgrade" | "keep-alive" | "$connection_upgrade" | "$http_connection"
+            )
     )
 }
 
@@ -60,22 +66,35 @@ fn more(directive: &Directive, variables: &Variables) -> Result<Vec<[String; 2]>
     }
     let translate = |argument: &String| {
         if argument.starts_with('-') {
-            return Err(format!("the option `{}` is not supported; remove it", printable(argument)));
+            return Err(format!(
+                "the option `{}` is not supported; remove it",
+                printable(argument)
+            ));
         }
         let (name, value) = argument.split_once(':').unwrap_or((argument, ""));
         if name.contains('*') {
             return Err("wildcards are not supported; list the headers".to_owned());
         }
-        let value = if directive.name.starts_with("more_clear") { "" } else { value };
+        let value = if directive.name.starts_with("more_clear") {
+            ""
+        } else {
+            value
+        };
         header(name.trim_matches(' '), value.trim_matches(' '), variables)
     };
     directive.arguments.iter().map(translate).collect()
 }
 
 fn header(name: &str, value: &str, variables: &Variables) -> Result<[String; 2], String> {
-    if name.is_empty() || !name.chars().all(|char| char.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(char)) {
+    if name.is_empty()
+        || !name
+            .chars()
+            .all(|char| char.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(char))
+    {
         // Without its colon, the name includes the value, which may be a credential.
-        let shown = name.split_once(' ').map_or_else(|| name.to_owned(), |(first, _)| format!("{first} ***"));
+        let shown = name
+            .split_once(' ')
+            .map_or_else(|| name.to_owned(), |(first, _)| format!("{first} ***"));
         return Err(format!("`{}` is not a valid header name", printable(&shown)));
     }
     if is_listed(MANAGED, &name.to_ascii_lowercase()) {

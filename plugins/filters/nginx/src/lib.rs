@@ -39,7 +39,9 @@ haptic_plugin_sdk::export! { template_filters: Nginx }
 
 fn nginx_snippet(_: &Nginx, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
     let [context, variables] = arguments.bind(["context", "variables"])?;
-    let text = value.as_str().ok_or_else(|| FilterError::refused("the snippet must be a string"))?;
+    let text = value
+        .as_str()
+        .ok_or_else(|| FilterError::refused("the snippet must be a string"))?;
     let scope = match context.as_ref().map(Value::as_str) {
         None | Some(Some("location")) => BlockKind::IngressPath,
         Some(Some("server")) => BlockKind::Server,

@@ -57,12 +57,22 @@ fn random_text_gives_safe_output_and_drops_nothing_silently() {
         let scope = [BlockKind::IngressPath, BlockKind::Server, BlockKind::Auth][random.below(3)];
         let result = snippet(&text, scope, &["a".to_owned()]);
         check_block(&result.block, &text);
-        assert!(!is_empty(&result) || !result.problems.is_empty() || text.starts_with('#'), "{text:?}");
+        assert!(
+            !is_empty(&result) || !result.problems.is_empty() || text.starts_with('#'),
+            "{text:?}"
+        );
         for problem in &result.problems {
             assert!((1..=text.split('\n').count()).contains(&problem.line), "{text:?}");
-            assert!(!format!("{}{}", problem.directive, problem.message).contains(char::is_control), "{text:?}");
+            assert!(
+                !format!("{}{}", problem.directive, problem.message).contains(char::is_control),
+                "{text:?}"
+            );
         }
-        if is_empty(&result) && ["return", "allow", "if ($uri", "location"].iter().any(|name| text.starts_with(name)) {
+        if is_empty(&result)
+            && ["return", "allow", "if ($uri", "location"]
+                .iter()
+                .any(|name| text.starts_with(name))
+        {
             assert!(result.problems.iter().any(|problem| problem.restricts), "{text:?}");
         }
         translated += usize::from(result.problems.is_empty());
@@ -82,7 +92,10 @@ fn each_limit_is_inclusive_and_exceeding_it_restricts() {
         let within = snippet(&text(limit), BlockKind::Server, &[]);
         assert!(within.problems.is_empty() && !is_empty(&within), "{limit}");
         let beyond = snippet(&text(limit + 1), BlockKind::Server, &[]);
-        assert!(is_empty(&beyond) && matches!(&beyond.problems[..], [problem] if problem.restricts), "{limit}");
+        assert!(
+            is_empty(&beyond) && matches!(&beyond.problems[..], [problem] if problem.restricts),
+            "{limit}"
+        );
     }
 }
 
@@ -131,7 +144,9 @@ fn check_block(block: &Block, source: &str) {
 /// Checks that each `$` is doubled or starts a variable that the random texts can use.
 fn check_dollars(text: &str, source: &str) {
     for rest in text.replace("$$", " ").split('$').skip(1) {
-        let known = ["a", "host", "{a}", "{uri}", "1"].iter().any(|name| rest.starts_with(name));
+        let known = ["a", "host", "{a}", "{uri}", "1"]
+            .iter()
+            .any(|name| rest.starts_with(name));
         assert!(known, "{source:?} gives {text:?}");
     }
 }

@@ -28,13 +28,20 @@ pub(crate) fn parse(source: &str, variables: &Variables) -> Result<Regex, String
     if pattern.len() > MAX_BYTES {
         return Err(invalid("it is longer than 512 bytes"));
     }
-    let mut reducer = RegexReducer { rest: &pattern, ..RegexReducer::default() };
+    let mut reducer = RegexReducer {
+        rest: &pattern,
+        ..RegexReducer::default()
+    };
     reducer.run().map_err(invalid)?;
     let RegexReducer { reduced, groups, .. } = reducer;
     let mut parser = ParserBuilder::new().nest_limit(MAX_DEPTH).build();
-    parser.parse(&reduced).map_err(|error| invalid(&error.kind().to_string()))?;
+    parser
+        .parse(&reduced)
+        .map_err(|error| invalid(&error.kind().to_string()))?;
     if let Some(name) = groups.iter().find(|name| !name.is_empty() && variables.exists(name)) {
-        return Err(invalid(&format!("its group sets the variable `${name}`; use a numbered group")));
+        return Err(invalid(&format!(
+            "its group sets the variable `${name}`; use a numbered group"
+        )));
     }
     Ok(Regex { pattern, groups })
 }
@@ -97,7 +104,9 @@ impl RegexReducer<'_> {
                 ')' => {
                     let group = self.open.pop().ok_or("it has an unmatched `)`")?;
                     self.reduced.push(')');
-                    RepeatableItem::Group { bytes: self.size() - group.start }
+                    RepeatableItem::Group {
+                        bytes: self.size() - group.start,
+                    }
                 }
                 '*' | '+' | '?' => self.quantifier(&char.to_string(), 1)?,
                 '{' => self.brace()?,
@@ -147,7 +156,10 @@ impl RegexReducer<'_> {
             'e' => literal('\x1b'),
             'x' => {
                 let braced = self.eat("{");
-                let digits = self.rest.get(..2).filter(|digits| digits.chars().all(|char| char.is_ascii_hexdigit()));
+                let digits = self
+                    .rest
+                    .get(..2)
+                    .filter(|digits| digits.chars().all(|char| char.is_ascii_hexdigit()));
                 let digits = digits.ok_or(UNSUPPORTED_ESCAPE)?;
                 self.rest = &self.rest[2..];
                 if braced && !self.eat("}") {
@@ -195,13 +207,22 @@ impl RegexReducer<'_> {
     /// Returns whether the text after a `[` has the form `:name:]`, `.name.]` or `=name=]`.
     fn starts_posix_class(&self) -> bool {
         let inner = self.rest.split_once(']').map_or("", |(inner, _)| inner);
-        inner.len() > 1 && [':', '.', '='].iter().any(|&mark| inner.starts_with(mark) && inner.ends_with(mark))
+        inner.len() > 1
+            && [':', '.', '=']
+                .iter()
+                .any(|&mark| inner.starts_with(mark) && inner.ends_with(mark))
     }
 
     fn posix_class(&mut self) -> RegexResult<String> {
         const NAMES: &str = "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
-        let known = NAMES.split(' ').any(|name| self.eat(&format!(":{name}:]")) || self.eat(&format!(":^{name}:]")));
-        if known { Ok("\\w".to_owned()) } else { Err("it has an unknown POSIX class") }
+        let known = NAMES
+            .split(' ')
+            .any(|name| self.eat(&format!(":{name}:]")) || self.eat(&format!(":^{name}:]")));
+        if known {
+            Ok("\\w".to_owned())
+        } else {
+            Err("it has an unknown POSIX class")
+        }
     }
 
     fn group(&mut self) -> RegexResult<RepeatableItem> {
@@ -217,7 +238,11 @@ impl RegexReducer<'_> {
             self.group_name('\'')?;
         } else if self.eat("?") {
             let (flags, rest) = self.rest.split_at(self.rest.find([':', ')']).ok_or(UNSUPPORTED_GROUP)?);
-            if !flags.replacen('-', "", 1).chars().all(|flag| matches!(flag, 'i' | 'm' | 's' | 'U')) {
+            if !flags
+                .replacen('-', "", 1)
+                .chars()
+                .all(|flag| matches!(flag, 'i' | 'm' | 's' | 'U'))
+            {
                 return Err(UNSUPPORTED_GROUP);
             }
             self.rest = &rest[1..];
@@ -227,7 +252,10 @@ impl RegexReducer<'_> {
         } else {
             self.groups.push(String::new());
         }
-        self.open.push(OpenGroup { lookbehind, start: self.size() });
+        self.open.push(OpenGroup {
+            lookbehind,
+            start: self.size(),
+        });
         Ok(self.emit("(", RepeatableItem::None))
     }
 
@@ -251,7 +279,9 @@ impl RegexReducer<'_> {
             return Ok(self.emit("a", RepeatableItem::Character));
         }
         self.rest = rest;
-        let copies: u16 = if max.is_empty() { min } else { max }.parse().map_err(|_| "a count is too large")?;
+        let copies: u16 = if max.is_empty() { min } else { max }
+            .parse()
+            .map_err(|_| "a count is too large")?;
         if min.parse::<u16>().is_err() {
             return Err("a count is too large");
         }

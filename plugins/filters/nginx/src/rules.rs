@@ -41,18 +41,32 @@ pub(crate) fn rewrite(words: &[&str], variables: &Variables) -> Result<Rule, Str
     let (pattern, replacement, flag) = match *words {
         [_, "", ..] => return Err("the replacement is empty".into()),
         [pattern, replacement] => (pattern, replacement, ""),
-        [pattern, replacement, flag @ ("last" | "break" | "redirect" | "permanent")] => (pattern, replacement, flag),
+        [
+            pattern,
+            replacement,
+            flag @ ("last" | "break" | "redirect" | "permanent"),
+        ] => (pattern, replacement, flag),
         _ => {
-            return Err("expected a regular expression, a replacement and optionally `last`, `break`, `redirect` or \
+            return Err(
+                "expected a regular expression, a replacement and optionally `last`, `break`, `redirect` or \
                         `permanent`"
-                .into());
+                    .into(),
+            );
         }
     };
     let regex = regex::parse(pattern, variables)?;
     // nginx redirects to an absolute URL whatever the flag is.
-    let flag = if is_absolute(replacement) && flag != "permanent" { "redirect" } else { flag };
+    let flag = if is_absolute(replacement) && flag != "permanent" {
+        "redirect"
+    } else {
+        flag
+    };
     let replacement = variables.line(replacement, ExtraVariables::Groups(&regex.groups))?;
-    Ok(Rule::Rewrite { regex: regex.pattern, replacement, flag: flag.to_owned() })
+    Ok(Rule::Rewrite {
+        regex: regex.pattern,
+        replacement,
+        flag: flag.to_owned(),
+    })
 }
 
 /// Translates the arguments of `set` or `auth_request_set`. The value can end up in a header or a URL.
@@ -61,7 +75,9 @@ pub(crate) fn assignment(
     variables: &Variables,
     extra: ExtraVariables<'_>,
 ) -> Result<[String; 2], String> {
-    let [variable, value] = words else { return Err("expected a variable and one value".into()) };
+    let [variable, value] = words else {
+        return Err("expected a variable and one value".into());
+    };
     Ok([variables::definition(variable)?, variables.line(value, extra)?])
 }
 
@@ -81,16 +97,28 @@ pub(crate) fn condition(words: &[&str], variables: &Variables) -> Result<Conditi
         // The operand may contain a credential.
         let masked = |problem: String| problem.replacen(&format!("`{}`", printable(operand)), "`***`", 1);
         let regex = regex::parse(operand, variables).map_err(masked)?;
-        (regex.pattern, if operator.starts_with('!') { Vec::new() } else { regex.groups })
+        (
+            regex.pattern,
+            if operator.starts_with('!') {
+                Vec::new()
+            } else {
+                regex.groups
+            },
+        )
     } else {
         (variables.line(operand, ExtraVariables::None)?, Vec::new())
     };
-    Ok(Condition { terms: [subject, operator.to_owned(), operand], groups })
+    Ok(Condition {
+        terms: [subject, operator.to_owned(), operand],
+        groups,
+    })
 }
 
 /// Returns the canonical form of the argument of `allow` or `deny`.
 pub(crate) fn network(words: &[&str]) -> Result<String, String> {
-    let [word] = *words else { return Err("expected one address, one network or `all`".into()) };
+    let [word] = *words else {
+        return Err("expected one address, one network or `all`".into());
+    };
     let network = match word.split_once('/') {
         None if word == "all" => Some(word.to_owned()),
         None => word.parse::<IpAddr>().ok().map(|address| address.to_string()),
@@ -98,7 +126,12 @@ pub(crate) fn network(words: &[&str]) -> Result<String, String> {
             .and_then(|(address, length)| IpNet::new(address, length).ok())
             .map(|network| network.trunc().to_string()),
     };
-    network.ok_or_else(|| format!("`{}` is not an IP address or network; use e.g. `10.0.0.0/8`", printable(word)))
+    network.ok_or_else(|| {
+        format!(
+            "`{}` is not an IP address or network; use e.g. `10.0.0.0/8`",
+            printable(word)
+        )
+    })
 }
 
 /// Removes the parentheses around a condition. Each is a word of its own or part of the adjacent word.
@@ -117,7 +150,9 @@ fn strip_parentheses<'a>(words: &[&'a str]) -> Option<Vec<&'a str>> {
 }
 
 fn is_absolute(url: &str) -> bool {
-    ["http://", "https://", "$scheme"].iter().any(|prefix| url.starts_with(prefix))
+    ["http://", "https://", "$scheme"]
+        .iter()
+        .any(|prefix| url.starts_with(prefix))
 }
 
 /// Parses a number without a sign.

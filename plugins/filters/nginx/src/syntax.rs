@@ -31,11 +31,21 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Directive>, Problem> {
     if text.len() > MAX_BYTES {
         return Err(error(1, "", "the snippet is larger than 32 KiB; shorten it"));
     }
-    Parser { chars: text.chars().peekable(), line: 1, directives: 0 }.block(None, 0)
+    Parser {
+        chars: text.chars().peekable(),
+        line: 1,
+        directives: 0,
+    }
+    .block(None, 0)
 }
 
 fn error(line: usize, directive: &str, message: &str) -> Problem {
-    Problem { line, directive: printable(directive), message: message.to_owned(), restricts: true }
+    Problem {
+        line,
+        directive: printable(directive),
+        message: message.to_owned(),
+        restricts: true,
+    }
 }
 
 fn is_space(char: char) -> bool {
@@ -75,7 +85,12 @@ impl Parser<'_> {
         if self.directives > MAX_DIRECTIVES {
             return Err(fail("the snippet has more than 200 directives; shorten it"));
         }
-        let mut directive = Directive { line, name: name.clone(), arguments: Vec::new(), block: None };
+        let mut directive = Directive {
+            line,
+            name: name.clone(),
+            arguments: Vec::new(),
+            block: None,
+        };
         loop {
             match self.skip_space() {
                 None | Some('}') => return Err(fail("the directive does not end with `;`")),
@@ -88,7 +103,8 @@ impl Parser<'_> {
                 return Err(fail("blocks are nested more than 8 deep; flatten them"));
             }
             directive.block = Some(if name.ends_with("_by_lua_block") {
-                self.skip_lua().ok_or_else(|| fail("the Lua block has no closing `}`"))?;
+                self.skip_lua()
+                    .ok_or_else(|| fail("the Lua block has no closing `}`"))?;
                 Vec::new()
             } else {
                 self.block(Some(&directive), depth + 1)?
@@ -129,7 +145,11 @@ impl Parser<'_> {
                 None => {}
             }
         }
-        if quote.is_some() { Err("a quote is not closed") } else { Ok(word) }
+        if quote.is_some() {
+            Err("a quote is not closed")
+        } else {
+            Ok(word)
+        }
     }
 
     /// Skips to the end of a Lua block. Lua always counts as restricting, so an inexact end only changes the message.

@@ -55,13 +55,31 @@ impl BlockKind {
 pub(crate) fn snippet(text: &str, scope: BlockKind, foreign: &[String]) -> Snippet {
     let directives = match syntax::parse(text) {
         Ok(directives) => directives,
-        Err(problem) => return Snippet { problems: vec![problem], ..Snippet::default() },
+        Err(problem) => {
+            return Snippet {
+                problems: vec![problem],
+                ..Snippet::default()
+            };
+        }
     };
     let variables = Variables::new(&directives, foreign);
-    let mut translator = Translator { variables, ignored: Vec::new(), problems: Vec::new() };
+    let mut translator = Translator {
+        variables,
+        ignored: Vec::new(),
+        problems: Vec::new(),
+    };
     let block = translator.block(&directives, Frame::new(scope));
-    let Translator { variables, ignored, problems } = translator;
-    Snippet { block, variables: variables.into_own(), ignored, problems }
+    let Translator {
+        variables,
+        ignored,
+        problems,
+    } = translator;
+    Snippet {
+        block,
+        variables: variables.into_own(),
+        ignored,
+        problems,
+    }
 }
 
 /// The state of the block that is being translated.
@@ -77,7 +95,13 @@ struct Frame<'a> {
 
 impl Frame<'_> {
     fn new(scope: BlockKind) -> Self {
-        Self { scope, location: None, groups: Vec::new(), internal: false, block: Block::default() }
+        Self {
+            scope,
+            location: None,
+            groups: Vec::new(),
+            internal: false,
+            block: Block::default(),
+        }
     }
 }
 
@@ -89,8 +113,9 @@ struct Translator {
 
 impl Translator {
     fn block(&mut self, directives: &[Directive], mut frame: Frame<'_>) -> Block {
-        let returns_no_body =
-            directives.iter().any(|directive| directive.name == "return" && directive.arguments.len() == 1);
+        let returns_no_body = directives
+            .iter()
+            .any(|directive| directive.name == "return" && directive.arguments.len() == 1);
         for directive in directives {
             let line = directive.line;
             let name = printable(&directive.name);
@@ -102,12 +127,23 @@ impl Translator {
                 // Where ingress-nginx proxies, `try_files` keeps requests from the backend.
                 let diverts = name == "try_files" && matches!(frame.scope, BlockKind::IngressPath | BlockKind::Auth);
                 let restricts = diverts || directives::can_restrict(directive);
-                self.problems.push(Problem { line, directive: name, message, restricts });
+                self.problems.push(Problem {
+                    line,
+                    directive: name,
+                    message,
+                    restricts,
+                });
             }
         }
         if frame.internal {
             // This precedes all other directives, and nested locations inherit it.
-            return Block { rules: vec![Rule::Return { status: 404, text: String::new() }], ..Block::default() };
+            return Block {
+                rules: vec![Rule::Return {
+                    status: 404,
+                    text: String::new(),
+                }],
+                ..Block::default()
+            };
         }
         frame.block.proxy &= !directives.iter().any(|directive| directive.name == "try_files");
         frame.block
@@ -116,7 +152,10 @@ impl Translator {
     fn directive(&mut self, directive: &Directive, frame: &mut Frame<'_>) -> Result<(), String> {
         let name = directive.name.as_str();
         if !frame.scope.allows(name).ok_or_else(|| directives::unsupported(name))? {
-            return Err(format!("the directive is not supported {}; move or remove it", frame.scope.description()));
+            return Err(format!(
+                "the directive is not supported {}; move or remove it",
+                frame.scope.description()
+            ));
         }
         match (name, &directive.block) {
             ("if", Some(_)) => self.conditional(directive, frame),
@@ -133,7 +172,9 @@ impl Translator {
         let block = &mut frame.block;
         match (directive.name.as_str(), directive.words().as_slice()) {
             ("return", words) => {
-                block.rules.push(rules::respond(words, variables, ExtraVariables::Groups(&frame.groups))?);
+                block
+                    .rules
+                    .push(rules::respond(words, variables, ExtraVariables::Groups(&frame.groups))?);
             }
             ("rewrite", words) => {
                 frame.groups.clear();
@@ -144,7 +185,9 @@ impl Translator {
                 block.rules.push(Rule::Set { variable, text });
             }
             ("auth_request_set", words) => {
-                block.auth_set.push(rules::assignment(words, variables, ExtraVariables::AuthResponse)?);
+                block
+                    .auth_set
+                    .push(rules::assignment(words, variables, ExtraVariables::AuthResponse)?);
             }
             ("break", []) => block.rules.push(Rule::Break),
             ("internal", []) => frame.internal = true,
@@ -176,8 +219,17 @@ impl Translator {
             BlockKind::Auth => BlockKind::AuthIf,
             _ => BlockKind::LocationIf,
         };
-        let block = self.block(directive.children(), Frame { groups, ..Frame::new(scope) });
-        frame.block.rules.push(Rule::If { condition: terms, block: Box::new(block) });
+        let block = self.block(
+            directive.children(),
+            Frame {
+                groups,
+                ..Frame::new(scope)
+            },
+        );
+        frame.block.rules.push(Rule::If {
+            condition: terms,
+            block: Box::new(block),
+        });
         Ok(())
     }
 
@@ -192,7 +244,10 @@ impl Translator {
             check_literal_path(matching, path, frame)?;
             path.to_owned()
         };
-        let inner = Frame { location: Some((matching, &path)), ..Frame::new(BlockKind::Location) };
+        let inner = Frame {
+            location: Some((matching, &path)),
+            ..Frame::new(BlockKind::Location)
+        };
         let block = self.block(directive.children(), inner);
         frame.block.locations.push(Location { matching, path, block });
         Ok(())
@@ -211,17 +266,26 @@ fn is_redundant(directive: &Directive, scope: BlockKind) -> bool {
 }
 
 fn location_pattern<'a>(words: &[&'a str]) -> Result<(Match, &'a str), &'static str> {
-    const MODIFIERS: [(&str, Match); 4] =
-        [("=", Match::Exact), ("^~", Match::Priority), ("~*", Match::Iregex), ("~", Match::Regex)];
+    const MODIFIERS: [(&str, Match); 4] = [
+        ("=", Match::Exact),
+        ("^~", Match::Priority),
+        ("~*", Match::Iregex),
+        ("~", Match::Regex),
+    ];
     let pattern = match *words {
         [name] if name.starts_with('@') => return Err("named locations are not supported; remove the location"),
         [word] => (MODIFIERS.iter())
             .find_map(|&(modifier, matching)| Some((matching, word.strip_prefix(modifier)?)))
             .or(Some((Match::Prefix, word))),
-        [word, path] => MODIFIERS.iter().find(|(modifier, _)| *modifier == word).map(|&(_, matching)| (matching, path)),
+        [word, path] => MODIFIERS
+            .iter()
+            .find(|(modifier, _)| *modifier == word)
+            .map(|&(_, matching)| (matching, path)),
         _ => None,
     };
-    pattern.filter(|(_, path)| !path.is_empty()).ok_or("expected a path, optionally after `=`, `^~`, `~` or `~*`")
+    pattern
+        .filter(|(_, path)| !path.is_empty())
+        .ok_or("expected a path, optionally after `=`, `^~`, `~` or `~*`")
 }
 
 fn check_literal_path(matching: Match, path: &str, frame: &Frame<'_>) -> Result<(), String> {
@@ -229,11 +293,29 @@ fn check_literal_path(matching: Match, path: &str, frame: &Frame<'_>) -> Result<
         return Err("the path contains a control character; remove it".into());
     }
     if let Some((_, outer)) = frame.location.filter(|(_, outer)| !path.starts_with(outer)) {
-        return Err(format!("`{}` is outside the location `{}`; move it out", printable(path), printable(outer)));
+        return Err(format!(
+            "`{}` is outside the location `{}`; move it out",
+            printable(path),
+            printable(outer)
+        ));
     }
-    let kind = |matching| if matching == Match::Priority { Match::Prefix } else { matching };
-    if frame.block.locations.iter().any(|other| other.path == path && kind(other.matching) == kind(matching)) {
-        return Err(format!("the location `{}` is defined twice; merge the two", printable(path)));
+    let kind = |matching| {
+        if matching == Match::Priority {
+            Match::Prefix
+        } else {
+            matching
+        }
+    };
+    if frame
+        .block
+        .locations
+        .iter()
+        .any(|other| other.path == path && kind(other.matching) == kind(matching))
+    {
+        return Err(format!(
+            "the location `{}` is defined twice; merge the two",
+            printable(path)
+        ));
     }
     Ok(())
 }

@@ -47,7 +47,11 @@ impl Variables {
     pub(crate) fn new(directives: &[Directive], foreign: &[String]) -> Self {
         let mut own = BTreeSet::new();
         collect(directives, &mut own);
-        let foreign = foreign.iter().map(|name| name.to_ascii_lowercase()).filter(|name| !is_built_in(name)).collect();
+        let foreign = foreign
+            .iter()
+            .map(|name| name.to_ascii_lowercase())
+            .filter(|name| !is_built_in(name))
+            .collect();
         Self { own, foreign }
     }
 
@@ -98,7 +102,11 @@ impl Variables {
             } else if let Some(number) = group_number(&name, extra) {
                 text.push_str(&format!("${number}"));
             } else if !self.is_readable(&name, extra) {
-                let reason = if is_built_in(&name) { "is not available here" } else { "is unknown" };
+                let reason = if is_built_in(&name) {
+                    "is not available here"
+                } else {
+                    "is unknown"
+                };
                 return Err(format!("the variable `${}` {reason}", printable(&name)));
             } else if braced.is_some() {
                 text.push_str(&format!("${{{name}}}"));
@@ -122,7 +130,10 @@ impl Variables {
 pub(crate) fn definition(word: &str) -> Result<String, String> {
     let name = name(word)?;
     if is_built_in(&name) {
-        return Err(format!("`${}` is a built-in variable and cannot be set", printable(&name)));
+        return Err(format!(
+            "`${}` is a built-in variable and cannot be set",
+            printable(&name)
+        ));
     }
     Ok(name)
 }
@@ -146,7 +157,9 @@ pub(crate) fn is_listed(list: &str, name: &str) -> bool {
 
 /// Returns whether `name` extends one of the space-separated prefixes.
 pub(crate) fn in_family(prefixes: &str, name: &str) -> bool {
-    prefixes.split(' ').any(|prefix| name.len() > prefix.len() && name.starts_with(prefix))
+    prefixes
+        .split(' ')
+        .any(|prefix| name.len() > prefix.len() && name.starts_with(prefix))
 }
 
 fn is_name_char(char: char) -> bool {
@@ -156,12 +169,20 @@ fn is_name_char(char: char) -> bool {
 fn is_built_in(name: &str) -> bool {
     is_listed(SUPPORTED, name)
         || is_listed(RESERVED, name)
-        || [REQUEST_FAMILIES, AUTH_RESPONSE_FAMILIES, RESERVED_FAMILIES].iter().any(|list| in_family(list, name))
+        || [REQUEST_FAMILIES, AUTH_RESPONSE_FAMILIES, RESERVED_FAMILIES]
+            .iter()
+            .any(|list| in_family(list, name))
 }
 
 fn group_number(name: &str, extra: ExtraVariables<'_>) -> Option<usize> {
-    let ExtraVariables::Groups(groups) = extra else { return None };
-    groups.iter().take(9).position(|group| group == name).map(|index| index + 1)
+    let ExtraVariables::Groups(groups) = extra else {
+        return None;
+    };
+    groups
+        .iter()
+        .take(9)
+        .position(|group| group == name)
+        .map(|index| index + 1)
 }
 
 fn collect(directives: &[Directive], names: &mut BTreeSet<String>) {

@@ -16,7 +16,9 @@ pub(crate) fn password(value: &Value) -> Result<&[u8], FilterError> {
         return Err(FilterError::refused("the password must be a string"));
     };
     if text.is_empty() {
-        return Err(FilterError::refused("the password is empty; check that its source exists"));
+        return Err(FilterError::refused(
+            "the password is empty; check that its source exists",
+        ));
     }
     if text.len() > MAX_PASSWORD_BYTES {
         let length = text.len();
@@ -24,7 +26,9 @@ pub(crate) fn password(value: &Value) -> Result<&[u8], FilterError> {
         return Err(FilterError::refused(message));
     }
     if text.contains('\0') {
-        return Err(FilterError::refused("the password contains a NUL byte, where crypt(3) would truncate it"));
+        return Err(FilterError::refused(
+            "the password contains a NUL byte, where crypt(3) would truncate it",
+        ));
     }
     if text.ends_with('\n') {
         let message = "the password ends with a newline, which users cannot type; remove it with `| trim`";
@@ -37,7 +41,11 @@ pub(crate) fn password(value: &Value) -> Result<&[u8], FilterError> {
 pub(crate) fn salt(value: Option<Value>, length: RangeInclusive<usize>) -> Result<String, FilterError> {
     let min = *length.start();
     let max = *length.end();
-    let count = if min == max { format!("exactly {max}") } else { format!("{min} to {max}") };
+    let count = if min == max {
+        format!("exactly {max}")
+    } else {
+        format!("{min} to {max}")
+    };
     match value {
         None => Err(FilterError::refused(format!(
             "missing argument `salt`: use {count} characters, unique per user, e.g. a prefix of a hash of the user \
@@ -48,7 +56,9 @@ pub(crate) fn salt(value: Option<Value>, length: RangeInclusive<usize>) -> Resul
         {
             Ok(salt)
         }
-        Some(_) => Err(FilterError::refused(format!("`salt` must be {count} characters from `./0-9A-Za-z`"))),
+        Some(_) => Err(FilterError::refused(format!(
+            "`salt` must be {count} characters from `./0-9A-Za-z`"
+        ))),
     }
 }
 

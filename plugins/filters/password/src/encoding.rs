@@ -17,7 +17,11 @@ pub(crate) fn push(out: &mut String, mut bits: u32, characters: usize) {
 
 /// Appends three bytes, starting with the bits of the last one.
 pub(crate) fn push_three(out: &mut String, [first, second, third]: [u8; 3]) {
-    push(out, u32::from(first) << 16 | u32::from(second) << 8 | u32::from(third), 4);
+    push(
+        out,
+        u32::from(first) << 16 | u32::from(second) << 8 | u32::from(third),
+        4,
+    );
 }
 
 /// Appends bytes in order, as yescrypt encodes salts and hashes.
@@ -34,7 +38,9 @@ pub(crate) fn push_bcrypt(out: &mut String, bytes: &[u8]) {
         let byte = |index: usize| u32::from(group.get(index).copied().unwrap_or(0));
         let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
         for character in 0..=group.len() {
-            out.push(char::from(BCRYPT_ALPHABET[(bits >> (18 - 6 * character) & 0x3f) as usize]));
+            out.push(char::from(
+                BCRYPT_ALPHABET[(bits >> (18 - 6 * character) & 0x3f) as usize],
+            ));
         }
     }
 }

@@ -65,11 +65,18 @@ pub(crate) fn bcrypt(_: &Password, value: Value, arguments: Arguments) -> Result
     let variant = match variant.as_ref().map(Value::as_str) {
         None | Some(Some("2b")) => "2b",
         Some(Some("2y")) => "2y",
-        Some(_) => return Err(FilterError::refused("`variant` must be `2b` or `2y`; both produce the same hash")),
+        Some(_) => {
+            return Err(FilterError::refused(
+                "`variant` must be `2b` or `2y`; both produce the same hash",
+            ));
+        }
     };
     let salt = salt.into_bytes().try_into().expect("the salt has 16 bytes");
-    let hash =
-        ::bcrypt::bcrypt(cost, salt, &[password, b"\0"].concat()[..BCRYPT_PASSWORD_BYTES.min(password.len() + 1)]);
+    let hash = ::bcrypt::bcrypt(
+        cost,
+        salt,
+        &[password, b"\0"].concat()[..BCRYPT_PASSWORD_BYTES.min(password.len() + 1)],
+    );
     let mut out = format!("${variant}${cost:02}$");
     encoding::push_bcrypt(&mut out, &salt);
     // The format omits the last byte.
@@ -119,6 +126,10 @@ fn sha_arguments(value: &Value, arguments: Arguments) -> Result<(&[u8], String, 
 }
 
 fn sha_start(scheme: char, rounds: u32, salt: &str) -> String {
-    let rounds_field = if rounds == DEFAULT_SHA_ROUNDS { String::new() } else { format!("rounds={rounds}$") };
+    let rounds_field = if rounds == DEFAULT_SHA_ROUNDS {
+        String::new()
+    } else {
+        format!("rounds={rounds}$")
+    };
     format!("${scheme}${rounds_field}{salt}$")
 }

@@ -61,7 +61,11 @@ pub(crate) fn json_merge_patch(_: &Pick, value: Value, arguments: Arguments) -> 
 
 fn merged(value: Value, patch: Value) -> Value {
     let Value::Object(patch) = patch else { return patch };
-    let mut merged_fields = if let Value::Object(fields) = value { fields } else { serde_json::Map::new() };
+    let mut merged_fields = if let Value::Object(fields) = value {
+        fields
+    } else {
+        serde_json::Map::new()
+    };
     for (name, change) in patch {
         if change.is_null() {
             merged_fields.shift_remove(&name);

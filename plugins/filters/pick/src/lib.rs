@@ -44,7 +44,9 @@ impl TemplateFilters for Pick {
     ];
 
     fn new(_: NoConfig) -> Result<Self, String> {
-        Ok(Self { queries: RefCell::default() })
+        Ok(Self {
+            queries: RefCell::default(),
+        })
     }
 }
 

@@ -41,7 +41,10 @@ impl QueryCache {
 fn check_limits(text: &str) -> Result<(), FilterError> {
     let reject = |message: String| Err(FilterError::refused(message));
     if text.len() > MAX_BYTES {
-        return reject(format!("`query` has {} bytes, which exceeds the limit of {MAX_BYTES}", text.len()));
+        return reject(format!(
+            "`query` has {} bytes, which exceeds the limit of {MAX_BYTES}",
+            text.len()
+        ));
     }
     if !text.starts_with('$') {
         return reject("`query` must begin with `$`, which is the value itself, e.g. `$.spec.rules`".to_owned());
@@ -54,7 +57,9 @@ fn check_limits(text: &str) -> Result<(), FilterError> {
             _ => {}
         }
         if depth > MAX_DEPTH {
-            return reject(format!("`query` nests brackets more than {MAX_DEPTH} levels deep; split it up"));
+            return reject(format!(
+                "`query` nests brackets more than {MAX_DEPTH} levels deep; split it up"
+            ));
         }
     }
     // Like brackets, `!` makes the parser recurse.
@@ -62,7 +67,9 @@ fn check_limits(text: &str) -> Result<(), FilterError> {
         return reject("`query` contains a double negation; remove both `!`".to_owned());
     }
     if text.matches("..").count() > MAX_DESCENTS {
-        return reject(format!("`query` uses `..` more than {MAX_DESCENTS} times; spell out the intermediate steps"));
+        return reject(format!(
+            "`query` uses `..` more than {MAX_DESCENTS} times; spell out the intermediate steps"
+        ));
     }
     Ok(())
 }

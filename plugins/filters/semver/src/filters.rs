@@ -36,7 +36,13 @@ pub(crate) fn sort(_: &Semver, value: Value, arguments: Arguments) -> Result<Val
         Some(_) => return Err(FilterError::refused("`reverse` must be true or false")),
     };
     let mut versions = read::versions(&value)?;
-    versions.sort_by(|(a, _), (b, _)| if reverse { b.cmp_precedence(a) } else { a.cmp_precedence(b) });
+    versions.sort_by(|(a, _), (b, _)| {
+        if reverse {
+            b.cmp_precedence(a)
+        } else {
+            a.cmp_precedence(b)
+        }
+    });
     Ok(versions.iter().map(|(_, index)| value[*index].clone()).collect())
 }
 
@@ -55,7 +61,11 @@ fn extreme(value: Value, arguments: Arguments, wanted: Ordering) -> Result<Value
     let mut best: Option<(Version, usize)> = None;
     for (version, index) in read::versions(&value)? {
         let in_range = range.as_ref().is_none_or(|range| range.has(&version));
-        if in_range && best.as_ref().is_none_or(|(best, _)| version.cmp_precedence(best) == wanted) {
+        if in_range
+            && best
+                .as_ref()
+                .is_none_or(|(best, _)| version.cmp_precedence(best) == wanted)
+        {
             best = Some((version, index));
         }
     }
@@ -64,7 +74,13 @@ fn extreme(value: Value, arguments: Arguments, wanted: Ordering) -> Result<Value
 
 pub(crate) fn part(_: &Semver, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
     let [part] = arguments.bind(["part"])?;
-    let Version { major, minor, patch, pre, build } = read::version(&value)?;
+    let Version {
+        major,
+        minor,
+        patch,
+        pre,
+        build,
+    } = read::version(&value)?;
     match part.as_ref().and_then(Value::as_str) {
         Some("major") => Ok(major.into()),
         Some("minor") => Ok(minor.into()),

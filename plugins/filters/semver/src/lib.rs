@@ -49,7 +49,11 @@ impl TemplateFilters for Semver {
              string, or `minor_series` as `major.minor`.",
             filters::part,
         ),
-        Filter::new("semver_valid", "Returns whether the value is a valid semantic version.", filters::valid),
+        Filter::new(
+            "semver_valid",
+            "Returns whether the value is a valid semantic version.",
+            filters::valid,
+        ),
     ];
 
     fn new(_: NoConfig) -> Result<Self, String> {

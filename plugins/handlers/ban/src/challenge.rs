@@ -12,12 +12,19 @@ const CREDENTIAL_WORDS: [&str; 3] = ["auth", "key", "token"];
 /// Keeps for the response phase whether the request has credentials.
 pub(crate) fn note_credentials(request: &Request) -> Result<(), PluginError> {
     let is_credential = |name: &str| CREDENTIAL_WORDS.iter().any(|word| name.contains(word));
-    if request.headers.iter().any(|(name, _)| is_credential(name)) { Ok(()) } else { set_context(ANONYMOUS) }
+    if request.headers.iter().any(|(name, _)| is_credential(name)) {
+        Ok(())
+    } else {
+        set_context(ANONYMOUS)
+    }
 }
 
 /// Returns whether a response only requests credentials that the client has not sent.
 pub(crate) fn is_challenge(response: &ResponseHead) -> bool {
-    let mut headers = response.headers.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
+    let mut headers = response
+        .headers
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_slice()));
     let is_anonymous = response.context == ANONYMOUS || headers.clone().any(|header| header == ANONYMOUS_HEADER);
     response.status == 401
         && is_anonymous

@@ -60,7 +60,14 @@ impl RequestHandler for Ban {
     type Settings = BanSettings;
 
     fn new(_: NoConfig, settings: BanSettings) -> Result<Self, String> {
-        let BanSettings { failures, window, duration, statuses, exempt, lift } = settings;
+        let BanSettings {
+            failures,
+            window,
+            duration,
+            statuses,
+            exempt,
+            lift,
+        } = settings;
         let parse = |name: &str, text: &str| {
             let duration =
                 values::duration(text).filter(|duration| (Duration::from_secs(1)..=MAX_DURATION).contains(duration));
@@ -78,7 +85,10 @@ impl RequestHandler for Ban {
             duration: parse("duration", &duration)?,
             statuses,
             exempt,
-            lifts: lift.into_iter().map(|(Network(network), number)| (whole_clients(network), number)).collect(),
+            lifts: lift
+                .into_iter()
+                .map(|(Network(network), number)| (whole_clients(network), number))
+                .collect(),
         })
     }
 
@@ -125,7 +135,10 @@ impl Ban {
             IpAddr::V6(address) => format!("{:016x}", address.to_bits() >> SUBSCRIBER_BITS),
         };
         // Another key lifts a ban in all pods at once, and the old entry expires.
-        let lifts = self.lifts.iter().filter(|(network, _)| network.contains(&request.client));
+        let lifts = self
+            .lifts
+            .iter()
+            .filter(|(network, _)| network.contains(&request.client));
         let lifts: u64 = lifts.map(|(_, number)| u64::from(*number)).sum();
         if lifts > 0 {
             key.push_str(&format!("/{lifts}"));

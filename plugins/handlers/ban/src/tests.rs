@@ -10,7 +10,10 @@ fn start(settings: Value) -> Ban {
 }
 
 fn from(client: &str) -> Request {
-    Request { client: client.parse().unwrap(), ..testing::request("GET", "http://a/") }
+    Request {
+        client: client.parse().unwrap(),
+        ..testing::request("GET", "http://a/")
+    }
 }
 
 #[test]
@@ -23,7 +26,11 @@ fn keys_are_those_of_the_released_handler() {
 #[test]
 fn each_higher_number_lifts_the_ban_of_its_clients_again() {
     let key = |lift: Value, client| start(json!({ "lift": lift })).state_key(&from(client));
-    for (listed, client) in [("192.0.2.1", "192.0.2.1"), ("0.0.0.0/0", "192.0.2.1"), ("2001:db8::1", "2001:db8::2")] {
+    for (listed, client) in [
+        ("192.0.2.1", "192.0.2.1"),
+        ("0.0.0.0/0", "192.0.2.1"),
+        ("2001:db8::1", "2001:db8::2"),
+    ] {
         let [banned, first, second] = [0, 1, 2].map(|number| key(json!({ listed: number }), client));
         assert_eq!(banned, key(json!({}), client));
         assert!(banned != first && first != second && second != banned, "{listed}");
@@ -49,6 +56,10 @@ fn only_a_challenge_without_credentials_is_not_counted() {
         response.context = handler.context();
         response.headers.push(("www-authenticate".to_owned(), challenge.into()));
         handler.handle_response(&response).unwrap();
-        assert_eq!(handler.handle(&request).unwrap() != Decision::UNCHANGED, is_counted, "{sent}, {challenge}");
+        assert_eq!(
+            handler.handle(&request).unwrap() != Decision::UNCHANGED,
+            is_counted,
+            "{sent}, {challenge}"
+        );
     }
 }

@@ -19,7 +19,10 @@ impl CountryCode {
     pub(crate) const UNKNOWN: Self = Self("ZZ");
 
     pub(crate) fn new(text: &[u8]) -> Option<Self> {
-        CODES.split(' ').find(|code| code.as_bytes().eq_ignore_ascii_case(text)).map(Self)
+        CODES
+            .split(' ')
+            .find(|code| code.as_bytes().eq_ignore_ascii_case(text))
+            .map(Self)
     }
 
     /// Parses the code of a setting.

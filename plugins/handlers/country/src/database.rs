@@ -24,8 +24,12 @@ const MAX_CACHED_RECORDS: usize = 4096;
 /// The nodes and leaves among which a database must have a country.
 const MAX_SEARCHED_NODES: usize = 10_000;
 /// IPinfo has one of the first two, and MaxMind and DB-IP have the others.
-const COUNTRY_FIELDS: [&[&str]; 4] =
-    [&["country_code"], &["country"], &["country", "iso_code"], &["registered_country", "iso_code"]];
+const COUNTRY_FIELDS: [&[&str]; 4] = [
+    &["country_code"],
+    &["country"],
+    &["country", "iso_code"],
+    &["registered_country", "iso_code"],
+];
 
 pub(crate) struct Database {
     tree: Tree,
@@ -46,11 +50,15 @@ struct Tree {
 fn find_metadata() -> Result<Section, PluginError> {
     let tail_start = data::size(FILE)?.saturating_sub(MAX_METADATA_BYTES.into());
     let tail = data::read(FILE, tail_start, MAX_METADATA_BYTES)?;
-    let marker =
-        tail.windows(METADATA_MARKER.len()).rposition(|window| window == METADATA_MARKER).ok_or_else(|| {
+    let marker = tail
+        .windows(METADATA_MARKER.len())
+        .rposition(|window| window == METADATA_MARKER)
+        .ok_or_else(|| {
             unusable("is not a MaxMind DB file; check whether it is an error page, an archive or incomplete")
         })?;
-    Ok(Section { start: tail_start + (marker + METADATA_MARKER.len()) as u64 })
+    Ok(Section {
+        start: tail_start + (marker + METADATA_MARKER.len()) as u64,
+    })
 }
 
 // === impl Database ===
@@ -58,17 +66,35 @@ fn find_metadata() -> Result<Section, PluginError> {
 impl Database {
     pub(crate) fn open() -> Result<Self, PluginError> {
         let metadata = find_metadata()?;
-        let number = |key| metadata.value(0)?.find(&[key])?.ok_or_else(damaged)?.number()?.ok_or_else(damaged);
+        let number = |key| {
+            metadata
+                .value(0)?
+                .find(&[key])?
+                .ok_or_else(damaged)?
+                .number()?
+                .ok_or_else(damaged)
+        };
         let node_count = number("node_count")?;
         let record_bits = number("record_size")?;
-        let tree = Tree { node_count, node_bytes: record_bits / 4 };
-        let records = Section { start: tree.node_offset(node_count) + u64::from(SEPARATOR_BYTES) };
+        let tree = Tree {
+            node_count,
+            node_bytes: record_bits / 4,
+        };
+        let records = Section {
+            start: tree.node_offset(node_count) + u64::from(SEPARATOR_BYTES),
+        };
         if !matches!(record_bits, 24 | 28 | 32) || records.start > metadata.start {
             return Err(damaged());
         }
         let has_ipv6 = number("ip_version")? == 6;
         let ipv4_root = tree.walk(0, 0, if has_ipv6 { 96 } else { 0 })?;
-        let database = Self { tree, ipv4_root, has_ipv6, records, countries: HashMap::new() };
+        let database = Self {
+            tree,
+            ipv4_root,
+            has_ipv6,
+            records,
+            countries: HashMap::new(),
+        };
         // A deny list would otherwise admit everyone.
         if !database.has_countries()? {
             return Err(unusable("has no countries; use a database of countries or cities"));
@@ -94,8 +120,9 @@ impl Database {
     }
 
     fn country_at(&self, leaf: u32) -> Result<CountryCode, PluginError> {
-        let Some(offset) =
-            leaf.checked_sub(self.tree.node_count).and_then(|offset| offset.checked_sub(SEPARATOR_BYTES))
+        let Some(offset) = leaf
+            .checked_sub(self.tree.node_count)
+            .and_then(|offset| offset.checked_sub(SEPARATOR_BYTES))
         else {
             return Ok(CountryCode::UNKNOWN);
         };

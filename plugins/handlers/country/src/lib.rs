@@ -36,7 +36,12 @@ haptic_plugin_sdk::export! { request: Country }
 
 impl Default for CountrySettings {
     fn default() -> Self {
-        Self { allow: None, deny: Vec::new(), header: "x-country".to_owned(), exempt: Exemptions::default() }
+        Self {
+            allow: None,
+            deny: Vec::new(),
+            header: "x-country".to_owned(),
+            exempt: Exemptions::default(),
+        }
     }
 }
 
@@ -44,16 +49,34 @@ impl RequestHandler for Country {
     type Config = NoConfig;
     type Settings = CountrySettings;
 
-    fn new(_: NoConfig, CountrySettings { allow, deny, header, exempt }: CountrySettings) -> Result<Self, String> {
+    fn new(
+        _: NoConfig,
+        CountrySettings {
+            allow,
+            deny,
+            header,
+            exempt,
+        }: CountrySettings,
+    ) -> Result<Self, String> {
         if allow.is_some() && !deny.is_empty() {
             return Err("set either `allow` or `deny`".to_owned());
         }
         if header.is_empty() || !header.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             return Err("`header` must be the name of a header, such as `x-country`".to_owned());
         }
-        let parse =
-            |codes: Vec<String>| codes.iter().map(|code| CountryCode::parse(code)).collect::<Result<Vec<_>, _>>();
-        Ok(Self { allow: allow.map(parse).transpose()?, deny: parse(deny)?, header, exempt, database: None })
+        let parse = |codes: Vec<String>| {
+            codes
+                .iter()
+                .map(|code| CountryCode::parse(code))
+                .collect::<Result<Vec<_>, _>>()
+        };
+        Ok(Self {
+            allow: allow.map(parse).transpose()?,
+            deny: parse(deny)?,
+            header,
+            exempt,
+            database: None,
+        })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
@@ -68,9 +91,16 @@ impl RequestHandler for Country {
         let is_allowed = is_admitted || self.exempt.covers(request) || is_acme_challenge(request);
         let code = country.as_str();
         // The grants for both are optional.
-        let _ = (set_log_field("country", code), count(if is_allowed { "allowed" } else { "denied" }, code, 1));
+        let _ = (
+            set_log_field("country", code),
+            count(if is_allowed { "allowed" } else { "denied" }, code, 1),
+        );
         Ok(if is_allowed {
-            Edits { request: vec![HeaderEdit::set(&self.header, code)], response: Vec::new() }.into()
+            Edits {
+                request: vec![HeaderEdit::set(&self.header, code)],
+                response: Vec::new(),
+            }
+            .into()
         } else {
             Response::new(403).into()
         })

@@ -22,7 +22,9 @@ fn database(padding: usize, networks: impl IntoIterator<Item = (Ipv6Addr, u8, St
         database.insert_value("a".repeat(1 << 20)).unwrap();
     }
     for (address, length, code) in networks {
-        let record = database.insert_value(json!({ "country": { "iso_code": code } })).unwrap();
+        let record = database
+            .insert_value(json!({ "country": { "iso_code": code } }))
+            .unwrap();
         database.insert_node(IpAddrWithMask::new(address.into(), length), record);
     }
     database
@@ -38,8 +40,10 @@ fn the_example_database_is_current() {
         ("::198.51.100.0", 120, "US"),
         ("2001:db8::", 32, "JP"),
     ];
-    let database =
-        database(0, networks.map(|(address, length, code)| (address.parse().unwrap(), length, code.to_owned())));
+    let database = database(
+        0,
+        networks.map(|(address, length, code)| (address.parse().unwrap(), length, code.to_owned())),
+    );
     let path = format!("data/{FILE}");
     let content = database.write_to(Vec::new()).unwrap();
     if env::var_os("HAPTIC_BLESS").is_some() {
@@ -74,14 +78,28 @@ fn finds_what_the_reference_reader_finds() {
         let content = database.write_to(Vec::new()).unwrap();
         let reference = Reader::from_source(content.clone()).unwrap();
         assert_eq!(reference.metadata().record_size, record_size);
-        let mut handler = testing::Handler::<Country>::new(Value::Null, Value::Null).unwrap().with_data(FILE, content);
+        let mut handler = testing::Handler::<Country>::new(Value::Null, Value::Null)
+            .unwrap()
+            .with_data(FILE, content);
         let mut found = 0;
         for client in addresses {
-            let code: Option<&str> =
-                reference.lookup(client).unwrap().decode_path(&[Key("country"), Key("iso_code")]).unwrap();
+            let code: Option<&str> = reference
+                .lookup(client)
+                .unwrap()
+                .decode_path(&[Key("country"), Key("iso_code")])
+                .unwrap();
             found += usize::from(code.is_some());
-            handler.handle(&Request { client, ..testing::request("GET", "http://a") }).unwrap();
-            assert_eq!(handler.effects()[0], format!("log: country={}", code.unwrap_or("ZZ")), "{client}");
+            handler
+                .handle(&Request {
+                    client,
+                    ..testing::request("GET", "http://a")
+                })
+                .unwrap();
+            assert_eq!(
+                handler.effects()[0],
+                format!("log: country={}", code.unwrap_or("ZZ")),
+                "{client}"
+            );
         }
         assert!(found >= 200, "{found}");
     }
@@ -97,7 +115,9 @@ fn with_record(record: Value) -> Vec<u8> {
 
 /// Returns the log field for one request, or the error.
 fn look_up(content: Vec<u8>) -> String {
-    let mut handler = testing::Handler::<Country>::new(Value::Null, Value::Null).unwrap().with_data(FILE, content);
+    let mut handler = testing::Handler::<Country>::new(Value::Null, Value::Null)
+        .unwrap()
+        .with_data(FILE, content);
     let result = handler.handle(&testing::request("GET", "http://a"));
     result.map_or_else(|error| error.to_string(), |_| handler.effects().remove(0))
 }
@@ -128,14 +148,21 @@ fn follows_pointers_of_each_size() {
         (0x1_0203, b"\x38\x00\x01\x02\x03"),
     ];
     let template = with_record(json!("placeholder"));
-    let start = template.windows(12).position(|bytes| bytes == b"\x4bplaceholder").unwrap();
+    let start = template
+        .windows(12)
+        .position(|bytes| bytes == b"\x4bplaceholder")
+        .unwrap();
     for (target, pointer) in pointers {
         // `{"a": POINTER, POINTER: "DE"}`, where the pointer refers to the text `country`.
         let mut records = [b"\xe2\x41a", pointer, pointer, b"\x42DE"].concat();
         records.resize(target, 0);
         let content = [&template[..start], &records, b"\x47country", &template[start + 12..]].concat();
         let reference = Reader::from_source(content.clone()).unwrap();
-        let found = reference.lookup([192, 0, 2, 1].into()).unwrap().decode_path(&[Key("country")]).unwrap();
+        let found = reference
+            .lookup([192, 0, 2, 1].into())
+            .unwrap()
+            .decode_path(&[Key("country")])
+            .unwrap();
         assert_eq!(found, Some("DE"));
         assert_eq!(look_up(content), "log: country=DE");
     }

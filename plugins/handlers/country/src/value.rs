@@ -74,7 +74,12 @@ impl Section {
             (_, size) => (size, 0),
         };
         let size = base + big_endian(rest.get(..length).ok_or_else(damaged)?);
-        Ok(Value { section: self, kind, size, content: offset + (bytes.len() - rest.len() + length) as u64 })
+        Ok(Value {
+            section: self,
+            kind,
+            size,
+            content: offset + (bytes.len() - rest.len() + length) as u64,
+        })
     }
 
     /// Returns the offset that follows the value at `offset`.
@@ -94,7 +99,9 @@ impl Section {
 impl Value {
     /// Returns the value under a sequence of keys, if each leads through a map.
     pub(crate) fn find(self, keys: &[&str]) -> Result<Option<Self>, PluginError> {
-        let Some((wanted, rest)) = keys.split_first() else { return Ok(Some(self)) };
+        let Some((wanted, rest)) = keys.split_first() else {
+            return Ok(Some(self));
+        };
         if self.kind != MAP {
             return Ok(None);
         }
@@ -111,13 +118,17 @@ impl Value {
 
     /// Returns the value if it is a text of exactly `length` bytes.
     pub(crate) fn text_of_length(self, length: usize) -> Result<Option<Vec<u8>>, PluginError> {
-        (self.kind == TEXT && self.size as usize == length).then(|| self.read()).transpose()
+        (self.kind == TEXT && self.size as usize == length)
+            .then(|| self.read())
+            .transpose()
     }
 
     /// Returns the value if it is a number of at most 32 bits.
     pub(crate) fn number(self) -> Result<Option<u32>, PluginError> {
         let is_number = matches!(self.kind, UINT16 | UINT32 | UINT64) && self.size <= 4;
-        is_number.then(|| self.read().map(|bytes| big_endian(&bytes))).transpose()
+        is_number
+            .then(|| self.read().map(|bytes| big_endian(&bytes)))
+            .transpose()
     }
 
     fn read(self) -> Result<Vec<u8>, PluginError> {
@@ -125,7 +136,11 @@ impl Value {
     }
 
     fn resolve(self) -> Result<Self, PluginError> {
-        if self.kind == POINTER { self.section.header(self.size.into()) } else { Ok(self) }
+        if self.kind == POINTER {
+            self.section.header(self.size.into())
+        } else {
+            Ok(self)
+        }
     }
 
     /// Returns the number of keys and values that follow the header of a map or an array.

@@ -29,14 +29,20 @@ struct PathPrefix(String);
 /// Returns whether a request has exactly the form in which a CA fetches an HTTP-01 challenge.
 pub fn is_acme_challenge(request: &Request) -> bool {
     let is_token = |token: &str| {
-        !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        !token.is_empty()
+            && token
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
     };
     request.method == "GET" && request.target.strip_prefix(CHALLENGE_PATH).is_some_and(is_token)
 }
 
 /// Returns whether no backend can read a path as one outside its prefix, as some do with `/health/%2e%2e/admin`.
 fn is_plain(path: &str) -> bool {
-    !path.contains("..") && path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-._~:@+=,".contains(&byte))
+    !path.contains("..")
+        && path
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"/-._~:@+=,".contains(&byte))
 }
 
 // === impl Exemptions ===
@@ -54,8 +60,12 @@ impl TryFrom<String> for Network {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-        network.map(Self).map_err(|_| format!("`{text}` is not an address or a network such as `10.0.0.0/8`"))
+        let network = text
+            .parse::<IpNet>()
+            .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        network
+            .map(Self)
+            .map_err(|_| format!("`{text}` is not an address or a network such as `10.0.0.0/8`"))
     }
 }
 
@@ -73,7 +83,9 @@ impl TryFrom<String> for PathPrefix {
 
     fn try_from(text: String) -> Result<Self, String> {
         if !text.starts_with('/') || !is_plain(&text) {
-            return Err(format!("`{text}` is not a path such as `/health`, without `..`, escapes or wildcards"));
+            return Err(format!(
+                "`{text}` is not a path such as `/health`, without `..`, escapes or wildcards"
+            ));
         }
         Ok(Self(text))
     }
@@ -98,7 +110,14 @@ mod tests {
         for target in ["/health", "/health/", "/health/db.json?a=%20"] {
             assert!(exemptions.covers(&get(target)), "{target}");
         }
-        for target in ["/", "/healthy", "/health/../a", "/health/%2e%2e/a", "/health/..;/a", "/health/a\\b"] {
+        for target in [
+            "/",
+            "/healthy",
+            "/health/../a",
+            "/health/%2e%2e/a",
+            "/health/..;/a",
+            "/health/a\\b",
+        ] {
             assert!(!exemptions.covers(&get(target)), "{target}");
         }
     }
@@ -107,7 +126,10 @@ mod tests {
     fn only_the_form_of_a_ca_is_a_challenge() {
         let target = |rest: &str| format!("{CHALLENGE_PATH}{rest}");
         assert!(is_acme_challenge(&get(&target("a-B_9"))));
-        assert!(!is_acme_challenge(&Request { method: "POST".to_owned(), ..get(&target("a")) }));
+        assert!(!is_acme_challenge(&Request {
+            method: "POST".to_owned(),
+            ..get(&target("a"))
+        }));
         for rest in ["", "../../admin", "a/b", "a?page=admin", "a.php", "%2e%2e"] {
             assert!(!is_acme_challenge(&get(&target(rest))), "{rest}");
         }
@@ -115,7 +137,11 @@ mod tests {
 
     #[test]
     fn rejects_what_would_never_match() {
-        for value in [json!({ "paths": ["a"] }), json!({ "paths": ["/a/*"] }), json!({ "networks": ["office"] })] {
+        for value in [
+            json!({ "paths": ["a"] }),
+            json!({ "paths": ["/a/*"] }),
+            json!({ "networks": ["office"] }),
+        ] {
             assert!(serde_json::from_value::<Exemptions>(value.clone()).is_err(), "{value}");
         }
     }

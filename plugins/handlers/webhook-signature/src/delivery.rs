@@ -41,7 +41,10 @@ pub(crate) enum Receiver {
 
 impl Delivery {
     pub(crate) fn new(signature: &str, receiver: &str) -> Self {
-        Self(format!("{signature}/{}", hex::encode(&Sha256::digest(receiver)[..RECEIVER_DIGEST_BYTES])))
+        Self(format!(
+            "{signature}/{}",
+            hex::encode(&Sha256::digest(receiver)[..RECEIVER_DIGEST_BYTES])
+        ))
     }
 
     pub(crate) fn from_key(key: &[u8]) -> Option<Self> {
@@ -102,8 +105,13 @@ impl Delivery {
 impl Receiver {
     /// Returns the same text for the usual spellings of a URL, so that a replay cannot pass under another one.
     pub(crate) fn identify(self, request: &Request) -> String {
-        let host = request.authority.trim_end_matches(|character: char| character.is_ascii_digit());
-        let host = host.strip_suffix(':').unwrap_or(&request.authority).trim_end_matches('.');
+        let host = request
+            .authority
+            .trim_end_matches(|character: char| character.is_ascii_digit());
+        let host = host
+            .strip_suffix(':')
+            .unwrap_or(&request.authority)
+            .trim_end_matches('.');
         let path = percent_decode_str(request.path()).decode_utf8_lossy();
         let mut segments = Vec::new();
         for segment in path.split(['/', '\\']) {

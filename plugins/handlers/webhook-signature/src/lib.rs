@@ -60,7 +60,12 @@ impl RequestHandler for WebhookSignature {
     type Settings = SignatureSettings;
 
     fn new(_: NoConfig, settings: SignatureSettings) -> Result<Self, String> {
-        let SignatureSettings { format, secret, window, receiver } = settings;
+        let SignatureSettings {
+            format,
+            secret,
+            window,
+            receiver,
+        } = settings;
         let format = match format.to_ascii_lowercase().as_str() {
             "github" => SignatureFormat::GitHub,
             "stripe" => SignatureFormat::Stripe,
@@ -72,7 +77,12 @@ impl RequestHandler for WebhookSignature {
         let window = values::duration(window.as_deref().unwrap_or("5m"));
         let window = window.filter(|window| (Duration::from_secs(1)..=MAX_WINDOW).contains(window));
         let window = window.ok_or("`window` must be a duration from 1s to 6h, such as `5m`")?;
-        Ok(Self { format, secret, window, receiver })
+        Ok(Self {
+            format,
+            secret,
+            window,
+            receiver,
+        })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
@@ -173,7 +183,9 @@ impl WebhookSignature {
 
     fn is_recent(&self, timestamp: &str) -> Result<bool, PluginError> {
         let now = now()?;
-        Ok(timestamp.parse().is_ok_and(|time: u64| time.abs_diff(now.as_secs()) <= self.window.as_secs()))
+        Ok(timestamp
+            .parse()
+            .is_ok_and(|time: u64| time.abs_diff(now.as_secs()) <= self.window.as_secs()))
     }
 }
 
@@ -182,7 +194,10 @@ impl SignatureFormat {
         Some(match self {
             Self::GitHub => {
                 let signature = request.header("x-hub-signature-256")?.strip_prefix("sha256=")?;
-                Signatures { timestamp: None, candidates: vec![signature] }
+                Signatures {
+                    timestamp: None,
+                    candidates: vec![signature],
+                }
             }
             Self::Stripe => {
                 let items = request.header("stripe-signature")?.split(',').map(str::trim);
@@ -197,11 +212,15 @@ impl SignatureFormat {
 }
 
 fn now() -> Result<Duration, PluginError> {
-    SystemTime::UNIX_EPOCH.elapsed().ok().filter(|now| !now.is_zero()).ok_or_else(|| {
-        PluginError::new(
-            "unusable: the plugin lacks the grant `clock`; set it in `spec.request.grants` of the HAProxyPlugin",
-        )
-    })
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .ok()
+        .filter(|now| !now.is_zero())
+        .ok_or_else(|| {
+            PluginError::new(
+                "unusable: the plugin lacks the grant `clock`; set it in `spec.request.grants` of the HAProxyPlugin",
+            )
+        })
 }
 
 fn reject(status: u16, result: &str, reason: &str) -> Decision {

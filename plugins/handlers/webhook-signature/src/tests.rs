@@ -11,12 +11,17 @@ const SIGNATURE: &str = "0f0fa1f78efbc59cc6b738320b6c0371899fae18c40b61c6eaccad0
 
 fn start<H: RequestHandler>(receiver: &str) -> testing::Handler<H> {
     let settings = json!({ "format": "github", "secret": "webhooks/github", "receiver": receiver });
-    testing::Handler::new(Value::Null, settings).unwrap().with_secret("webhooks/github", "open-sesame")
+    testing::Handler::new(Value::Null, settings)
+        .unwrap()
+        .with_secret("webhooks/github", "open-sesame")
 }
 
 fn signed(url: &str) -> Request {
-    Request { body: br#"{"ref":"main"}"#.to_vec(), ..testing::request("POST", url) }
-        .with_header("x-hub-signature-256", format!("sha256={SIGNATURE}"))
+    Request {
+        body: br#"{"ref":"main"}"#.to_vec(),
+        ..testing::request("POST", url)
+    }
+    .with_header("x-hub-signature-256", format!("sha256={SIGNATURE}"))
 }
 
 /// Returns whether a delivery reaches the backend, which accepts it.
@@ -35,9 +40,15 @@ fn each_receiver_gets_a_payload_once_under_any_spelling() {
     for url in ["http://a/build", "http://a/chat", "http://b/build"] {
         assert!(deliver(&mut handler, url), "{url}");
     }
-    for url in
-        ["a/build", "A.:80/Build/", "a//%62uild", "a/x/../build;y", "a/./build?again", "a/build/1", "a/build/1/2"]
-    {
+    for url in [
+        "a/build",
+        "A.:80/Build/",
+        "a//%62uild",
+        "a/x/../build;y",
+        "a/./build?again",
+        "a/build/1",
+        "a/build/1/2",
+    ] {
         assert!(!deliver(&mut handler, &format!("http://{url}")), "{url}");
     }
 }
@@ -81,12 +92,23 @@ fn a_delivery_in_the_released_state_is_a_replay() {
 
 #[test]
 fn the_trial_names_what_is_missing() {
-    let trial = Request { route: TRIAL_ROUTE.to_owned(), ..testing::request("GET", "https://trial.invalid/") };
+    let trial = Request {
+        route: TRIAL_ROUTE.to_owned(),
+        ..testing::request("GET", "https://trial.invalid/")
+    };
     assert!(start::<WebhookSignature>("path").handle(&trial).is_ok());
-    let without_body = Request { is_body_complete: false, ..trial.clone() };
+    let without_body = Request {
+        is_body_complete: false,
+        ..trial.clone()
+    };
     for (secret, request, expected) in [("a", &without_body, "bodyBytes"), ("\n", &trial, "`webhooks/github`")] {
-        let error =
-            start::<WebhookSignature>("path").with_secret("webhooks/github", secret).handle(request).unwrap_err();
-        assert!(error.message().starts_with("unusable: ") && error.message().contains(expected), "{error}");
+        let error = start::<WebhookSignature>("path")
+            .with_secret("webhooks/github", secret)
+            .handle(request)
+            .unwrap_err();
+        assert!(
+            error.message().starts_with("unusable: ") && error.message().contains(expected),
+            "{error}"
+        );
     }
 }

@@ -61,8 +61,15 @@ pub(crate) struct Decision {
 #[derive(Serialize)]
 #[serde(tag = "action", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum Action {
-    Forward { backend: String, target: Option<String>, edited_headers: BTreeSet<String> },
-    Reply { status: u16, location: Option<String> },
+    Forward {
+        backend: String,
+        target: Option<String>,
+        edited_headers: BTreeSet<String>,
+    },
+    Reply {
+        status: u16,
+        location: Option<String>,
+    },
     Close,
 }
 
@@ -87,7 +94,10 @@ impl Frontend {
         let environment = &mut OfflineEnvironment::new(render, is_https.then_some(&self.sent.host));
         environment.scenario = scenario;
         let (found, tried, action) = match socket {
-            Socket { name: Some(name), protocol: Protocol::Stream } => self.run_connection(environment, name),
+            Socket {
+                name: Some(name),
+                protocol: Protocol::Stream,
+            } => self.run_connection(environment, name),
             _ => self.run_request(environment, self.request(socket.name, is_https)),
         };
         let target = TargetText::split(found.target.as_deref().unwrap_or_default());
@@ -95,7 +105,9 @@ impl Frontend {
             let hsts = environment.render.setting("hsts");
             let hsts = is_https.then(|| hsts.as_str().unwrap_or_default());
             let parsed = Target::decode_parameters(target.parameters).unwrap_or_default();
-            environment.details.add_target(&parsed, hsts, matches!(action, Action::Forward { .. }));
+            environment
+                .details
+                .add_target(&parsed, hsts, matches!(action, Action::Forward { .. }));
         }
         let decision = Decision {
             steps: std::mem::take(&mut environment.steps),
@@ -104,7 +116,12 @@ impl Frontend {
             action,
             is_closed_by_namespace: target.backend == CLOSED_PATH_BACKEND,
         };
-        EngineRun { decision, found, tried, details: std::mem::take(&mut environment.details) }
+        EngineRun {
+            decision,
+            found,
+            tried,
+            details: std::mem::take(&mut environment.details),
+        }
     }
 
     fn run_connection(
@@ -113,16 +130,20 @@ impl Frontend {
         socket: &str,
     ) -> (FoundRoute, Vec<Lookup>, Action) {
         environment.note(format_args!("a connection arrives from {}", self.sent.client));
-        let found = self.engine.route_connection(environment, socket, self.sent.host.as_bytes());
+        let found = self
+            .engine
+            .route_connection(environment, socket, self.sent.host.as_bytes());
         if let Err(Interrupt::Failed(error)) = found {
             environment.report(error);
         }
         let found = found.unwrap_or_default();
         note_route(environment, &found);
         let action = match found.target.as_deref().map(|target| TargetText::split(target).backend) {
-            Some(backend) if backend_status(backend).is_none() => {
-                Action::Forward { backend: backend.to_owned(), target: None, edited_headers: BTreeSet::new() }
-            }
+            Some(backend) if backend_status(backend).is_none() => Action::Forward {
+                backend: backend.to_owned(),
+                target: None,
+                edited_headers: BTreeSet::new(),
+            },
             _ => Action::Close,
         };
         (found, Vec::new(), action)
@@ -135,17 +156,28 @@ impl Frontend {
     ) -> (FoundRoute, Vec<Lookup>, Action) {
         let scheme = if request.connection.is_tls { "https" } else { "http" };
         let url = format!("{scheme}://{}{}", self.sent.authority, self.sent_target);
-        environment.note(format_args!("{} {url} arrives from {}", self.sent.method, self.sent.client));
+        environment.note(format_args!(
+            "{} {url} arrives from {}",
+            self.sent.method, self.sent.client
+        ));
         if self.is_oversized {
-            environment.note(format_args!("it exceeds max_header_bytes, so HAProxy may respond with 414 or 431"));
+            environment.note(format_args!(
+                "it exceeds max_header_bytes, so HAProxy may respond with 414 or 431"
+            ));
         }
 
-        let mut reply = expect_ready(self.engine.run_stages(environment, &mut request, Stage::Client..=Stage::Route));
+        let mut reply = expect_ready(
+            self.engine
+                .run_stages(environment, &mut request, Stage::Client..=Stage::Route),
+        );
         let tried = std::mem::take(&mut environment.tried);
         note_route(environment, &request.found);
         environment.is_moved_path = request.variables.is_moved;
         if reply.is_none() {
-            reply = expect_ready(self.engine.run_stages(environment, &mut request, Stage::Defaults..=Stage::Decision));
+            reply = expect_ready(
+                self.engine
+                    .run_stages(environment, &mut request, Stage::Defaults..=Stage::Decision),
+            );
         }
         // The result lists only the edits of the route.
         request.headers.forget_edits();
@@ -164,16 +196,34 @@ impl Frontend {
     fn action(&self, request: &IncomingRequest<'_>, decision: request_engine::Decision, shows_values: bool) -> Action {
         match decision.action {
             request_engine::Action::Forward(forward) => {
-                let unchanged = if forward.restores_target { self.sent_target.as_bytes() } else { &request.target };
+                let unchanged = if forward.restores_target {
+                    self.sent_target.as_bytes()
+                } else {
+                    &request.target
+                };
                 let target = lossy(forward.target.as_deref().unwrap_or(unchanged));
-                let shown = if shows_values { target } else { mask_parameters(&target, &self.sent.query) };
+                let shown = if shows_values {
+                    target
+                } else {
+                    mask_parameters(&target, &self.sent.query)
+                };
                 let backend = &request.variables.backend;
-                Action::to_backend(if backend.is_empty() { DEFAULT_BACKEND } else { backend }, shown, &forward)
+                Action::to_backend(
+                    if backend.is_empty() { DEFAULT_BACKEND } else { backend },
+                    shown,
+                    &forward,
+                )
             }
             request_engine::Action::Reply(reply) => {
                 let added = decision.response.edits_of_reply(&reply).added;
-                let location = added.iter().rfind(|(name, _)| name == b"location").map(|(_, value)| lossy(value));
-                Action::Reply { status: reply.status, location }
+                let location = added
+                    .iter()
+                    .rfind(|(name, _)| name == b"location")
+                    .map(|(_, value)| lossy(value));
+                Action::Reply {
+                    status: reply.status,
+                    location,
+                }
             }
             // A traced request has no body to upload.
             request_engine::Action::Close | request_engine::Action::Upload { .. } => Action::Close,
@@ -200,17 +250,35 @@ impl Action {
         }
         // The values of headers may be credentials.
         let edited_headers = forward.headers.names().map(lossy).collect();
-        Self::Forward { backend: printable(backend), target: Some(target), edited_headers }
+        Self::Forward {
+            backend: printable(backend),
+            target: Some(target),
+            edited_headers,
+        }
     }
 
     fn describe(&self) -> String {
         match self {
-            Self::Forward { backend, target, edited_headers } => {
+            Self::Forward {
+                backend,
+                target,
+                edited_headers,
+            } => {
                 let names = edited_headers.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-                let edits = if names.is_empty() { names } else { format!(", and edits the headers {names}") };
-                format!("forwards {} to backend {backend}{edits}", target.as_deref().unwrap_or("the connection"))
+                let edits = if names.is_empty() {
+                    names
+                } else {
+                    format!(", and edits the headers {names}")
+                };
+                format!(
+                    "forwards {} to backend {backend}{edits}",
+                    target.as_deref().unwrap_or("the connection")
+                )
             }
-            Self::Reply { status, location: Some(location) } => format!("redirects with {status} to {location}"),
+            Self::Reply {
+                status,
+                location: Some(location),
+            } => format!("redirects with {status} to {location}"),
             Self::Reply { status, location: None } => format!("responds with {status}"),
             Self::Close => "closes the connection".to_owned(),
         }
@@ -218,7 +286,10 @@ impl Action {
 }
 
 fn backend_status(backend: &str) -> Option<u16> {
-    RESPONDERS.iter().find(|(name, _)| *name == backend).map(|(_, status)| *status)
+    RESPONDERS
+        .iter()
+        .find(|(name, _)| *name == backend)
+        .map(|(_, status)| *status)
 }
 
 fn lossy(text: &[u8]) -> String {
@@ -227,9 +298,17 @@ fn lossy(text: &[u8]) -> String {
 
 /// Masks the values of the query parameters that a route has added, because they may be credentials.
 fn mask_parameters(target: &str, sent_query: &str) -> String {
-    let Some((path, query)) = target.split_once('?') else { return target.to_owned() };
+    let Some((path, query)) = target.split_once('?') else {
+        return target.to_owned();
+    };
     let mask = |parameter: &str| match parameter.split_once('=') {
-        _ if sent_query.trim_start_matches('?').split('&').any(|sent| sent == parameter) => parameter.to_owned(),
+        _ if sent_query
+            .trim_start_matches('?')
+            .split('&')
+            .any(|sent| sent == parameter) =>
+        {
+            parameter.to_owned()
+        }
         Some((name, _)) => format!("{name}=***"),
         None => "***".to_owned(),
     };

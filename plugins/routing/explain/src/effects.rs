@@ -44,11 +44,29 @@ pub(crate) struct EffectDetails(BTreeMap<String, String>);
 pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> crate::translation::Result<Effects> {
     let render = &mut RenderLookups(translation);
     let frontend = Frontend::new(render, probe.request)?;
-    let (scheme, protocol) = if frontend.sent.is_https { ("https", Protocol::Https) } else { ("http", Protocol::Http) };
-    let shared = frontend.find_shared_gateway(render).unwrap_or_default().map(|gateway| format!("{gateway}:{scheme}"));
+    let (scheme, protocol) = if frontend.sent.is_https {
+        ("https", Protocol::Https)
+    } else {
+        ("http", Protocol::Http)
+    };
+    let shared = frontend
+        .find_shared_gateway(render)
+        .unwrap_or_default()
+        .map(|gateway| format!("{gateway}:{scheme}"));
     let bind = probe.socket.or(shared).map(|socket| format!("routes:{socket}"));
-    let run = frontend.run(render, Socket { name: bind.as_deref(), protocol }, Some(probe.scenario));
-    Ok(Effects { route: run.decision.route, action: run.decision.action, details: run.details })
+    let run = frontend.run(
+        render,
+        Socket {
+            name: bind.as_deref(),
+            protocol,
+        },
+        Some(probe.scenario),
+    );
+    Ok(Effects {
+        route: run.decision.route,
+        action: run.decision.action,
+        details: run.details,
+    })
 }
 
 impl EffectDetails {
@@ -61,11 +79,13 @@ impl EffectDetails {
     }
 
     pub(crate) fn add_subrequest(&mut self, aspect: &str, request: &Subrequest) {
-        let server = request
-            .remote
-            .as_ref()
-            .map_or(request.backend.clone(), |remote| format!("{}:{}", remote.name, remote.port));
-        self.add(aspect, &format!("{} {} at {server}", request.method, lossy(&request.target)));
+        let server = request.remote.as_ref().map_or(request.backend.clone(), |remote| {
+            format!("{}:{}", remote.name, remote.port)
+        });
+        self.add(
+            aspect,
+            &format!("{} {} at {server}", request.method, lossy(&request.target)),
+        );
         self.add_fields(&format!("{aspect} header"), &request.headers);
     }
 
@@ -82,8 +102,10 @@ impl EffectDetails {
             return;
         }
         // This exception concerns only requests through a proxy.
-        let exceptions =
-            filters.nginx.as_ref().map(|all| all.iter().filter(|part| *part != "hsts").collect::<Vec<_>>());
+        let exceptions = filters
+            .nginx
+            .as_ref()
+            .map(|all| all.iter().filter(|part| *part != "hsts").collect::<Vec<_>>());
         let settings = json!({
             "the defaults of ingress-nginx, except": exceptions,
             "body limit": filters.body,
@@ -96,14 +118,22 @@ impl EffectDetails {
             "error pages": policy.errors.as_ref().map(|errors| (&errors.statuses, &errors.destination.backend)),
             "edits of cookies and redirects": policy.replace,
         });
-        for (aspect, value) in settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        for (aspect, value) in settings
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|(_, value)| !value.is_null())
+        {
             self.add(aspect, &value.to_string());
         }
     }
 
     fn add_edits(&mut self, aspect: &str, edits: &HeaderEdits) {
-        let mut removed: Vec<_> =
-            edits.removed.iter().filter(|name| edits.added.iter().all(|added| added.0 != **name)).collect();
+        let mut removed: Vec<_> = edits
+            .removed
+            .iter()
+            .filter(|name| edits.added.iter().all(|added| added.0 != **name))
+            .collect();
         removed.sort_unstable();
         removed.dedup();
         for name in removed {
@@ -121,15 +151,28 @@ impl EffectDetails {
 
 impl OfflineEnvironment<'_, '_> {
     pub(crate) fn add_decision(&mut self, decision: &Decision) {
-        self.details.add("access log", if decision.is_silent { "off" } else { "" });
+        self.details
+            .add("access log", if decision.is_silent { "off" } else { "" });
         let response = match &decision.action {
             Action::Forward(forward) => {
                 self.details.add_edits("request header", &forward.headers);
-                self.details.add("hash key", forward.hash.as_deref().unwrap_or_default());
                 self.details
-                    .add("bandwidth", &forward.bandwidth.map(|bandwidth| bandwidth.to_string()).unwrap_or_default());
-                forward.mirrors.iter().for_each(|mirror| self.details.add_subrequest("mirror", &mirror.request));
-                decision.response.edits_of_response(self, 200, Headers::parse(BACKEND_RESPONSE)).unwrap_or_default()
+                    .add("hash key", forward.hash.as_deref().unwrap_or_default());
+                self.details.add(
+                    "bandwidth",
+                    &forward
+                        .bandwidth
+                        .map(|bandwidth| bandwidth.to_string())
+                        .unwrap_or_default(),
+                );
+                forward
+                    .mirrors
+                    .iter()
+                    .for_each(|mirror| self.details.add_subrequest("mirror", &mirror.request));
+                decision
+                    .response
+                    .edits_of_response(self, 200, Headers::parse(BACKEND_RESPONSE))
+                    .unwrap_or_default()
             }
             Action::Reply(reply) => {
                 if let ReplyBody::Text(body) = &reply.body {
@@ -137,7 +180,10 @@ impl OfflineEnvironment<'_, '_> {
                 }
                 let mut edits = decision.response.edits_of_reply(reply);
                 edits.added.retain(|(name, _)| name != b"location");
-                HeaderEdits { removed: Vec::new(), ..edits }
+                HeaderEdits {
+                    removed: Vec::new(),
+                    ..edits
+                }
             }
             Action::Close | Action::Upload { .. } => return,
         };

@@ -73,7 +73,16 @@ impl<'a, 'r> OfflineEnvironment<'a, 'r> {
         let latest = None;
         let scenario = None;
         let details = EffectDetails::default();
-        Self { render, server_name, is_moved_path: false, steps, tried, latest, scenario, details }
+        Self {
+            render,
+            server_name,
+            is_moved_path: false,
+            steps,
+            tried,
+            latest,
+            scenario,
+            details,
+        }
     }
 
     fn assume(&mut self, assumption: &str) {
@@ -112,13 +121,22 @@ impl Environment for OfflineEnvironment<'_, '_> {
             _ => None,
         };
         let found = entry.is_some();
-        self.tried.extend(by.map(|by| Lookup { map: map.file(), key, by, found, entry: entry.clone(), pattern: None }));
+        self.tried.extend(by.map(|by| Lookup {
+            map: map.file(),
+            key,
+            by,
+            found,
+            entry: entry.clone(),
+            pattern: None,
+        }));
         self.latest = entry;
         Ok(self.latest.as_ref().map(|entry| entry.value.as_str().into()))
     }
 
     fn prefix_length(&mut self, key: &[u8], _: &str) -> Result<usize, Interrupt> {
-        let entries = self.render.prefixes(MapName::PathPrefix.file(), &String::from_utf8_lossy(key));
+        let entries = self
+            .render
+            .prefixes(MapName::PathPrefix.file(), &String::from_utf8_lossy(key));
         Ok(entries.first().map_or(0, |entry| entry.key.len()))
     }
 
@@ -137,7 +155,14 @@ impl Environment for OfflineEnvironment<'_, '_> {
         {
             let key = entry.key.clone();
             let pattern = Some(search.pattern.to_owned());
-            self.tried.push(Lookup { map, key, by: MatchKind::Pattern, found: true, entry: Some(entry), pattern });
+            self.tried.push(Lookup {
+                map,
+                key,
+                by: MatchKind::Pattern,
+                found: true,
+                entry: Some(entry),
+                pattern,
+            });
         }
         Ok(groups)
     }
@@ -156,10 +181,19 @@ impl Environment for OfflineEnvironment<'_, '_> {
     }
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
-        let Some(name) = self.server_name else { return Ok(Rc::default()) };
-        let mut session = TlsSession { protocol: b"TLSv1.3".into(), server_name: name.into(), ..TlsSession::default() };
+        let Some(name) = self.server_name else {
+            return Ok(Rc::default());
+        };
+        let mut session = TlsSession {
+            protocol: b"TLSv1.3".into(),
+            server_name: name.into(),
+            ..TlsSession::default()
+        };
         if self.scenario.is_some_and(|scenario| scenario.has_certificate) {
-            let ca = self.render.entry("maps/client-cas.map", name).map_or("-".to_owned(), |entry| entry.value);
+            let ca = self
+                .render
+                .entry("maps/client-cas.map", name)
+                .map_or("-".to_owned(), |entry| entry.value);
             session.verified_cas = Some([ca, "-".to_owned()]);
             session.is_verified_by_listener = true;
             session.certificate = b"certificate".into();
@@ -190,7 +224,10 @@ impl Environment for OfflineEnvironment<'_, '_> {
         self.assume("the authentication service admits the request; the trace does not call it");
         self.details.add_subrequest("authentication", request);
         let status = self.scenario.map_or(200, |scenario| scenario.auth_status);
-        Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })))
+        Ok(Some(Rc::new(Subresponse {
+            status,
+            ..Subresponse::default()
+        })))
     }
 
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
@@ -198,7 +235,11 @@ impl Environment for OfflineEnvironment<'_, '_> {
         call.ids.iter().for_each(|_| self.details.add("checks", "a check"));
         let request = HeaderEdits::default();
         let response = HeaderEdits::default();
-        Ok(Some(Rc::new(CheckResult::Continue { request, response, target: TargetEdit::default() })))
+        Ok(Some(Rc::new(CheckResult::Continue {
+            request,
+            response,
+            target: TargetEdit::default(),
+        })))
     }
 
     fn inspect(&mut self, names: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {

@@ -47,8 +47,11 @@ impl Frontend {
         render.0.wait()?;
         // A client escapes bytes above 127.
         sent.path = text::encode_path(&sent.path);
-        let normal =
-            settings.stages.normalizes_paths.then(|| inspection::normalize_path(sent.path.as_bytes())).flatten();
+        let normal = settings
+            .stages
+            .normalizes_paths
+            .then(|| inspection::normalize_path(sent.path.as_bytes()))
+            .flatten();
         let mut header_lines = format!("host: {}\n", sent.authority);
         for (name, value) in &sent.headers {
             // Writing to a string cannot fail.
@@ -58,7 +61,9 @@ impl Frontend {
         Ok(Self {
             is_oversized: head_bytes > settings.max_target_bytes,
             engine: Engine::new(settings),
-            path: normal.and_then(|path| String::from_utf8(path).ok()).unwrap_or_else(|| sent.path.clone()),
+            path: normal
+                .and_then(|path| String::from_utf8(path).ok())
+                .unwrap_or_else(|| sent.path.clone()),
             sent_target: [&*sent.path, &sent.query].concat(),
             header_lines,
             sent,
@@ -83,9 +88,15 @@ impl Frontend {
             url: self.sent_target.as_bytes(),
             target: self.sent_target.as_bytes().into(),
             headers: Headers::parse(self.header_lines.as_bytes()),
-            body: BodyState { known_bytes, ..BodyState::NONE },
+            body: BodyState {
+                known_bytes,
+                ..BodyState::NONE
+            },
             client_timeout_ms: 0,
-            variables: Variables { client: self.sent.client.to_string(), ..Variables::default() },
+            variables: Variables {
+                client: self.sent.client.to_string(),
+                ..Variables::default()
+            },
             found: FoundRoute::default(),
         }
     }
@@ -104,7 +115,10 @@ fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
     let has_engine = render.config_contains("lua.decide");
     let normalizes_by_engine = render.setting("normalize_paths") == true && has_engine;
     let nginx_defaults = render.setting("nginx_defaults");
-    let https_port = render.setting("public_https_port").as_u64().and_then(|port| port.try_into().ok());
+    let https_port = render
+        .setting("public_https_port")
+        .as_u64()
+        .and_then(|port| port.try_into().ok());
     let stages = StageSettings {
         normalizes_paths: normalizes_by_rules || normalizes_by_engine,
         health_path: render.setting("health_path").as_str().unwrap_or_default().to_owned(),
@@ -114,7 +128,10 @@ fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
         public_https_port: https_port.filter(|port| *port != 443),
         ..StageSettings::default()
     };
-    let max_header_bytes = render.setting("max_header_bytes").as_u64().and_then(|bytes| bytes.try_into().ok());
+    let max_header_bytes = render
+        .setting("max_header_bytes")
+        .as_u64()
+        .and_then(|bytes| bytes.try_into().ok());
     EngineSettings {
         max_target_bytes: max_header_bytes.unwrap_or(usize::MAX),
         has_trusted_proxies: !render.setting("trusted_proxies")[0].is_null(),

@@ -8,13 +8,18 @@ use crate::words::printable;
 pub(crate) fn reason(object: Value) -> Option<String> {
     let spec = &object["spec"];
     let kind = object["kind"].as_str()?;
-    let class = spec["ingressClassName"].as_str().or(object["annotations"]["kubernetes.io/ingress.class"].as_str());
+    let class = spec["ingressClassName"]
+        .as_str()
+        .or(object["annotations"]["kubernetes.io/ingress.class"].as_str());
     Some(printable(&match (kind, class) {
         ("Service", _) => return None,
         ("Ingress", Some(class)) => format!("its class {class} is not an IngressClass of this controller"),
         ("Ingress", None) => "it has no class, and no IngressClass of this controller is the default".to_owned(),
         ("Gateway", _) => {
-            format!("its class {} is not a GatewayClass of this controller", spec["gatewayClassName"].as_str()?)
+            format!(
+                "its class {} is not a GatewayClass of this controller",
+                spec["gatewayClassName"].as_str()?
+            )
         }
         _ if spec["useDefaultGateways"] == "All" && spec["parentRefs"][0].is_null() => {
             "it has no parentRefs, and haptic does not support useDefaultGateways".to_owned()

@@ -15,14 +15,26 @@ use serde::Deserialize;
 
 use crate::render::RenderLookups;
 
-pub(crate) const PATH_MAPS: [&str; 4] =
-    ["maps/path-exact.map", "maps/path-prefix-exact.map", "maps/path-prefix.map", "maps/host-default.map"];
+pub(crate) const PATH_MAPS: [&str; 4] = [
+    "maps/path-exact.map",
+    "maps/path-prefix-exact.map",
+    "maps/path-prefix.map",
+    "maps/host-default.map",
+];
 pub(crate) const CLOSED_PATHS: &str = "maps/closed-paths.map";
 const PATTERNS: &str = "maps/path-regex-targets.map";
 pub(crate) const ROUTES: &str = "maps/routes.map";
 const TLS_HOSTS: &str = "maps/tls-hosts.map";
-pub(crate) const ROUTE_MAPS: [&str; 8] =
-    [PATH_MAPS[0], PATH_MAPS[1], PATH_MAPS[2], PATH_MAPS[3], PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS];
+pub(crate) const ROUTE_MAPS: [&str; 8] = [
+    PATH_MAPS[0],
+    PATH_MAPS[1],
+    PATH_MAPS[2],
+    PATH_MAPS[3],
+    PATTERNS,
+    ROUTES,
+    TLS_HOSTS,
+    CLOSED_PATHS,
+];
 
 /// An entry of a map, or one part of a joined entry.
 #[derive(Deserialize)]
@@ -60,8 +72,15 @@ pub(crate) fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
     let mut routes = Vec::new();
     for (frontend, port) in render.binds("tcp:") {
         routes.push(Route {
-            backends: vec![Backend { name: frontend.replacen("tcp:", "tcp-service:", 1), ..Backend::default() }],
-            listener: Some(Listener { name: frontend, gateway: String::new(), port: port.to_string() }),
+            backends: vec![Backend {
+                name: frontend.replacen("tcp:", "tcp-service:", 1),
+                ..Backend::default()
+            }],
+            listener: Some(Listener {
+                name: frontend,
+                gateway: String::new(),
+                port: port.to_string(),
+            }),
             protocol: Protocol::Tcp,
             ..Route::default()
         });

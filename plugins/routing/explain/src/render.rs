@@ -46,7 +46,9 @@ impl RenderLookups<'_> {
 
     /// Returns each object of a kind that has a text at this path, as `NAMESPACE/NAME` or `NAME`, with that text.
     pub(crate) fn field_by_object(&mut self, kind: &str, path: &[&str]) -> Vec<(String, String)> {
-        self.0.get(Query::new("field-of-all", kind, json!(path))).unwrap_or_default()
+        self.0
+            .get(Query::new("field-of-all", kind, json!(path)))
+            .unwrap_or_default()
     }
 
     pub(crate) fn setting(&mut self, name: &str) -> Value {

@@ -48,18 +48,31 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crat
     let summary = match listeners.len() {
         _ if !has_maps => NO_MAPS.to_owned(),
         0 => NO_ROUTE.to_owned(),
-        _ if listeners
-            .iter()
-            .all(|listener| listener.decision.as_ref().is_some_and(|decision| decision.is_closed_by_namespace)) =>
+        _ if listeners.iter().all(|listener| {
+            listener
+                .decision
+                .as_ref()
+                .is_some_and(|decision| decision.is_closed_by_namespace)
+        }) =>
         {
             CLOSED.to_owned()
         }
         1 => "has routes on 1 listener".to_owned(),
         count => format!("has routes on {count} listeners"),
     };
-    let mut trace = Trace { path: frontend.path.clone(), summary, names, listeners, ..Trace::default() };
+    let mut trace = Trace {
+        path: frontend.path.clone(),
+        summary,
+        names,
+        listeners,
+        ..Trace::default()
+    };
     if has_maps && shared_gateway.is_none() {
-        let protocol = if frontend.sent.is_https { Protocol::Https } else { Protocol::Http };
+        let protocol = if frontend.sent.is_https {
+            Protocol::Https
+        } else {
+            Protocol::Http
+        };
         let run = frontend.run(render, Socket { name: None, protocol }, None);
         trace.add_ingress(render, run);
     }
@@ -67,7 +80,16 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crat
 }
 
 impl Trace {
-    fn add_ingress(&mut self, render: &mut RenderLookups<'_>, EngineRun { decision, found, mut tried, .. }: EngineRun) {
+    fn add_ingress(
+        &mut self,
+        render: &mut RenderLookups<'_>,
+        EngineRun {
+            decision,
+            found,
+            mut tried,
+            ..
+        }: EngineRun,
+    ) {
         if let Some(position) = selecting_lookup(&tried, &found) {
             tried.truncate(position + 1);
             self.entry = tried[position].entry.take();
@@ -92,11 +114,23 @@ impl Trace {
         };
         self.policies = words::describe(&target);
         if decision.is_closed_by_namespace || target.backend == CLOSED_BACKEND {
-            return if decision.is_closed_by_namespace { CLOSED } else { "is closed with 403" }.to_owned();
+            return if decision.is_closed_by_namespace {
+                CLOSED
+            } else {
+                "is closed with 403"
+            }
+            .to_owned();
         }
-        let name = if let Action::Forward { backend, .. } = &decision.action { backend } else { &target.backend };
+        let name = if let Action::Forward { backend, .. } = &decision.action {
+            backend
+        } else {
+            &target.backend
+        };
         self.backend = render.backend(name);
-        let servers = match (&decision.action, self.backend.as_ref().map(|backend| (backend.total, backend.enabled))) {
+        let servers = match (
+            &decision.action,
+            self.backend.as_ref().map(|backend| (backend.total, backend.enabled)),
+        ) {
             (Action::Reply { location: Some(_), .. }, _) => return "is redirected".to_owned(),
             (Action::Reply { status, .. }, _) => return format!("gets status {status}"),
             (Action::Close, _) => return "gets no response".to_owned(),
@@ -117,7 +151,9 @@ impl Trace {
 /// Returns the position of the lookup that found the route. The path itself is looked up first, and then its other
 /// spellings. One of those may have replaced the target.
 fn selecting_lookup(tried: &[Lookup], found: &FoundRoute) -> Option<usize> {
-    let own = tried.iter().position(|lookup| lookup.entry.is_some() && lookup.pattern == found.pattern)?;
+    let own = tried
+        .iter()
+        .position(|lookup| lookup.entry.is_some() && lookup.pattern == found.pattern)?;
     let has_target = |lookup: &Lookup| lookup.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
     Some(own + tried[own..].iter().position(has_target).unwrap_or(0))
 }

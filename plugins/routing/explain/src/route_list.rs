@@ -66,7 +66,12 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::tr
         context: [[LISTENERS, ROUTES]],
         owner_fields: OWNER_FIELDS,
         settings: RouteListSettings::read(render),
-        routes: services.map(|route| DeclaredRoute { route, ..DeclaredRoute::default() }).collect(),
+        routes: services
+            .map(|route| DeclaredRoute {
+                route,
+                ..DeclaredRoute::default()
+            })
+            .collect(),
     })
 }
 
@@ -80,7 +85,11 @@ pub(crate) fn routes(
     let mut routes = Vec::new();
     for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
         let ingress = entries[0].object.as_ref().filter(|object| object.kind == "Ingress");
-        let object = ObjectReader { settings: &settings, entries, ingress };
+        let object = ObjectReader {
+            settings: &settings,
+            entries,
+            ingress,
+        };
         for decoded in entries::decode(render, entries, &listeners) {
             routes.extend(object.read(render, &decoded));
         }
@@ -93,7 +102,11 @@ pub(crate) fn routes(
 impl ObjectReader<'_> {
     /// Returns one route for each policy among the targets.
     fn read(&self, render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'_>) -> Vec<DeclaredRoute> {
-        let gateway = decoded.route.listener.as_ref().map_or("", |listener| listener.gateway.as_str());
+        let gateway = decoded
+            .route
+            .listener
+            .as_ref()
+            .map_or("", |listener| listener.gateway.as_str());
         let is_verified = self.settings.requires_client_certificate(decoded);
 
         let mut routes = Vec::new();
@@ -101,11 +114,21 @@ impl ObjectReader<'_> {
             if is_verified {
                 policy.require_certificate();
             }
-            let TargetPolicy { action, access, limits, rewrites, redirects_to_https } = policy;
+            let TargetPolicy {
+                action,
+                access,
+                limits,
+                rewrites,
+                redirects_to_https,
+            } = policy;
             let route = Route {
                 class: self.class(gateway).to_owned(),
                 backends,
-                action: if decoded.entry.is_lost { Action::Conflict } else { action },
+                action: if decoded.entry.is_lost {
+                    Action::Conflict
+                } else {
+                    action
+                },
                 access,
                 limits,
                 rewrites,
@@ -116,7 +139,9 @@ impl ObjectReader<'_> {
                 entry: Some(decoded.entry.number),
                 certificates: decoded.certificates.clone(),
                 https: self.https_use(decoded, redirects_to_https),
-                names_secret: self.ingress.is_some_and(|ingress| ingress.names_secret_for(&decoded.route.host)),
+                names_secret: self
+                    .ingress
+                    .is_some_and(|ingress| ingress.names_secret_for(&decoded.route.host)),
             });
         }
         routes
@@ -130,7 +155,11 @@ impl ObjectReader<'_> {
         let mut groups: Vec<(TargetPolicy, Vec<Backend>)> = Vec::new();
         for target in &decoded.targets {
             let policy = TargetPolicy::read(render, &self.settings.trusted_peers, &decoded.route.matching, target);
-            let backends = if policy.action == Action::Forward { policy::backends(target) } else { Vec::new() };
+            let backends = if policy.action == Action::Forward {
+                policy::backends(target)
+            } else {
+                Vec::new()
+            };
             match groups.iter_mut().find(|(known, _)| *known == policy) {
                 Some((_, known)) => known.extend(backends),
                 None => groups.push((policy, backends)),
@@ -150,7 +179,10 @@ impl ObjectReader<'_> {
     fn https_use(&self, decoded: &DecodedRoute<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
         let backend = decoded.value.split('|').next().unwrap_or_default();
         let redirects_by_default = || {
-            let own = self.entries.iter().find(|entry| entry.map == REDIRECTS && entry.key == backend);
+            let own = self
+                .entries
+                .iter()
+                .find(|entry| entry.map == REDIRECTS && entry.key == backend);
             own.map_or(self.settings.https_redirect, |entry| entry.value == "true")
         };
         match (redirects_to_https, &decoded.route.listener) {

@@ -74,8 +74,24 @@ pub(crate) fn listener_routes(
             true => Protocol::Https,
             false => Protocol::Http,
         };
-        let decision = is_reached.then(|| frontend.run(render, Socket { name: Some(&bind), protocol }, None).decision);
-        Some(ListenerRoutes { listener, socket, candidates, decision })
+        let decision = is_reached.then(|| {
+            frontend
+                .run(
+                    render,
+                    Socket {
+                        name: Some(&bind),
+                        protocol,
+                    },
+                    None,
+                )
+                .decision
+        });
+        Some(ListenerRoutes {
+            listener,
+            socket,
+            candidates,
+            decision,
+        })
     };
     sockets.into_iter().filter_map(routes).collect()
 }
@@ -96,8 +112,9 @@ fn candidates(render: &mut RenderLookups<'_>, listener: &str, names: &[String], 
     for name in names {
         let root = format!("{listener}|{name}|/");
         for entry in render.prefixes(ROUTES, &format!("{listener}|{name}|{path}/?")) {
-            let (pointers, others): (Vec<_>, _) =
-                parse_candidates(render, &entry).into_iter().partition(|candidate| candidate.targets.is_empty());
+            let (pointers, others): (Vec<_>, _) = parse_candidates(render, &entry)
+                .into_iter()
+                .partition(|candidate| candidate.targets.is_empty());
             for candidate in others {
                 if !pointers.is_empty() {
                     candidates.extend(patterns_before(render, &root, &pointers, &candidate));
@@ -116,9 +133,15 @@ fn candidates(render: &mut RenderLookups<'_>, listener: &str, names: &[String], 
 /// Returns the candidates of a line, up to the first without conditions.
 fn parse_candidates(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<Candidate> {
     let mut candidates = Vec::new();
-    for (text, entry) in pages(render, entry).iter().flat_map(|page| page.value.split('^').zip(repeat(page))) {
+    for (text, entry) in pages(render, entry)
+        .iter()
+        .flat_map(|page| page.value.split('^').zip(repeat(page)))
+    {
         candidates.extend(Candidate::parse(render, text, entry));
-        if candidates.last().is_some_and(|candidate| candidate.conditions.is_empty()) {
+        if candidates
+            .last()
+            .is_some_and(|candidate| candidate.conditions.is_empty())
+        {
             break;
         }
     }
@@ -132,12 +155,17 @@ fn patterns_before(
     pointers: &[Candidate],
     prefix: &Candidate,
 ) -> Vec<Candidate> {
-    let mut patterns = render.entry(ROUTES, root).map(|entry| parse_candidates(render, &entry)).unwrap_or_default();
+    let mut patterns = render
+        .entry(ROUTES, root)
+        .map(|entry| parse_candidates(render, &entry))
+        .unwrap_or_default();
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|pointer| pointer.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
     for pattern in &mut patterns {
         if !is_pointed_at(pattern) {
-            pattern.conditions.push("a pattern that names the prefix matches too".to_owned());
+            pattern
+                .conditions
+                .push("a pattern that names the prefix matches too".to_owned());
         }
         pattern.conditions.extend(prefix.conditions.iter().cloned());
     }
@@ -150,8 +178,14 @@ fn pages(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<MapEntry> {
         return vec![entry.clone()];
     }
     let page = |text: &str| match text.strip_prefix('?') {
-        Some(key) => Some(MapEntry { key: entry.key.clone(), ..render.entry(ROUTES, key)? }),
-        None => Some(MapEntry { value: text.to_owned(), ..entry.clone() }),
+        Some(key) => Some(MapEntry {
+            key: entry.key.clone(),
+            ..render.entry(ROUTES, key)?
+        }),
+        None => Some(MapEntry {
+            value: text.to_owned(),
+            ..entry.clone()
+        }),
     };
     entry.value.split('^').filter_map(page).collect()
 }
@@ -160,7 +194,9 @@ pub(crate) fn expand(render: &mut RenderLookups<'_>, text: &str) -> String {
     if !Fragments::are_in(text) {
         return text.to_owned();
     }
-    Fragments::expand(text, |key| render.entry(ROUTES, key).map(|entry| entry.value).unwrap_or_default())
+    Fragments::expand(text, |key| {
+        render.entry(ROUTES, key).map(|entry| entry.value).unwrap_or_default()
+    })
 }
 
 pub(crate) fn decode(encoded: &str) -> String {
@@ -184,27 +220,53 @@ fn describe_test(test: &str) -> String {
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
-        let (tests, targets) = if text.starts_with('?') { text.split_once('>')? } else { ("", text) };
+        let (tests, targets) = if text.starts_with('?') {
+            text.split_once('>')?
+        } else {
+            ("", text)
+        };
         let route = decode(targets.split('!').next()?.split('|').nth(1)?);
-        let list =
-            if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.to_owned() };
+        let list = if targets.starts_with('@') {
+            expand(render, targets.split('|').next()?)
+        } else {
+            targets.to_owned()
+        };
         let weighted = |text: &str| {
             let (weight, target) = text.split_once('*').unwrap_or(("1", text));
             let target = expand(render, target);
             WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
         };
-        let targets = list.split('!').filter(|text| !text.starts_with('|')).map(weighted).collect();
+        let targets = list
+            .split('!')
+            .filter(|text| !text.starts_with('|'))
+            .map(weighted)
+            .collect();
         Some(Self {
             route,
-            conditions: tests.split('&').skip(1).map(|test| describe_test(&expand(render, test))).collect(),
+            conditions: tests
+                .split('&')
+                .skip(1)
+                .map(|test| describe_test(&expand(render, test)))
+                .collect(),
             targets,
-            entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },
+            entry: MapEntry {
+                map: entry.map.clone(),
+                line: entry.line,
+                key: entry.key.clone(),
+                value: String::new(),
+            },
         })
     }
 
     fn is_tcp(&self) -> bool {
-        ["TCPRoute/", "TLSRoute/"].iter().any(|kind| self.route.starts_with(kind))
-            || self.targets.iter().flat_map(|target| &target.backend).any(|backend| backend.mode == "tcp")
+        ["TCPRoute/", "TLSRoute/"]
+            .iter()
+            .any(|kind| self.route.starts_with(kind))
+            || self
+                .targets
+                .iter()
+                .flat_map(|target| &target.backend)
+                .any(|backend| backend.mode == "tcp")
     }
 }
 
@@ -216,7 +278,11 @@ impl WeightedTarget {
         let describe = |(name, value): (&str, &str)| {
             let is_secret =
                 matches!(name, "policy" | "levels") || name.starts_with("request_") || name.starts_with("response_");
-            if is_secret { name.to_owned() } else { format!("{name}={}", decode(value)) }
+            if is_secret {
+                name.to_owned()
+            } else {
+                format!("{name}={}", decode(value))
+            }
         };
         let parameters = fields.nth(1).unwrap_or_default().split('&');
         let target = Target::decode(text).map(|(target, _)| target).unwrap_or_default();

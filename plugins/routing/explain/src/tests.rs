@@ -26,12 +26,18 @@ fn request(host: &str, path: &str) -> Value {
 /// Returns the trace of a request for `shop.example/` with other values in some fields.
 fn trace_with(entries: &Entries, fields: Value) -> Value {
     let mut request = request("shop.example", "/");
-    request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    request
+        .as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
     trace_entries(entries, &request)
 }
 
 fn entries_of_lines(lines: &[(&str, &str, &str)]) -> Entries {
-    lines.iter().map(|(map, key, value)| ((format!("maps/{map}"), (*key).to_owned()), (*value).to_owned())).collect()
+    lines
+        .iter()
+        .map(|(map, key, value)| ((format!("maps/{map}"), (*key).to_owned()), (*value).to_owned()))
+        .collect()
 }
 
 fn declare_entries(routes: &Value) -> Entries {
@@ -41,12 +47,14 @@ fn declare_entries(routes: &Value) -> Entries {
         for entry in encoded.entries {
             let value = entry.value.unwrap_or(encoded.value.clone());
             let line = entries.entry((format!("maps/{}", entry.map), entry.key));
-            line.and_modify(|line| line.extend(entry.join.map(|join| format!("{join}{value}")))).or_insert(value);
+            line.and_modify(|line| line.extend(entry.join.map(|join| format!("{join}{value}"))))
+                .or_insert(value);
         }
         for candidate in encoded.candidates {
             for key in candidate.keys {
                 let line = entries.entry(("maps/routes.map".to_owned(), key));
-                line.and_modify(|line| line.extend(["^", &candidate.value])).or_insert(candidate.value.clone());
+                line.and_modify(|line| line.extend(["^", &candidate.value]))
+                    .or_insert(candidate.value.clone());
             }
         }
     }
@@ -58,7 +66,9 @@ fn trace_entries(entries: &Entries, request: &Value) -> Value {
     loop {
         let input = json!([request, found]);
         let response = call_filter::<Explain>(json!({}), "haptic_explain_request", input, &[], &[]).unwrap();
-        let Some(queries) = response["lookups"].as_array() else { return response["value"].clone() };
+        let Some(queries) = response["lookups"].as_array() else {
+            return response["value"].clone();
+        };
         for query in queries {
             assert_ne!(query[1], "maps/credentials.map");
             let text = query[2][0].as_str().unwrap_or_default();
@@ -99,7 +109,12 @@ fn a_pattern_wins_only_where_the_engine_lets_it() {
         route("a/items", "regex", "/items/[0-9]+", json!({ "backend": "items" })),
         route("a/first", "exact", "/items/1", json!({ "backend": "first" })),
         route("a/scripts", "regex", "/.*[.]php$", json!({ "backend": "scripts" })),
-        route("b/thief", "regex", "/.*steal-this-long-pattern", json!({ "backend": "thief" })),
+        route(
+            "b/thief",
+            "regex",
+            "/.*steal-this-long-pattern",
+            json!({ "backend": "thief" })
+        ),
     ]);
     for (path, backend) in [
         ("/items/7", "items"),
@@ -109,9 +124,16 @@ fn a_pattern_wins_only_where_the_engine_lets_it() {
         ("/admin/x.php", "admin"),
         ("/steal-this-long-pattern", "root"),
     ] {
-        assert_eq!(trace(&routes, "shop.example", path)["backend"]["name"], backend, "{path}");
+        assert_eq!(
+            trace(&routes, "shop.example", path)["backend"]["name"],
+            backend,
+            "{path}"
+        );
     }
-    assert_eq!(trace(&routes, "shop.example", "/items/7")["pattern"], "^(?:/items/[0-9]+)");
+    assert_eq!(
+        trace(&routes, "shop.example", "/items/7")["pattern"],
+        "^(?:/items/[0-9]+)"
+    );
 }
 
 #[test]
@@ -119,17 +141,28 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
     let [page, test, list, policy] = ["a", "b", "c", "d"].map(|digit| format!("@{}", digit.repeat(32)));
     let lines = [
         ("listeners.map", "routes:s|shop.example", "l".to_owned()),
-        ("routes.map", "l|shop.example|/", format!("?{page}^haptic-invalid||guard=1")),
+        (
+            "routes.map",
+            "l|shop.example|/",
+            format!("?{page}^haptic-invalid||guard=1"),
+        ),
         ("routes.map", &page, format!("??1&{test}>{list}|K/a/web")),
         ("routes.map", &test, "header:x-a:equals:b".to_owned()),
-        ("routes.map", &list, format!("3*one|K/a/web|policy={policy}&guard=1!1*two|K/a/web")),
+        (
+            "routes.map",
+            &list,
+            format!("3*one|K/a/web|policy={policy}&guard=1!1*two|K/a/web"),
+        ),
         ("routes.map", &policy, r#"{"addresses":[["deny","all"]]}"#.to_owned()),
     ];
     let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value));
     let candidates = trace_with(&entries.into(), json!({}))["listeners"][0]["candidates"].take();
     let first = &candidates[0];
     let targets = &candidates[0]["targets"];
-    assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals ***"])));
+    assert_eq!(
+        (&first["route"], &first["conditions"]),
+        (&json!("K/a/web"), &json!(["header x-a equals ***"]))
+    );
     assert_eq!((&targets[0]["weight"], &targets[1]["name"]), (&json!(3), &json!("two")));
     assert!(targets[0]["policies"][0].is_string());
     assert_eq!(candidates[1]["targets"][0]["name"], "haptic-invalid");
@@ -137,8 +170,12 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
 
 #[test]
 fn a_route_is_closed_where_its_namespace_is() {
-    for (closed, is_closed) in [("a|l|", true), ("a|shop.example/", true), ("a|other.example/", false), ("b|l|", false)]
-    {
+    for (closed, is_closed) in [
+        ("a|l|", true),
+        ("a|shop.example/", true),
+        ("a|other.example/", false),
+        ("b|l|", false),
+    ] {
         let lines = [
             ("listeners.map", "routes:s|shop.example", "l"),
             ("routes.map", "l|shop.example|/", "web|HTTPRoute/a/web|"),
@@ -146,8 +183,16 @@ fn a_route_is_closed_where_its_namespace_is() {
             ("closed-paths.map", closed, "true"),
         ];
         let trace = trace_with(&entries_of_lines(&lines), json!({ "path": "/x" }));
-        assert_eq!(trace["summary"].as_str().unwrap().contains("closed"), is_closed, "{closed}");
-        assert_eq!(trace["listeners"][0]["decision"]["status"] == 403, is_closed, "{closed}");
+        assert_eq!(
+            trace["summary"].as_str().unwrap().contains("closed"),
+            is_closed,
+            "{closed}"
+        );
+        assert_eq!(
+            trace["listeners"][0]["decision"]["status"] == 403,
+            is_closed,
+            "{closed}"
+        );
     }
 }
 
@@ -161,9 +206,16 @@ fn a_lookahead_is_evaluated() {
 #[test]
 fn the_client_address_decides_and_a_forwarding_header_does_not() {
     let policy = json!({ "addresses": [["allow", "192.0.2.0/24"], ["deny", "all"]] });
-    let entries =
-        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
-    assert_eq!(trace_with(&entries, json!({ "client": "192.0.2.7" }))["decision"]["backend"], "web");
+    let entries = declare_entries(&json!([route(
+        "a/web",
+        "prefix",
+        "/",
+        json!({ "backend": "web", "policy": policy })
+    )]));
+    assert_eq!(
+        trace_with(&entries, json!({ "client": "192.0.2.7" }))["decision"]["backend"],
+        "web"
+    );
     let forged = trace_with(&entries, json!({ "headers": [["x-forwarded-for", "192.0.2.7"]] }));
     assert_eq!(forged["decision"]["status"], 403);
 }
@@ -171,8 +223,10 @@ fn the_client_address_decides_and_a_forwarding_header_does_not() {
 #[test]
 fn the_entry_is_that_of_the_reading_with_access_control() {
     let restricted = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
-    let routes =
-        [route("a/web", "prefix", "/", json!({ "backend": "web" })), route("a/admin", "prefix", "/admin", restricted)];
+    let routes = [
+        route("a/web", "prefix", "/", json!({ "backend": "web" })),
+        route("a/admin", "prefix", "/admin", restricted),
+    ];
     let mut entries = declare_entries(&json!(routes));
     entries.extend(entries_of_lines(&[("decoded-hosts.map", "shop.example", "true")]));
     for path in ["/admin;x/y", "/x/..%2Fadmin/y"] {
@@ -188,7 +242,11 @@ fn the_entry_is_that_of_the_reading_with_access_control() {
 fn method_and_headers_select_the_route_of_a_listener() {
     let entries = entries_of_lines(&[
         ("listeners.map", "routes:s|shop.example", "l"),
-        ("routes.map", "l|shop.example|/", "?1&method::equals:PUT&header:x-a:equals:b>1*one|K/a/one|^two|K/a/two|"),
+        (
+            "routes.map",
+            "l|shop.example|/",
+            "?1&method::equals:PUT&header:x-a:equals:b>1*one|K/a/one|^two|K/a/two|",
+        ),
     ]);
     for (method, value, backend) in [("PUT", "b", "one"), ("GET", "b", "two"), ("PUT", "c", "two")] {
         let trace = trace_with(&entries, json!({ "method": method, "headers": [["x-a", value]] }));
@@ -203,7 +261,11 @@ fn method_and_headers_select_the_route_of_a_listener() {
 fn a_listener_has_its_own_scheme_and_a_shared_one_needs_the_host() {
     let mut lines = vec![("routes.map", "l|shop.example|/", "web|K/a/web|https=301")];
     let sockets = ["443", "443/sni", "80", "http"].map(|port| format!("routes:a/edge:{port}|shop.example"));
-    lines.extend(sockets.iter().map(|key| ("listeners.map", &**key, if key.contains("/sni") { "hop" } else { "l" })));
+    lines.extend(
+        sockets
+            .iter()
+            .map(|key| ("listeners.map", &**key, if key.contains("/sni") { "hop" } else { "l" })),
+    );
     let actions = |lines: &[_]| {
         let trace = trace_with(&entries_of_lines(lines), json!({}));
         trace["listeners"]
@@ -220,36 +282,61 @@ fn a_listener_has_its_own_scheme_and_a_shared_one_needs_the_host() {
 
 #[test]
 fn a_plain_route_is_redirected_to_https_by_its_backend() {
-    let entries =
-        entries_of_lines(&[("path-prefix.map", "shop.example/", "web"), ("https-redirect.map", "web", "true")]);
-    assert_eq!(trace_with(&entries, json!({ "query": "?a" }))["decision"]["location"], "https://shop.example/?a");
-    assert_eq!(trace_with(&entries, json!({ "isHttps": true }))["decision"]["backend"], "web");
+    let entries = entries_of_lines(&[
+        ("path-prefix.map", "shop.example/", "web"),
+        ("https-redirect.map", "web", "true"),
+    ]);
+    assert_eq!(
+        trace_with(&entries, json!({ "query": "?a" }))["decision"]["location"],
+        "https://shop.example/?a"
+    );
+    assert_eq!(
+        trace_with(&entries, json!({ "isHttps": true }))["decision"]["backend"],
+        "web"
+    );
 }
 
 #[test]
 fn a_password_is_required_but_not_verified() {
     let policy = json!({ "basic": { "secret": "a/users", "realm": "shop" } });
-    let entries =
-        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let entries = declare_entries(&json!([route(
+        "a/web",
+        "prefix",
+        "/",
+        json!({ "backend": "web", "policy": policy })
+    )]));
     assert_eq!(trace_with(&entries, json!({}))["decision"]["status"], 401);
     let decision = trace_with(&entries, json!({ "headers": [["authorization", "Basic YTpi"]] }))["decision"].take();
-    assert!(decision["backend"] == "web" && decision["steps"].to_string().contains("assumed"), "{decision}");
+    assert!(
+        decision["backend"] == "web" && decision["steps"].to_string().contains("assumed"),
+        "{decision}"
+    );
 }
 
 #[test]
 fn a_password_without_a_realm_is_described_without_one() {
     let target = json!({ "backend": "web", "policy": { "basic": { "secret": "a/users", "realm": "" } } });
-    assert_eq!(crate::words::describe(&serde_json::from_value(target).unwrap()), ["requires a password"]);
+    assert_eq!(
+        crate::words::describe(&serde_json::from_value(target).unwrap()),
+        ["requires a password"]
+    );
 }
 
 #[test]
 fn a_decision_omits_the_values_that_a_route_sets() {
     let policy = json!({ "replace_path": [["^/", "/new?token=secret"]], "request": [["x-token", "secret"]] });
-    let entries =
-        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let entries = declare_entries(&json!([route(
+        "a/web",
+        "prefix",
+        "/",
+        json!({ "backend": "web", "policy": policy })
+    )]));
     let decision = trace_with(&entries, json!({ "query": "?a=b" }))["decision"].take();
     assert!(decision["target"] == "/new?token=***&a=b", "{decision}");
-    assert!(decision["editedHeaders"] == json!(["x-token"]) && !decision.to_string().contains("secret"), "{decision}");
+    assert!(
+        decision["editedHeaders"] == json!(["x-token"]) && !decision.to_string().contains("secret"),
+        "{decision}"
+    );
 }
 
 #[test]
@@ -268,14 +355,23 @@ fn policies_are_described_without_credentials() {
         "sets the request headers x-token",
         "adds the request headers x-key",
     ]);
-    assert_eq!(trace(&json!([route("a/web", "prefix", "/", target)]), "shop.example", "/")["policies"], expected);
+    assert_eq!(
+        trace(&json!([route("a/web", "prefix", "/", target)]), "shop.example", "/")["policies"],
+        expected
+    );
 }
 
 #[test]
 fn a_path_with_an_invalid_escape_gets_400() {
     let entries = entries_of_lines(&[("path-prefix.map", "shop.example/", "shop_web")]);
-    assert_eq!(trace_with(&entries, json!({ "path": "/50%" }))["decision"]["status"], 400);
-    assert_eq!(trace_with(&entries, json!({ "path": "/50%25" }))["decision"]["action"], "forward");
+    assert_eq!(
+        trace_with(&entries, json!({ "path": "/50%" }))["decision"]["status"],
+        400
+    );
+    assert_eq!(
+        trace_with(&entries, json!({ "path": "/50%25" }))["decision"]["action"],
+        "forward"
+    );
 }
 
 #[test]
@@ -295,6 +391,10 @@ fn a_moved_path_continues_on_the_listener_in_every_spelling() {
     entries.extend(entries_of_lines(&[("listeners.map", "routes:a/edge:http|", "l")]));
     assert_eq!(trace_with(&entries, json!({}))["decision"]["backend"], "old");
     for path in ["/admin", "/admin/users", "/admin;a", "/a/..%2Fadmin"] {
-        assert_eq!(trace_with(&entries, json!({ "path": path }))["decision"]["status"], 403, "{path}");
+        assert_eq!(
+            trace_with(&entries, json!({ "path": path }))["decision"]["status"],
+            403,
+            "{path}"
+        );
     }
 }

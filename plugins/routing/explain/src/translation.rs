@@ -52,8 +52,14 @@ pub(crate) fn translating<I: DeserializeOwned, O: Serialize>(
     text: &str,
 ) -> std::result::Result<String, FilterError> {
     let Request { input, found } = decode(text)?;
-    let results = found.into_iter().map(|(query, result)| (query.to_string(), result)).collect();
-    let mut translation = Translation { results, missing: BTreeMap::new() };
+    let results = found
+        .into_iter()
+        .map(|(query, result)| (query.to_string(), result))
+        .collect();
+    let mut translation = Translation {
+        results,
+        missing: BTreeMap::new(),
+    };
 
     let response = match function(&mut translation, input) {
         Ok(value) if translation.missing.is_empty() => Response::Value(value),

@@ -47,7 +47,9 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
             continue;
         }
         any = true;
-        let Some(certificate) = Certificate::read(file, block, findings) else { continue };
+        let Some(certificate) = Certificate::read(file, block, findings) else {
+            continue;
+        };
         if !seen.insert(certificate.digest) {
             continue;
         }
@@ -63,6 +65,9 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
         }
     }
     if !any && !pem.damaged {
-        findings.error(file.whole(), "the file contains no certificate; add at least one CA certificate");
+        findings.error(
+            file.whole(),
+            "the file contains no certificate; add at least one CA certificate",
+        );
     }
 }

@@ -48,9 +48,20 @@ impl<'a> Certificate<'a> {
             return None;
         };
         // A `TRUSTED CERTIFICATE` block has trust settings after the certificate.
-        let trailing_bytes = if block.label == "TRUSTED CERTIFICATE" { 0 } else { rest.len() };
+        let trailing_bytes = if block.label == "TRUSTED CERTIFICATE" {
+            0
+        } else {
+            rest.len()
+        };
         let key = key::from_certificate(x509.public_key());
-        Some(Self { line: block.line, x509, key, digest: Sha256::digest(der).into(), trailing_bytes, file })
+        Some(Self {
+            line: block.line,
+            x509,
+            key,
+            digest: Sha256::digest(der).into(),
+            trailing_bytes,
+            file,
+        })
     }
 
     /// Returns a message if the block has bytes after the certificate.
@@ -68,7 +79,11 @@ impl<'a> Certificate<'a> {
         let subject = self.x509.subject();
         let common = subject.iter_common_name().next().and_then(|name| name.as_str().ok());
         let name = common.map_or_else(|| subject.to_string(), str::to_owned);
-        if name.is_empty() { "no name".to_owned() } else { name.chars().take(80).collect() }
+        if name.is_empty() {
+            "no name".to_owned()
+        } else {
+            name.chars().take(80).collect()
+        }
     }
 
     /// Returns whether this certificate's issuer name matches the subject of `other`.
@@ -100,17 +115,28 @@ impl<'a> Certificate<'a> {
         let name = self.name();
         if until < now {
             let days = date::days_until(now, until);
-            let message = format!("the certificate `{name}` expired on {}, {}; renew it", date::day(until), ago(days));
+            let message = format!(
+                "the certificate `{name}` expired on {}, {}; renew it",
+                date::day(until),
+                ago(days)
+            );
             match expired {
                 ExpirySeverity::Error => findings.error(self.position(), message),
                 ExpirySeverity::Warning => findings.warn(self.position(), message),
             }
         } else if from > now {
-            let message = format!("the certificate `{name}` is not valid before {}; check the clocks", date::day(from));
+            let message = format!(
+                "the certificate `{name}` is not valid before {}; check the clocks",
+                date::day(from)
+            );
             findings.warn(self.position(), message);
         } else if expired == ExpirySeverity::Error && date::days_until(until, now) < i64::from(warn_days) {
             let days = date::days_until(until, now);
-            let message = format!("the certificate `{name}` expires on {}, {}; renew it", date::day(until), left(days));
+            let message = format!(
+                "the certificate `{name}` expires on {}, {}; renew it",
+                date::day(until),
+                left(days)
+            );
             findings.warn(self.position(), message);
         }
     }
@@ -131,7 +157,10 @@ impl<'a> Certificate<'a> {
         if let Algorithm::Weak(hash) = algorithm
             && !self.is_self_issued()
         {
-            let message = format!("`{}` is signed with {hash}, which clients reject; reissue it", self.name());
+            let message = format!(
+                "`{}` is signed with {hash}, which clients reject; reissue it",
+                self.name()
+            );
             findings.warn(self.position(), message);
         }
     }

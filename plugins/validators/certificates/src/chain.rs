@@ -56,7 +56,10 @@ pub(crate) fn check(config: &Config, certificates: &[Certificate<'_>], findings:
             }
             continue;
         }
-        let later = certificates[index + 2..].iter().take(MAX_CHAIN_LENGTH).find(|later| current.issuer_matches(later));
+        let later = certificates[index + 2..]
+            .iter()
+            .take(MAX_CHAIN_LENGTH)
+            .find(|later| current.issuer_matches(later));
         let message = match later {
             Some(issuer) => format!(
                 "the chain is in the wrong order: `{name}` must be followed by its issuer `{}`, which is on line {}",

@@ -49,15 +49,27 @@ pub(crate) enum KeyError {
 /// Returns the public key of a certificate.
 pub(crate) fn from_certificate(info: &SubjectPublicKeyInfo<'_>) -> PublicKey {
     let algorithm = info.algorithm.algorithm.to_id_string();
-    let unknown = || PublicKey::Unknown { algorithm: algorithm.clone() };
+    let unknown = || PublicKey::Unknown {
+        algorithm: algorithm.clone(),
+    };
     match (algorithm.as_str(), info.parsed()) {
         (_, Ok(Parsed::RSA(key))) => PublicKey::rsa(key.modulus, key.exponent),
         (EC, _) => {
-            let curve = info.algorithm.parameters.as_ref().and_then(|parameters| parameters.as_oid().ok());
-            curve
-                .map_or_else(unknown, |curve| PublicKey::ec(&curve.to_id_string(), Some(&info.subject_public_key.data)))
+            let curve = info
+                .algorithm
+                .parameters
+                .as_ref()
+                .and_then(|parameters| parameters.as_oid().ok());
+            curve.map_or_else(unknown, |curve| {
+                PublicKey::ec(&curve.to_id_string(), Some(&info.subject_public_key.data))
+            })
         }
-        (ED25519, _) => info.subject_public_key.data.as_ref().try_into().map_or_else(|_| unknown(), PublicKey::Ed25519),
+        (ED25519, _) => info
+            .subject_public_key
+            .data
+            .as_ref()
+            .try_into()
+            .map_or_else(|_| unknown(), PublicKey::Ed25519),
         _ => unknown(),
     }
 }
@@ -85,7 +97,9 @@ pub(crate) fn from_private_key(block: &Block) -> Result<PublicKey, KeyError> {
         }
         "RSA PRIVATE KEY" => rsa_private(der),
         "EC PRIVATE KEY" => ec_private(der, None),
-        other => Ok(PublicKey::Unknown { algorithm: other.to_owned() }),
+        other => Ok(PublicKey::Unknown {
+            algorithm: other.to_owned(),
+        }),
     }
 }
 
@@ -96,7 +110,10 @@ fn rsa_private(der: &[u8]) -> Result<PublicKey, KeyError> {
 
 fn ec_private(der: &[u8], curve: Option<&str>) -> Result<PublicKey, KeyError> {
     let key = EcPrivateKey::from_der(der).map_err(|_| KeyError::Malformed)?;
-    let embedded_curve = key.parameters.and_then(EcParameters::named_curve).map(|curve| curve.to_string());
+    let embedded_curve = key
+        .parameters
+        .and_then(EcParameters::named_curve)
+        .map(|curve| curve.to_string());
     let curve = curve.or(embedded_curve.as_deref()).ok_or(KeyError::Malformed)?;
     match curve {
         P256 => {
@@ -107,26 +124,39 @@ fn ec_private(der: &[u8], curve: Option<&str>) -> Result<PublicKey, KeyError> {
             let key = p384::SecretKey::from_slice(key.private_key).map_err(|_| KeyError::Malformed)?;
             Ok(PublicKey::P384(key.public_key()))
         }
-        curve => Ok(PublicKey::OtherEc { curve: curve.to_owned(), point: key.public_key.map(<[u8]>::to_vec) }),
+        curve => Ok(PublicKey::OtherEc {
+            curve: curve.to_owned(),
+            point: key.public_key.map(<[u8]>::to_vec),
+        }),
     }
 }
 
 fn ed25519_private(octets: &[u8]) -> Result<PublicKey, KeyError> {
     // The key is a 32-byte octet string nested in the outer octet string.
-    let seed: [u8; 32] =
-        octets.strip_prefix(&[4, 32]).and_then(|seed| seed.try_into().ok()).ok_or(KeyError::Malformed)?;
-    Ok(PublicKey::Ed25519(ed25519_dalek::SigningKey::from_bytes(&seed).verifying_key().to_bytes()))
+    let seed: [u8; 32] = octets
+        .strip_prefix(&[4, 32])
+        .and_then(|seed| seed.try_into().ok())
+        .ok_or(KeyError::Malformed)?;
+    Ok(PublicKey::Ed25519(
+        ed25519_dalek::SigningKey::from_bytes(&seed).verifying_key().to_bytes(),
+    ))
 }
 
 // === impl PublicKey ===
 
 impl PublicKey {
     fn rsa(modulus: &[u8], exponent: &[u8]) -> Self {
-        Self::Rsa { modulus: trimmed(modulus), exponent: trimmed(exponent) }
+        Self::Rsa {
+            modulus: trimmed(modulus),
+            exponent: trimmed(exponent),
+        }
     }
 
     fn ec(curve: &str, point: Option<&[u8]>) -> Self {
-        let other = || Self::OtherEc { curve: curve.to_owned(), point: point.map(<[u8]>::to_vec) };
+        let other = || Self::OtherEc {
+            curve: curve.to_owned(),
+            point: point.map(<[u8]>::to_vec),
+        };
         match (curve, point) {
             (P256, Some(point)) => p256::PublicKey::from_sec1_bytes(point).map_or_else(|_| other(), Self::P256),
             (P384, Some(point)) => p384::PublicKey::from_sec1_bytes(point).map_or_else(|_| other(), Self::P384),
@@ -146,7 +176,11 @@ impl PublicKey {
 
     pub(crate) fn rsa_bits(&self) -> Option<usize> {
         let Self::Rsa { modulus, .. } = self else { return None };
-        Some(modulus.first().map_or(0, |first| modulus.len() * 8 - first.leading_zeros() as usize))
+        Some(
+            modulus
+                .first()
+                .map_or(0, |first| modulus.len() * 8 - first.leading_zeros() as usize),
+        )
     }
 
     /// Describes the key type for messages.

@@ -98,7 +98,10 @@ impl AuxiliaryFileValidator for Certificates {
             return Err("`warnDays` must be at most 3650".to_owned());
         }
         for (field, globs) in [
-            ("serverCertificates", config.server_certificates.as_deref().unwrap_or_default()),
+            (
+                "serverCertificates",
+                config.server_certificates.as_deref().unwrap_or_default(),
+            ),
             ("clientCertificates", &config.client_certificates),
             ("caBundles", &config.ca_bundles),
         ] {

@@ -59,10 +59,20 @@ pub(crate) fn read(file: &File, content: &[u8], findings: &mut Findings) -> Pem 
         pem.damaged = true;
         return pem;
     }
-    let mut reader = Reader { file, findings, pem, open: None, last_damaged: 0, empty: Vec::new() };
+    let mut reader = Reader {
+        file,
+        findings,
+        pem,
+        open: None,
+        last_damaged: 0,
+        empty: Vec::new(),
+    };
     for (line, number) in content.split(|byte| *byte == b'\n').zip(1..) {
         // Concatenated files can each start with a byte order mark, which OpenSSL skips.
-        let line = line.strip_prefix(b"\xef\xbb\xbf").filter(|_| reader.open.is_none()).unwrap_or(line);
+        let line = line
+            .strip_prefix(b"\xef\xbb\xbf")
+            .filter(|_| reader.open.is_none())
+            .unwrap_or(line);
         reader.line(number, line.trim_ascii_end());
     }
     if let Some(open) = reader.open.take() {
@@ -92,7 +102,13 @@ impl Reader<'_> {
                 self.unclosed(&open);
             }
             let label = String::from_utf8_lossy(label).into_owned();
-            self.open = Some(OpenBlock { line: number, label, encrypted: false, text: Vec::new(), starts: Vec::new() });
+            self.open = Some(OpenBlock {
+                line: number,
+                label,
+                encrypted: false,
+                text: Vec::new(),
+                starts: Vec::new(),
+            });
         } else if let Some(label) = bracketed(text, b"-----END ") {
             self.end(number, label);
         } else if let Some(open) = &mut self.open {
@@ -124,12 +140,22 @@ impl Reader<'_> {
             return;
         }
         let der = self.decode(&open);
-        self.pem.blocks.push(Block { line: open.line, label: open.label, encrypted: open.encrypted, der });
+        self.pem.blocks.push(Block {
+            line: open.line,
+            label: open.label,
+            encrypted: open.encrypted,
+            der,
+        });
     }
 
     /// Reports empty blocks. HAProxy stops reading certificates at one, which is harmless only after the last of them.
     fn empty_blocks(&mut self) {
-        let last = self.pem.blocks.iter().rfind(|block| block.label.ends_with("CERTIFICATE")).map(|block| block.line);
+        let last = self
+            .pem
+            .blocks
+            .iter()
+            .rfind(|block| block.label.ends_with("CERTIFICATE"))
+            .map(|block| block.line);
         for (line, label) in std::mem::take(&mut self.empty) {
             let message = format!("the `{label}` block is empty; restore its base64 content or remove it");
             if last.is_some_and(|last| last < line) && !label.ends_with("PRIVATE KEY") {
@@ -157,8 +183,10 @@ impl Reader<'_> {
                     }
                 };
                 let position = self.position_in(open, offset);
-                let message =
-                    format!("the `{}` block on line {} contains {description}; copy it again", open.label, open.line);
+                let message = format!(
+                    "the `{}` block on line {} contains {description}; copy it again",
+                    open.label, open.line
+                );
                 self.findings.error(position, message);
                 None
             }
@@ -167,13 +195,19 @@ impl Reader<'_> {
 
     /// Maps an offset in the block's base64 text to a position in the file.
     fn position_in(&self, open: &OpenBlock, offset: usize) -> Position {
-        let index = open.starts.partition_point(|(start, ..)| *start <= offset).saturating_sub(1);
+        let index = open
+            .starts
+            .partition_point(|(start, ..)| *start <= offset)
+            .saturating_sub(1);
         let (start, line, indent) = open.starts[index];
         self.at(line, u32::try_from(offset - start + indent + 1).unwrap_or(u32::MAX))
     }
 
     fn unclosed(&mut self, open: &OpenBlock) {
-        let message = format!("the `{}` block has no `-----END {}-----` line; restore it", open.label, open.label);
+        let message = format!(
+            "the `{}` block has no `-----END {}-----` line; restore it",
+            open.label, open.label
+        );
         self.findings.error(self.at(open.line, 1), message);
         self.pem.damaged = true;
     }
@@ -183,7 +217,9 @@ impl Reader<'_> {
             return;
         }
         let upper = text.to_ascii_uppercase();
-        let mut words = upper.split(|byte| !byte.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+        let mut words = upper
+            .split(|byte| !byte.is_ascii_alphabetic())
+            .filter(|word| !word.is_empty());
         let is_marker = text.contains(&b'-') && matches!(words.next(), Some(b"BEGIN" | b"END")) && {
             // Prose such as `End of the sub-CA list` starts and ends with a letter.
             !(text[0].is_ascii_alphabetic() && text[text.len() - 1] != b'-')
@@ -198,7 +234,10 @@ impl Reader<'_> {
                  each side",
             );
         } else if text.len() >= 60 && is_encoded && !is_decoration {
-            self.damage(number, "HAProxy ignores base64 outside of a block; restore its `-----BEGIN …-----` line");
+            self.damage(
+                number,
+                "HAProxy ignores base64 outside of a block; restore its `-----BEGIN …-----` line",
+            );
         } else if is_encoded && self.continues_damage(number) {
             self.last_damaged = number;
         }

@@ -40,8 +40,10 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
     }
     remove_duplicates(&mut certificates, findings);
     if certificates.is_empty() && !unreadable && !pem.damaged {
-        findings
-            .error(file.whole(), "the file contains no certificate; add the server certificate, followed by its chain");
+        findings.error(
+            file.whole(),
+            "the file contains no certificate; add the server certificate, followed by its chain",
+        );
     }
     let now = i64::try_from(request.now).unwrap_or(i64::MAX);
     let required = required_issuer(&certificates, now);
@@ -52,14 +54,23 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
             Some(message) => findings.warn(certificate.position(), message),
             None => {}
         }
-        let expired =
-            if index == 0 || Some(index) == required { ExpirySeverity::Error } else { ExpirySeverity::Warning };
+        let expired = if index == 0 || Some(index) == required {
+            ExpirySeverity::Error
+        } else {
+            ExpirySeverity::Warning
+        };
         certificate.check_dates(now, config.warn_days, expired, findings);
         certificate.check_strength(findings);
     }
     // If a block is unreadable, it is unclear which certificate HAProxy would serve, so do not check the chain.
-    let known = if unreadable || pem.damaged { &[] } else { certificates.as_slice() };
-    let ChainOrder::Correct = check_key(request, pem, known, findings) else { return };
+    let known = if unreadable || pem.damaged {
+        &[]
+    } else {
+        certificates.as_slice()
+    };
+    let ChainOrder::Correct = check_key(request, pem, known, findings) else {
+        return;
+    };
     if config.is_client(file.path()) {
         // A backend decides by its own CA file what it trusts, and needs no host name.
         if known.len() == 1 && !config.require_chain {
@@ -77,14 +88,19 @@ fn required_issuer(certificates: &[Certificate<'_>], now: i64) -> Option<usize> 
     let leaf = certificates.first()?;
     let issuers = (1..certificates.len()).filter(|index| leaf.issuer_matches(&certificates[*index]));
     let is_expired = |index: &usize| certificates[*index].x509.validity().not_after.timestamp() < now;
-    issuers.min_by_key(is_expired).filter(|index| !certificates[*index].is_self_issued())
+    issuers
+        .min_by_key(is_expired)
+        .filter(|index| !certificates[*index].is_self_issued())
 }
 
 fn check_labels(file: &File, pem: &Pem, findings: &mut Findings) {
     for block in &pem.blocks {
         let known = is_certificate(&block.label)
             || block.label.ends_with("PRIVATE KEY")
-            || matches!(block.label.as_str(), "DH PARAMETERS" | "X9.42 DH PARAMETERS" | "EC PARAMETERS");
+            || matches!(
+                block.label.as_str(),
+                "DH PARAMETERS" | "X9.42 DH PARAMETERS" | "EC PARAMETERS"
+            );
         if !known {
             let message = format!("HAProxy ignores the `{}` block; remove it", block.label);
             findings.warn(Position::at(file.path(), block.line, 1), message);
@@ -99,8 +115,10 @@ fn remove_duplicates(certificates: &mut Vec<Certificate<'_>>, findings: &mut Fin
             seen.insert(certificate.digest, certificate.line);
             return true;
         };
-        let message =
-            format!("`{}` duplicates the certificate on line {first}; remove one of them", certificate.name());
+        let message = format!(
+            "`{}` duplicates the certificate on line {first}; remove one of them",
+            certificate.name()
+        );
         findings.warn(certificate.position(), message);
         false
     });
@@ -130,7 +148,12 @@ fn check_key(
     certificates: &[Certificate<'_>],
     findings: &mut Findings,
 ) -> ChainOrder {
-    let keys = |pem: &Pem| pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY")).count();
+    let keys = |pem: &Pem| {
+        pem.blocks
+            .iter()
+            .filter(|block| block.label.ends_with("PRIVATE KEY"))
+            .count()
+    };
     if keys(pem) > 0 {
         return check_private_keys(&request.file, pem, certificates, findings);
     }
@@ -150,14 +173,19 @@ fn check_key(
     };
     let pem = pem::read(file, &file.read_all(), findings);
     if keys(&pem) == 0 && !pem.damaged {
-        findings.error(file.whole(), "neither this file nor the certificate file contains a private key");
+        findings.error(
+            file.whole(),
+            "neither this file nor the certificate file contains a private key",
+        );
     }
     check_private_keys(file, &pem, certificates, findings)
 }
 
 fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> ChainOrder {
     let mut keys = pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY"));
-    let Some(first) = keys.next() else { return ChainOrder::Correct };
+    let Some(first) = keys.next() else {
+        return ChainOrder::Correct;
+    };
     let position = |block: &Block| Position::at(file.path(), block.line, 1);
     for extra_key in keys {
         let message = format!(
@@ -174,8 +202,10 @@ fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], 
             findings.error(position(first), message);
         }
         Err(KeyError::Malformed) => {
-            let message =
-                format!("the `{}` block does not contain a valid key of that type; copy it again", first.label);
+            let message = format!(
+                "the `{}` block does not contain a valid key of that type; copy it again",
+                first.label
+            );
             findings.error(position(first), message);
         }
     }
@@ -188,7 +218,9 @@ fn check_pair(
     certificates: &[Certificate<'_>],
     findings: &mut Findings,
 ) -> ChainOrder {
-    let Some(leaf) = certificates.first() else { return ChainOrder::Correct };
+    let Some(leaf) = certificates.first() else {
+        return ChainOrder::Correct;
+    };
     if !key.differs(&leaf.key) {
         return ChainOrder::Correct;
     }

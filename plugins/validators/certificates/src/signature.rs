@@ -38,7 +38,10 @@ pub(crate) enum SignatureVerdict {
 pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> SignatureVerdict {
     let signed = certificate.x509.tbs_certificate.as_ref();
     let signature = certificate.x509.signature_value.data.as_ref();
-    match (Algorithm::from_identifier(&certificate.x509.signature_algorithm), issuer) {
+    match (
+        Algorithm::from_identifier(&certificate.x509.signature_algorithm),
+        issuer,
+    ) {
         (Algorithm::Rsa(hash), PublicKey::Rsa { modulus, exponent }) => {
             // The constructor limits the key size, which bounds the verification time.
             let number = BoxedUint::from_be_slice_vartime;
@@ -68,7 +71,9 @@ pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signat
         (Algorithm::Ed25519, PublicKey::Ed25519(key)) => {
             let key = ed25519_dalek::VerifyingKey::from_bytes(key);
             let signature = ed25519_dalek::Signature::from_slice(signature);
-            let (Ok(key), Ok(signature)) = (key, signature) else { return SignatureVerdict::No };
+            let (Ok(key), Ok(signature)) = (key, signature) else {
+                return SignatureVerdict::No;
+            };
             key.verify_strict(signed, &signature).is_ok().into()
         }
         // The signature algorithm does not match the issuer's key type.

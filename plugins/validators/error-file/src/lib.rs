@@ -37,7 +37,10 @@ impl AuxiliaryFileValidator for ErrorFile {
     fn validate(&self, request: &AuxiliaryFile) -> Result<Report, PluginError> {
         let file = &request.file;
         let mut findings = Findings::default();
-        let buffer = self.config.buffer_bytes.or_else(|| common::buffer_bytes(&request.data_files));
+        let buffer = self
+            .config
+            .buffer_bytes
+            .or_else(|| common::buffer_bytes(&request.data_files));
         let size = file.size();
         if size > buffer.unwrap_or(MAX_FILE_BYTES) {
             let message = match buffer {

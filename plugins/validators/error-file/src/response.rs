@@ -12,7 +12,12 @@ struct Line<'a> {
 /// Checks that `content` is one complete response, and returns the bytes that it occupies in HAProxy's buffer. Like
 /// HAProxy, it accepts both CRLF and LF.
 pub(crate) fn check(file: &File, content: &[u8], findings: &mut Findings) -> Option<usize> {
-    let mut checker = Checker { file, content, findings, located: 0 };
+    let mut checker = Checker {
+        file,
+        content,
+        findings,
+        located: 0,
+    };
     let mut lines = Lines { content, offset: 0 };
     let Some(first) = lines.find(|line| !line.text.is_empty()) else {
         // An empty page for these statuses is the documented way to close idle pre-connections without a response.
@@ -22,7 +27,21 @@ pub(crate) fn check(file: &File, content: &[u8], findings: &mut Findings) -> Opt
         }
         return None;
     };
-    if !matches!(first.text, [b'H', b'T', b'T', b'P', b'/', b'1'..=b'9', b'.', b'0'..=b'9', b' ' | b'\t', ..]) {
+    if !matches!(
+        first.text,
+        [
+            b'H',
+            b'T',
+            b'T',
+            b'P',
+            b'/',
+            b'1'..=b'9',
+            b'.',
+            b'0'..=b'9',
+            b' ' | b'\t',
+            ..
+        ]
+    ) {
         let text = cut_bytes(first.text);
         let example = "HTTP/1.0 503 Service Unavailable";
         let message = format!("`{text}` is not a status line; start the file with e.g. `{example}`");
@@ -32,7 +51,10 @@ pub(crate) fn check(file: &File, content: &[u8], findings: &mut Findings) -> Opt
     }
     let status = checker.status(&first);
     let blanks = first.text.iter().filter(|byte| is_blank(**byte)).take(2).count();
-    let mut head = Head { buffered: BUFFERED_FIXED + first.text.len() - blanks, ..Head::default() };
+    let mut head = Head {
+        buffered: BUFFERED_FIXED + first.text.len() - blanks,
+        ..Head::default()
+    };
     while let Some(line) = lines.next() {
         if line.text.is_empty() {
             checker.body(status, &head, line.offset, lines.offset);
@@ -101,20 +123,36 @@ impl Checker<'_> {
 
     fn position(&mut self, offset: usize) -> Position {
         self.located += 1;
-        if self.located > MAX_LOCATED { self.file.whole() } else { self.file.position(self.content, offset) }
+        if self.located > MAX_LOCATED {
+            self.file.whole()
+        } else {
+            self.file.position(self.content, offset)
+        }
     }
 
     fn status(&mut self, line: &Line<'_>) -> Option<u16> {
-        let start = VERSION_BYTES + line.text[VERSION_BYTES..].iter().take_while(|byte| is_blank(**byte)).count();
+        let start = VERSION_BYTES
+            + line.text[VERSION_BYTES..]
+                .iter()
+                .take_while(|byte| is_blank(**byte))
+                .count();
         let offset = line.offset + start;
-        let code = cut_bytes(line.text[start..].split(|byte| is_blank(*byte)).next().unwrap_or_default());
+        let code = cut_bytes(
+            line.text[start..]
+                .split(|byte| is_blank(*byte))
+                .next()
+                .unwrap_or_default(),
+        );
         let Some(status @ 200..) = (code.len() == 3).then(|| code.parse::<u16>().ok()).flatten() else {
             let message = format!("`{code}` is not a final status code; use a code from 200 to 599 after the version");
             self.error(offset, message);
             return None;
         };
         if status > 599 {
-            self.warn(offset, format!("HTTP does not define the status {status}; use a code from 200 to 599"));
+            self.warn(
+                offset,
+                format!("HTTP does not define the status {status}; use a code from 200 to 599"),
+            );
         }
         self.check_file_name(status, offset);
         Some(status)
@@ -137,14 +175,21 @@ impl Checker<'_> {
         };
         let name = &line.text[..colon];
         let value = &line.text[colon + 1..];
-        if let Some(bad) = name.iter().position(|byte| !is_token(*byte)).or(name.is_empty().then_some(0)) {
+        if let Some(bad) = name
+            .iter()
+            .position(|byte| !is_token(*byte))
+            .or(name.is_empty().then_some(0))
+        {
             let message =
                 "a header name may contain only letters, digits and `-`, with no space before the colon".to_owned();
             return self.error(line.offset + bad, message);
         }
         head.has_header = true;
         if let Some(bad) = value.iter().position(|byte| matches!(byte, 0 | b'\r')) {
-            return self.error(line.offset + colon + 1 + bad, "remove this control character".to_owned());
+            return self.error(
+                line.offset + colon + 1 + bad,
+                "remove this control character".to_owned(),
+            );
         }
         if let Some(bad) = value.iter().position(|byte| byte.is_ascii_control() && *byte != b'\t') {
             let message = "some clients reject this control character; remove it".to_owned();
@@ -163,7 +208,10 @@ impl Checker<'_> {
         }
         if name.eq_ignore_ascii_case(b"content-type") {
             if head.has_content_type {
-                self.warn(line.offset, "duplicate `Content-Type` header; remove one of them".to_owned());
+                self.warn(
+                    line.offset,
+                    "duplicate `Content-Type` header; remove one of them".to_owned(),
+                );
             }
             head.has_content_type = true;
         }
@@ -173,14 +221,21 @@ impl Checker<'_> {
         let value = String::from_utf8_lossy(value);
         // HAProxy merges repeated equal values.
         for value in value.split(',').map(str::trim) {
-            let length = value.bytes().all(|byte| byte.is_ascii_digit()).then(|| value.parse().ok()).flatten();
+            let length = value
+                .bytes()
+                .all(|byte| byte.is_ascii_digit())
+                .then(|| value.parse().ok())
+                .flatten();
             match (length, head.content_length) {
                 (None, _) => {
                     let message = format!("`{}` is not a valid length; specify the body size in bytes", cut(value));
                     return self.error(offset, message);
                 }
                 (Some(length), Some((first, _))) if length != first => {
-                    return self.error(line.offset, "duplicate `Content-Length` header; remove one of them".to_owned());
+                    return self.error(
+                        line.offset,
+                        "duplicate `Content-Length` header; remove one of them".to_owned(),
+                    );
                 }
                 (Some(_), Some(_)) => {}
                 (Some(length), None) => head.content_length = Some((length, offset)),
@@ -229,14 +284,19 @@ impl<'a> Iterator for Lines<'a> {
         let end = rest.iter().position(|byte| *byte == b'\n');
         self.offset += end.map_or(rest.len(), |end| end + 1);
         let text = &rest[..end.unwrap_or(rest.len())];
-        Some(Line { offset, text: text.strip_suffix(b"\r").unwrap_or(text) })
+        Some(Line {
+            offset,
+            text: text.strip_suffix(b"\r").unwrap_or(text),
+        })
     }
 }
 
 /// Returns the status in a file name such as `503.http`.
 fn named_status(file: &File) -> Option<u16> {
     let stem = file.path().rsplit('/').next()?.split('.').next()?;
-    stem.parse().ok().filter(|status| stem.len() == 3 && (200..600).contains(status))
+    stem.parse()
+        .ok()
+        .filter(|status| stem.len() == 3 && (200..600).contains(status))
 }
 
 fn is_blank(byte: u8) -> bool {

@@ -21,10 +21,19 @@ const MEMBERS: &[(&str, &str)] = &[
          register_converters register_fetches register_filter register_init register_service register_task \
          rfc850_date set_map set_nice silent sleep tcp thread tokenize use_native_mailers_config wait warning yield",
     ),
-    ("os", "clock date difftime execute exit getenv remove rename setlocale time tmpname"),
-    ("io", "close flush input lines open output popen read stderr stdin stdout tmpfile type write"),
+    (
+        "os",
+        "clock date difftime execute exit getenv remove rename setlocale time tmpname",
+    ),
+    (
+        "io",
+        "close flush input lines open output popen read stderr stdin stdout tmpfile type write",
+    ),
     ("table", "concat insert move pack remove sort unpack"),
-    ("string", "byte char dump find format gmatch gsub len lower match pack packsize rep reverse sub unpack upper"),
+    (
+        "string",
+        "byte char dump find format gmatch gsub len lower match pack packsize rep reverse sub unpack upper",
+    ),
     ("coroutine", "close create isyieldable resume running status wrap yield"),
     ("utf8", "char charpattern codepoint codes len offset"),
 ];
@@ -55,12 +64,24 @@ enum Parameter {
 
 /// The registration functions and their parameters.
 const REGISTRATIONS: &[(&str, &[Parameter])] = &[
-    ("register_action", &[Parameter::Name, Parameter::Contexts, Parameter::Function]),
-    ("register_service", &[Parameter::Name, Parameter::Mode, Parameter::Function]),
+    (
+        "register_action",
+        &[Parameter::Name, Parameter::Contexts, Parameter::Function],
+    ),
+    (
+        "register_service",
+        &[Parameter::Name, Parameter::Mode, Parameter::Function],
+    ),
     ("register_fetches", &[Parameter::Name, Parameter::Function]),
     ("register_converters", &[Parameter::Name, Parameter::Function]),
-    ("register_cli", &[Parameter::Words, Parameter::Usage, Parameter::Function]),
-    ("register_filter", &[Parameter::Name, Parameter::Class, Parameter::Function]),
+    (
+        "register_cli",
+        &[Parameter::Words, Parameter::Usage, Parameter::Function],
+    ),
+    (
+        "register_filter",
+        &[Parameter::Name, Parameter::Class, Parameter::Function],
+    ),
     ("register_task", &[Parameter::Function]),
     ("register_init", &[Parameter::Function]),
 ];
@@ -88,7 +109,9 @@ pub(crate) fn check(config: &Config, file: &File, analysis: &Analysis<'_>, findi
         if analysis.defined.contains_key(call.path.base) {
             continue;
         }
-        let Some(member) = call.path.member.and_then(|member| std::str::from_utf8(member).ok()) else { continue };
+        let Some(member) = call.path.member.and_then(|member| std::str::from_utf8(member).ok()) else {
+            continue;
+        };
         if call.path.base == b"core" {
             if let Some((name, parameters)) = REGISTRATIONS.iter().find(|(name, _)| *name == member) {
                 check_arguments(file, name, parameters, call, findings);
@@ -96,7 +119,9 @@ pub(crate) fn check(config: &Config, file: &File, analysis: &Analysis<'_>, findi
             }
             continue;
         }
-        let blocking = BLOCKING.iter().find(|(table, name, _)| table.as_bytes() == call.path.base && *name == member);
+        let blocking = BLOCKING
+            .iter()
+            .find(|(table, name, _)| table.as_bytes() == call.path.base && *name == member);
         if let Some((table, name, effect)) = blocking
             && !config.allow_blocking.contains(&format!("{table}.{name}"))
         {
@@ -113,7 +138,10 @@ pub(crate) fn check(config: &Config, file: &File, analysis: &Analysis<'_>, findi
 
 fn check_arguments(file: &File, name: &str, parameters: &[Parameter], call: &Call<'_>, findings: &mut Findings) {
     // The last argument may expand to several values.
-    let open = call.arguments.last().is_some_and(|(shape, _)| *shape == StaticType::Many);
+    let open = call
+        .arguments
+        .last()
+        .is_some_and(|(shape, _)| *shape == StaticType::Many);
     if call.arguments.len() < parameters.len() && !open {
         let missing = parameters[call.arguments.len()].description();
         let message = format!("`core.{name}` requires another argument: {missing}");
@@ -126,8 +154,10 @@ fn check_arguments(file: &File, name: &str, parameters: &[Parameter], call: &Cal
         }
         match (parameter, shape) {
             (Parameter::Contexts, StaticType::Table(items)) if items.is_empty() => {
-                let message =
-                    format!("the action is not registered for any context; use e.g. `{{\"{}\"}}`", ACTION_CONTEXTS[2]);
+                let message = format!(
+                    "the action is not registered for any context; use e.g. `{{\"{}\"}}`",
+                    ACTION_CONTEXTS[2]
+                );
                 findings.warn(location.position(file), message);
             }
             (Parameter::Contexts, StaticType::Table(items)) => {
@@ -153,7 +183,10 @@ fn check_known_name(
         && !known.iter().any(|known| known.as_bytes() == *text)
     {
         let text = String::from_utf8_lossy(text);
-        let message = format!("unknown {description} `{text}`; expected one of `{}`", known.join("`, `"));
+        let message = format!(
+            "unknown {description} `{text}`; expected one of `{}`",
+            known.join("`, `")
+        );
         findings.error(location.position(file), message);
     }
 }
@@ -166,11 +199,19 @@ fn check_duplicate<'a>(
     seen: &mut BTreeMap<(&'static str, &'a [u8], Vec<u8>), u32>,
     findings: &mut Findings,
 ) {
-    let Some((StaticType::Text(text), _)) = call.arguments.first() else { return };
+    let Some((StaticType::Text(text), _)) = call.arguments.first() else {
+        return;
+    };
     let contexts: Vec<Vec<u8>> = match call.arguments.get(1) {
         Some((StaticType::Table(items), _)) if name == "register_action" => items
             .iter()
-            .filter_map(|item| if let StaticType::Text(text) = item { Some(text.to_vec()) } else { None })
+            .filter_map(|item| {
+                if let StaticType::Text(text) = item {
+                    Some(text.to_vec())
+                } else {
+                    None
+                }
+            })
             .collect(),
         _ => vec![Vec::new()],
     };

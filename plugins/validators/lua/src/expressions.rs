@@ -67,7 +67,10 @@ impl<'a> Parser<'a> {
             Token::Symbol("...") => {
                 if !self.scopes.is_variadic() {
                     let message = "cannot use `...` outside a vararg function".to_owned();
-                    return Err(SyntaxError { location: self.location, message });
+                    return Err(SyntaxError {
+                        location: self.location,
+                        message,
+                    });
                 }
                 StaticType::Many
             }
@@ -79,7 +82,10 @@ impl<'a> Parser<'a> {
             }
             _ => {
                 let (shape, target) = self.suffixed()?;
-                if matches!(self.token, Token::Word(Word::And | Word::Or | Word::Then) | Token::Symbol("==" | "~=")) {
+                if matches!(
+                    self.token,
+                    Token::Word(Word::And | Word::Or | Word::Then) | Token::Symbol("==" | "~=")
+                ) {
                     self.analysis.tested.extend(match target {
                         AssignmentTarget::Global(base, _) => Some(Path { base, member: None }),
                         AssignmentTarget::Member(Some((path, _))) => Some(path),
@@ -113,7 +119,10 @@ impl<'a> Parser<'a> {
                 match self.scopes.local(name) {
                     Some(local) => AssignmentTarget::Local(name, local, start),
                     None => {
-                        path = Some(Path { base: name, member: None });
+                        path = Some(Path {
+                            base: name,
+                            member: None,
+                        });
                         AssignmentTarget::Global(name, start)
                     }
                 }
@@ -123,7 +132,11 @@ impl<'a> Parser<'a> {
                 let inner = self.expression()?;
                 self.expect_closing_symbol(")", start)?;
                 // Parentheses truncate multiple values to one.
-                shape = if inner == StaticType::Many { StaticType::Other } else { inner };
+                shape = if inner == StaticType::Many {
+                    StaticType::Other
+                } else {
+                    inner
+                };
                 AssignmentTarget::Value
             }
             _ => return Err(self.expected("an expression")),
@@ -146,7 +159,10 @@ impl<'a> Parser<'a> {
                     self.advance()?;
                     let (name, _) = self.expect_name()?;
                     path = path.take().filter(|path| path.member.is_none());
-                    path = path.map(|path| Path { member: Some(name), ..path });
+                    path = path.map(|path| Path {
+                        member: Some(name),
+                        ..path
+                    });
                     target = AssignmentTarget::Member(path.map(|path| (path, start)));
                 }
                 Token::Symbol("[") => {
@@ -171,7 +187,11 @@ impl<'a> Parser<'a> {
                     target = AssignmentTarget::Call;
                 }
             }
-            shape = if matches!(target, AssignmentTarget::Call) { StaticType::Many } else { StaticType::Other };
+            shape = if matches!(target, AssignmentTarget::Call) {
+                StaticType::Many
+            } else {
+                StaticType::Other
+            };
         }
         Ok((shape, target))
     }

@@ -29,14 +29,21 @@ pub(crate) fn check(
     elsewhere: impl FnOnce() -> BTreeSet<Vec<u8>>,
     findings: &mut Findings,
 ) {
-    let known: BTreeSet<&[u8]> =
-        KNOWN.split(' ').map(str::as_bytes).chain(config.globals.iter().map(String::as_bytes)).collect();
+    let known: BTreeSet<&[u8]> = KNOWN
+        .split(' ')
+        .map(str::as_bytes)
+        .chain(config.globals.iter().map(String::as_bytes))
+        .collect();
     let is_tested = |base: &&[u8]| analysis.tested.contains(&Path { base, member: None });
     let optional: Vec<&[u8]> = FOREIGN.split(' ').map(str::as_bytes).filter(is_tested).collect();
     let is_known =
         |name: &[u8]| known.contains(name) || optional.contains(&name) || analysis.defined.contains_key(name);
-    let mut unknown: Vec<(&[u8], SourceLocation)> =
-        analysis.read.iter().filter(|(name, _)| !is_known(name)).map(|(name, location)| (*name, *location)).collect();
+    let mut unknown: Vec<(&[u8], SourceLocation)> = analysis
+        .read
+        .iter()
+        .filter(|(name, _)| !is_known(name))
+        .map(|(name, location)| (*name, *location))
+        .collect();
     if !unknown.is_empty() && !analysis.has_dynamic_globals {
         let elsewhere = elsewhere();
         unknown.retain(|(name, _)| !elsewhere.contains(*name));
@@ -66,7 +73,12 @@ pub(crate) fn check(
 
 /// Reports unknown members of the Lua and HAProxy library tables.
 fn members(file: &File, analysis: &Analysis<'_>, findings: &mut Findings) {
-    let own: BTreeSet<_> = analysis.assigned_members.iter().chain(&analysis.tested).copied().collect();
+    let own: BTreeSet<_> = analysis
+        .assigned_members
+        .iter()
+        .chain(&analysis.tested)
+        .copied()
+        .collect();
     for (path, location) in &analysis.members {
         let Some(member) = path.member else { continue };
         if own.contains(path) || analysis.defined.contains_key(path.base) || api::has_member(path.base, member) {
@@ -79,7 +91,9 @@ fn members(file: &File, analysis: &Analysis<'_>, findings: &mut Findings) {
             ("table", "getn") => "; use `#`",
             _ => "; fix the name",
         };
-        findings
-            .warn(location.position(file), format!("`{base}` has no member `{member}`, so it is nil at runtime{hint}"));
+        findings.warn(
+            location.position(file),
+            format!("`{base}` has no member `{member}`, so it is nil at runtime{hint}"),
+        );
     }
 }

@@ -13,7 +13,8 @@ pub(crate) struct Lexer<'a> {
 
 /// Returns whether `text` is a valid Lua identifier.
 pub(crate) fn is_name(text: &[u8]) -> bool {
-    text.first().is_some_and(|first| is_name_byte(*first) && !first.is_ascii_digit())
+    text.first()
+        .is_some_and(|first| is_name_byte(*first) && !first.is_ascii_digit())
         && text.iter().all(|byte| is_name_byte(*byte))
         && Word::parse(text).is_none()
 }
@@ -28,7 +29,12 @@ impl<'a> Lexer<'a> {
     /// Creates a lexer. Like `lua-load`, it skips a byte order mark and a first line that starts with `#`.
     pub(crate) fn new(source: &'a [u8]) -> Result<Self, SyntaxError> {
         let mark = if source.starts_with(b"\xef\xbb\xbf") { 3 } else { 0 };
-        let mut lexer = Self { source, offset: mark, line: 1, line_start: 0 };
+        let mut lexer = Self {
+            source,
+            offset: mark,
+            line: 1,
+            line_start: 0,
+        };
         if source[mark..].starts_with(b"\x1b") {
             return Err(lexer.error_here(
                 "the file is Lua bytecode, which works with only one HAProxy build; render the source instead",
@@ -44,7 +50,9 @@ impl<'a> Lexer<'a> {
     pub(crate) fn next(&mut self) -> Result<(Token<'a>, SourceLocation), SyntaxError> {
         self.skip_blanks()?;
         let location = self.location();
-        let Some(&first) = self.source.get(self.offset) else { return Ok((Token::End, location)) };
+        let Some(&first) = self.source.get(self.offset) else {
+            return Ok((Token::End, location));
+        };
         let token = match first {
             b'"' | b'\'' => self.text(first)?,
             b'[' if self.long_bracket().is_some() => Token::Text(self.long_text("string")?),
@@ -79,11 +87,17 @@ impl<'a> Lexer<'a> {
 
     fn location(&self) -> SourceLocation {
         let column = u32::try_from(self.offset - self.line_start + 1).unwrap_or(u32::MAX);
-        SourceLocation { line: self.line, column }
+        SourceLocation {
+            line: self.line,
+            column,
+        }
     }
 
     fn error_here(&self, message: &str) -> SyntaxError {
-        SyntaxError { location: self.location(), message: message.to_owned() }
+        SyntaxError {
+            location: self.location(),
+            message: message.to_owned(),
+        }
     }
 
     /// Consumes a line feed.
@@ -137,7 +151,10 @@ impl<'a> Lexer<'a> {
             match byte {
                 b'\n' => self.next_line(),
                 b']' => {
-                    let closing = self.source[self.offset + 1..].iter().take_while(|byte| **byte == b'=').count();
+                    let closing = self.source[self.offset + 1..]
+                        .iter()
+                        .take_while(|byte| **byte == b'=')
+                        .count();
                     if closing == level && self.at(closing + 1) == Some(b']') {
                         let text = &self.source[start..self.offset];
                         self.offset += level + 2;
@@ -151,7 +168,10 @@ impl<'a> Lexer<'a> {
         }
         let equals = "=".repeat(level.min(20));
         let message = format!("unterminated {description}; close it with `]{equals}]`");
-        Err(SyntaxError { location: opened, message })
+        Err(SyntaxError {
+            location: opened,
+            message,
+        })
     }
 
     fn text(&mut self, quote: u8) -> Result<Token<'a>, SyntaxError> {
@@ -161,9 +181,14 @@ impl<'a> Lexer<'a> {
         loop {
             match self.at(0) {
                 None | Some(b'\n' | b'\r') => {
-                    let message =
-                        format!("unterminated string; close it with `{}` on the same line", char::from(quote));
-                    return Err(SyntaxError { location: opened, message });
+                    let message = format!(
+                        "unterminated string; close it with `{}` on the same line",
+                        char::from(quote)
+                    );
+                    return Err(SyntaxError {
+                        location: opened,
+                        message,
+                    });
                 }
                 Some(b'\\') => self.escape()?,
                 Some(byte) if byte == quote => {
@@ -203,8 +228,9 @@ impl<'a> Lexer<'a> {
             }
             Some(b'0'..=b'9') => {
                 let digits = (1..4).map_while(|ahead| self.at(ahead).filter(u8::is_ascii_digit));
-                let (value, count) =
-                    digits.fold((0, 0), |(value, count), digit| (value * 10 + u32::from(digit - b'0'), count + 1));
+                let (value, count) = digits.fold((0, 0), |(value, count), digit| {
+                    (value * 10 + u32::from(digit - b'0'), count + 1)
+                });
                 if value > 255 {
                     return Err(invalid(self));
                 }
@@ -212,7 +238,9 @@ impl<'a> Lexer<'a> {
             }
             Some(b'u') => {
                 let digits: Vec<u8> = self.source[self.offset + 2..].iter().take(14).copied().collect();
-                let inside = digits.strip_prefix(b"{").and_then(|rest| rest.split(|byte| *byte == b'}').next());
+                let inside = digits
+                    .strip_prefix(b"{")
+                    .and_then(|rest| rest.split(|byte| *byte == b'}').next());
                 let value = inside
                     .filter(|inside| inside.len() + 1 < digits.len() && inside.iter().all(u8::is_ascii_hexdigit))
                     .and_then(|inside| u64::from_str_radix(std::str::from_utf8(inside).ok()?, 16).ok());
@@ -235,7 +263,11 @@ impl<'a> Lexer<'a> {
             self.offset += 2;
         }
         while let Some(byte) = self.at(0) {
-            let exponent = if hex { matches!(byte, b'p' | b'P') } else { matches!(byte, b'e' | b'E') };
+            let exponent = if hex {
+                matches!(byte, b'p' | b'P')
+            } else {
+                matches!(byte, b'e' | b'E')
+            };
             if exponent && matches!(self.at(1), Some(b'+' | b'-')) {
                 self.offset += 2;
             } else if is_name_byte(byte) || byte == b'.' {
@@ -248,15 +280,30 @@ impl<'a> Lexer<'a> {
         if is_number(text, hex) {
             return Ok(Token::Number);
         }
-        let message = format!("malformed number `{}`", String::from_utf8_lossy(&text[..text.len().min(40)]));
+        let message = format!(
+            "malformed number `{}`",
+            String::from_utf8_lossy(&text[..text.len().min(40)])
+        );
         Err(SyntaxError { location, message })
     }
 }
 
 fn is_number(text: &[u8], hex: bool) -> bool {
     let text = if hex { &text[2..] } else { text };
-    let is_exponent = |byte: &u8| if hex { matches!(byte, b'p' | b'P') } else { matches!(byte, b'e' | b'E') };
-    let is_digit = |byte: &u8| if hex { byte.is_ascii_hexdigit() } else { byte.is_ascii_digit() };
+    let is_exponent = |byte: &u8| {
+        if hex {
+            matches!(byte, b'p' | b'P')
+        } else {
+            matches!(byte, b'e' | b'E')
+        }
+    };
+    let is_digit = |byte: &u8| {
+        if hex {
+            byte.is_ascii_hexdigit()
+        } else {
+            byte.is_ascii_digit()
+        }
+    };
     let (mantissa, exponent) = match text.iter().position(is_exponent) {
         Some(index) => (&text[..index], Some(&text[index + 1..])),
         None => (text, None),
@@ -264,7 +311,10 @@ fn is_number(text: &[u8], hex: bool) -> bool {
     let dots = mantissa.iter().filter(|byte| **byte == b'.').count();
     let digits = mantissa.iter().filter(|byte| is_digit(byte)).count();
     let exponent_is_number = exponent.is_none_or(|exponent| {
-        let digits = exponent.strip_prefix(b"+").or(exponent.strip_prefix(b"-")).unwrap_or(exponent);
+        let digits = exponent
+            .strip_prefix(b"+")
+            .or(exponent.strip_prefix(b"-"))
+            .unwrap_or(exponent);
         !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
     });
     dots <= 1 && digits >= 1 && digits + dots == mantissa.len() && exponent_is_number

@@ -64,7 +64,9 @@ impl AuxiliaryFileValidator for Lua {
         }
         if let Some(call) = config.allow_blocking.iter().find(|call| !api::is_blocking(call)) {
             let known = api::blocking_calls().collect::<Vec<_>>().join("`, `");
-            return Err(format!("`allowBlocking` contains the unknown call `{call}`; expected one of `{known}`"));
+            return Err(format!(
+                "`allowBlocking` contains the unknown call `{call}`; expected one of `{known}`"
+            ));
         }
         Ok(Self { config })
     }
@@ -87,7 +89,13 @@ impl AuxiliaryFileValidator for Lua {
 impl Lua {
     fn check_analysis(&self, request: &AuxiliaryFile, analysis: &Analysis<'_>, findings: &mut Findings) {
         api::check(&self.config, &request.file, analysis, findings);
-        globals::check(&self.config, &request.file, analysis, || self.defined_elsewhere(&request.data_files), findings);
+        globals::check(
+            &self.config,
+            &request.file,
+            analysis,
+            || self.defined_elsewhere(&request.data_files),
+            findings,
+        );
     }
 
     /// Returns the globals that the other files define, because HAProxy loads all files into one Lua state. Skips files
@@ -95,8 +103,13 @@ impl Lua {
     fn defined_elsewhere(&self, files: &[File]) -> BTreeSet<Vec<u8>> {
         let mut names = BTreeSet::new();
         let mut left = MAX_FILE_BYTES;
-        for file in files.iter().filter(|file| Path::new(file.path()).extension().is_some_and(|end| end == "lua")) {
-            let Some(rest) = left.checked_sub(file.size()) else { break };
+        for file in files
+            .iter()
+            .filter(|file| Path::new(file.path()).extension().is_some_and(|end| end == "lua"))
+        {
+            let Some(rest) = left.checked_sub(file.size()) else {
+                break;
+            };
             left = rest;
             if let Ok(analysis) = parser::parse(&file.read_all(), self.config.lua_version) {
                 names.extend(analysis.defined.into_keys().map(<[u8]>::to_vec));

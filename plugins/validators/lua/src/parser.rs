@@ -147,11 +147,19 @@ impl<'a> Parser<'a> {
     }
 
     pub(crate) fn expect_symbol(&mut self, sign: &str) -> Result<(), SyntaxError> {
-        if self.take_symbol(sign)? { Ok(()) } else { Err(self.expected(&format!("`{sign}`"))) }
+        if self.take_symbol(sign)? {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`{sign}`")))
+        }
     }
 
     fn expect_keyword(&mut self, word: Word) -> Result<(), SyntaxError> {
-        if self.take_keyword(word)? { Ok(()) } else { Err(self.expected(&format!("`{}`", word.text()))) }
+        if self.take_keyword(word)? {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`{}`", word.text())))
+        }
     }
 
     /// Consumes the keyword that closes the construct that began at `opened`.
@@ -160,7 +168,10 @@ impl<'a> Parser<'a> {
             return Ok(());
         }
         let closing = word.text();
-        Err(self.expected(&format!("`{closing}` to close the {description} on line {}", opened.line)))
+        Err(self.expected(&format!(
+            "`{closing}` to close the {description} on line {}",
+            opened.line
+        )))
     }
 
     pub(crate) fn expect_closing_symbol(&mut self, sign: &str, opened: SourceLocation) -> Result<(), SyntaxError> {
@@ -171,13 +182,19 @@ impl<'a> Parser<'a> {
     }
 
     pub(crate) fn expect_name(&mut self) -> Result<(&'a [u8], SourceLocation), SyntaxError> {
-        let (Token::Name(name), location) = (self.token, self.location) else { return Err(self.expected("a name")) };
+        let (Token::Name(name), location) = (self.token, self.location) else {
+            return Err(self.expected("a name"));
+        };
         self.advance()?;
         Ok((name, location))
     }
 
     fn expect_end(&self) -> Result<(), SyntaxError> {
-        if self.token == Token::End { Ok(()) } else { Err(self.expected("a statement")) }
+        if self.token == Token::End {
+            Ok(())
+        } else {
+            Err(self.expected("a statement"))
+        }
     }
 
     pub(crate) fn expected(&self, description: &str) -> SyntaxError {
@@ -195,7 +212,10 @@ impl<'a> Parser<'a> {
         if self.depth >= MAX_DEPTH {
             let message =
                 format!("the program is nested more than {MAX_DEPTH} levels deep, which Lua cannot load; split it up");
-            return Err(SyntaxError { location: self.location, message });
+            return Err(SyntaxError {
+                location: self.location,
+                message,
+            });
         }
         self.depth += 1;
         let result = inner(self);
@@ -285,7 +305,10 @@ impl<'a> Parser<'a> {
             Token::Word(Word::Break) => {
                 if !self.scopes.in_loop() {
                     let message = "`break` outside a loop".to_owned();
-                    return Err(SyntaxError { location: self.location, message });
+                    return Err(SyntaxError {
+                        location: self.location,
+                        message,
+                    });
                 }
                 self.advance()
             }
@@ -345,7 +368,10 @@ impl<'a> Parser<'a> {
     fn function_statement(&mut self, opened: SourceLocation) -> Result<(), SyntaxError> {
         self.advance()?;
         let (name, location) = self.expect_name()?;
-        let mut path = Path { base: name, member: None };
+        let mut path = Path {
+            base: name,
+            member: None,
+        };
         let mut steps = 0;
         while self.take_symbol(".")? {
             path.member = Some(self.expect_name()?.0);
@@ -362,7 +388,9 @@ impl<'a> Parser<'a> {
             (None, 0) => self.assign(AssignmentTarget::Global(name, location))?,
             (None, steps) => {
                 self.read_global(name, location);
-                self.assign(AssignmentTarget::Member((steps == 1 && !method).then_some((path, location))))?;
+                self.assign(AssignmentTarget::Member(
+                    (steps == 1 && !method).then_some((path, location)),
+                ))?;
             }
         }
         self.function_body(opened, method.then_some(b"self".as_slice()))
@@ -372,7 +400,11 @@ impl<'a> Parser<'a> {
         let mut names = Vec::new();
         loop {
             let (name, location) = self.expect_name()?;
-            let local = if self.token == Token::Symbol("<") { self.attribute()? } else { Local::Variable };
+            let local = if self.token == Token::Symbol("<") {
+                self.attribute()?
+            } else {
+                Local::Variable
+            };
             names.push((name, local, location));
             if !self.take_symbol(",")? {
                 break;
@@ -449,7 +481,11 @@ impl<'a> Parser<'a> {
             }
             AssignmentTarget::Global(name, location) => self.define(name, location),
             AssignmentTarget::Member(Some((path, location))) => {
-                if let Path { base: b"_G", member: Some(name) } = path {
+                if let Path {
+                    base: b"_G",
+                    member: Some(name),
+                } = path
+                {
                     self.define(name, location);
                 } else if self.analysis.assigned_members.len() < MAX_RECORDED {
                     self.analysis.assigned_members.push(path);
@@ -487,7 +523,12 @@ impl<'a> Parser<'a> {
     ) {
         if self.analysis.calls.len() < MAX_RECORDED && matches!(path.base, b"core" | b"os" | b"io") {
             let in_function = self.scopes.in_function();
-            self.analysis.calls.push(Call { path, location, arguments, in_function });
+            self.analysis.calls.push(Call {
+                path,
+                location,
+                arguments,
+                in_function,
+            });
         }
     }
 }

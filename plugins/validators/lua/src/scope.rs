@@ -91,12 +91,21 @@ impl<'a> Scopes<'a> {
                 stack.pop();
             }
         }
-        let mut open = block.jumps.into_iter().filter(|(label, _)| !block.labels.contains(label));
+        let mut open = block
+            .jumps
+            .into_iter()
+            .filter(|(label, _)| !block.labels.contains(label));
         if !block.is_function {
-            self.blocks.last_mut().expect("a block that is not a function has a parent").jumps.extend(open);
+            self.blocks
+                .last_mut()
+                .expect("a block that is not a function has a parent")
+                .jumps
+                .extend(open);
             return Ok(());
         }
-        let Some((label, location)) = open.next() else { return Ok(()) };
+        let Some((label, location)) = open.next() else {
+            return Ok(());
+        };
         let message = format!("no visible label `{}` for `goto`", String::from_utf8_lossy(label));
         Err(SyntaxError { location, message })
     }

@@ -42,7 +42,10 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
                 }
             }
             Ok(Pattern::NonContiguous) => {
-                inspection.warn(*entry, "this netmask is not contiguous; write the network as `ADDRESS/BITS`");
+                inspection.warn(
+                    *entry,
+                    "this netmask is not contiguous; write the network as `ADDRESS/BITS`",
+                );
             }
             Ok(Pattern::Name) if inspection.usage.kind == FileFormat::List => {
                 let name = inspection.key_text(*entry);
@@ -52,7 +55,10 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
             Ok(Pattern::Legacy) if inspection.usage.kind == FileFormat::List => {
                 let key = inspection.key_text(*entry);
                 let effect = "HAProxy fills in missing numbers and reads leading zeros as octal";
-                inspection.warn(*entry, format!("`{key}` is ambiguous: {effect}; write four decimal numbers"));
+                inspection.warn(
+                    *entry,
+                    format!("`{key}` is ambiguous: {effect}; write four decimal numbers"),
+                );
             }
             Ok(Pattern::Name | Pattern::Legacy) => {
                 let name = inspection.key_text(*entry);
@@ -113,14 +119,19 @@ fn redundant(inspection: &mut Inspection<'_>, entry: Entry, outer: Entry) {
         let key = inspection.key_text(entry);
         let line = outer.line();
         let other = inspection.key_text(outer);
-        inspection.warn(entry, format!("`{key}` is redundant because `{other}` on line {line} contains it; remove it"));
+        inspection.warn(
+            entry,
+            format!("`{key}` is redundant because `{other}` on line {line} contains it; remove it"),
+        );
     }
 }
 
 fn pattern(key: &[u8]) -> Result<Pattern, &'static str> {
     let text =
         std::str::from_utf8(key).map_err(|_| "is not an IP address or network; use e.g. 192.0.2.1 or 2001:db8::/32")?;
-    let (address, mask) = text.split_once('/').map_or((text, None), |(address, mask)| (address, Some(mask)));
+    let (address, mask) = text
+        .split_once('/')
+        .map_or((text, None), |(address, mask)| (address, Some(mask)));
     if let Ok(address) = address.parse::<Ipv4Addr>() {
         return v4(address, mask);
     }
@@ -134,7 +145,9 @@ fn pattern(key: &[u8]) -> Result<Pattern, &'static str> {
         return Ok(Pattern::Legacy);
     }
     let has_letter = address.bytes().any(|byte| byte.is_ascii_alphabetic());
-    let is_name = address.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_'));
+    let is_name = address
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_'));
     if has_letter && is_name {
         return Ok(Pattern::Name);
     }
@@ -153,7 +166,9 @@ fn v4(address: Ipv4Addr, mask: Option<&str>) -> Result<Pattern, &'static str> {
             Err(_) => bits(mask, 32).ok_or(INVALID_PREFIX)?,
         },
     };
-    Ok(Pattern::Network(Ipv4Net::new(address, bits).map_err(|_| INVALID_PREFIX)?.into()))
+    Ok(Pattern::Network(
+        Ipv4Net::new(address, bits).map_err(|_| INVALID_PREFIX)?.into(),
+    ))
 }
 
 fn bits(text: &str, max: u8) -> Option<u8> {

@@ -97,7 +97,12 @@ pub(crate) struct FileUse {
 
 impl Default for Config {
     fn default() -> Self {
-        Self { rules: Vec::new(), unreachable: Severity::Warning, empty_values: Severity::Warning, buffer_bytes: None }
+        Self {
+            rules: Vec::new(),
+            unreachable: Severity::Warning,
+            empty_values: Severity::Warning,
+            buffer_bytes: None,
+        }
     }
 }
 
@@ -106,8 +111,14 @@ impl Config {
         if self.buffer_bytes.is_some_and(|bytes| bytes < 1024) {
             return Err("`bufferBytes` must be HAProxy's `tune.bufsize`, at least 1024".to_owned());
         }
-        match self.rules.iter().position(|rule| rule.files.iter().all(|glob| glob.trim().is_empty())) {
-            Some(index) => Err(format!("`rules[{index}].files` must contain at least one glob, e.g. `maps/*.map`")),
+        match self
+            .rules
+            .iter()
+            .position(|rule| rule.files.iter().all(|glob| glob.trim().is_empty()))
+        {
+            Some(index) => Err(format!(
+                "`rules[{index}].files` must contain at least one glob, e.g. `maps/*.map`"
+            )),
             None => Ok(()),
         }
     }
@@ -154,7 +165,16 @@ impl FileUse {
     /// Infers the use of a file from its extension.
     pub(crate) fn by_name(path: &str) -> Self {
         let extension = path.rsplit('.').next().unwrap_or_default();
-        let kind = if matches!(extension, "acl" | "list" | "lst") { FileFormat::List } else { FileFormat::Map };
-        Self { kind, matching: None, value: Value::Str, sorted: false }
+        let kind = if matches!(extension, "acl" | "list" | "lst") {
+            FileFormat::List
+        } else {
+            FileFormat::Map
+        };
+        Self {
+            kind,
+            matching: None,
+            value: Value::Str,
+            sorted: false,
+        }
     }
 }

@@ -29,7 +29,10 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
 /// Returns whether the keys are strictly ascending, as is common in generated files. That rules out duplicates at a
 /// fraction of the cost of a hash table.
 fn is_strictly_ascending(entries: &Entries<'_>) -> bool {
-    entries.list().windows(2).all(|pair| is_less(entries.key(pair[0]), entries.key(pair[1])))
+    entries
+        .list()
+        .windows(2)
+        .all(|pair| is_less(entries.key(pair[0]), entries.key(pair[1])))
 }
 
 /// Compares like `<` on slices, but eight bytes at a time. The built-in comparison is bytewise on WebAssembly.
@@ -56,7 +59,9 @@ fn hash(key: &[u8]) -> u64 {
         mixed ^ (mixed >> 32)
     };
     let (pieces, rest) = key.as_chunks::<8>();
-    let hash = pieces.iter().fold(key.len() as u64, |hash, piece| mix(hash, u64::from_le_bytes(*piece)));
+    let hash = pieces
+        .iter()
+        .fold(key.len() as u64, |hash, piece| mix(hash, u64::from_le_bytes(*piece)));
     let last = match key.last_chunk::<8>() {
         Some(last) if !rest.is_empty() => u64::from_le_bytes(*last),
         _ => rest.iter().fold(0, |bytes, byte| (bytes << 8) | u64::from(*byte)),
@@ -88,10 +93,18 @@ mod tests {
 
     #[test]
     fn is_less_matches_slice_ordering() {
-        let keys: Vec<Vec<u8>> =
-            ["", "a", "b", "abcdefgh", "abcdefgi", "abcdefghi", "abcdefgh\u{80}", "abcdefghabcdefgh"]
-                .map(|key| key.as_bytes().to_vec())
-                .to_vec();
+        let keys: Vec<Vec<u8>> = [
+            "",
+            "a",
+            "b",
+            "abcdefgh",
+            "abcdefgi",
+            "abcdefghi",
+            "abcdefgh\u{80}",
+            "abcdefghabcdefgh",
+        ]
+        .map(|key| key.as_bytes().to_vec())
+        .to_vec();
         for one in &keys {
             for other in &keys {
                 assert_eq!(is_less(one, other), one < other, "{one:?} {other:?}");

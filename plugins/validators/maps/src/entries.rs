@@ -93,11 +93,23 @@ impl<'a> Entries<'a> {
         let mut marks = LineOffsets::from_line(0);
         let mut take = |marks: LineOffsets, end: usize| {
             number += 1;
-            let line = Line { file, number, text: &content[marks.line..end], marks: marks.within(end) };
-            let Some((at, length)) = line.key(usage, limit, findings) else { return };
+            let line = Line {
+                file,
+                number,
+                text: &content[marks.line..end],
+                marks: marks.within(end),
+            };
+            let Some((at, length)) = line.key(usage, limit, findings) else {
+                return;
+            };
             let places = [marks.line + at, length, marks.line + line.marks.read];
             let [start, length, end] = places.map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
-            list.push(Entry { line: number, start, length, end });
+            list.push(Entry {
+                line: number,
+                start,
+                length,
+                end,
+            });
         };
         let mut specials = SpecialBytes::find(content);
         for at in specials.by_ref() {
@@ -119,10 +131,16 @@ impl<'a> Entries<'a> {
             && let Err(error) = std::str::from_utf8(content)
         {
             let position = file.position(content, error.valid_up_to());
-            findings
-                .warn(position, "invalid UTF-8, which never matches UTF-8 input from clients; save the file as UTF-8");
+            findings.warn(
+                position,
+                "invalid UTF-8, which never matches UTF-8 input from clients; save the file as UTF-8",
+            );
         }
-        Self { content, list, has_hash: memchr::memchr(b'#', content).is_some() }
+        Self {
+            content,
+            list,
+            has_hash: memchr::memchr(b'#', content).is_some(),
+        }
     }
 
     pub(crate) fn list(&self) -> &[Entry] {
@@ -141,7 +159,9 @@ impl<'a> Entries<'a> {
     /// Returns whether anything other than blanks follows the key.
     pub(crate) fn has_value(&self, entry: Entry) -> bool {
         let start = (entry.start + entry.length) as usize;
-        self.content[start..entry.end as usize].iter().any(|byte| !is_blank(*byte))
+        self.content[start..entry.end as usize]
+            .iter()
+            .any(|byte| !is_blank(*byte))
     }
 
     /// Returns the text after the key, with blanks trimmed.
@@ -182,7 +202,11 @@ impl<'a> Entries<'a> {
 
 impl<'a> LineLimit<'a> {
     pub(crate) fn new(configured: Option<u64>, data_files: &'a [File]) -> Self {
-        Self { configured, data_files, rendered: OnceCell::new() }
+        Self {
+            configured,
+            data_files,
+            rendered: OnceCell::new(),
+        }
     }
 }
 
@@ -190,12 +214,18 @@ impl<'a> LineLimit<'a> {
 
 impl Line<'_> {
     fn at(&self, index: usize) -> Position {
-        Position::at(self.file.path(), self.number, u32::try_from(index + 1).unwrap_or(u32::MAX))
+        Position::at(
+            self.file.path(),
+            self.number,
+            u32::try_from(index + 1).unwrap_or(u32::MAX),
+        )
     }
 
     /// Reports a line that exceeds the buffer of HAProxy's `fgets`, which returns the remainder as the next line.
     fn check_length(&self, limit: &LineLimit<'_>, findings: &mut Findings) {
-        let known = limit.configured.or_else(|| *limit.rendered.get_or_init(|| common::buffer_bytes(limit.data_files)));
+        let known = limit
+            .configured
+            .or_else(|| *limit.rendered.get_or_init(|| common::buffer_bytes(limit.data_files)));
         let max_bytes = usize::try_from(known.unwrap_or(DEFAULT_BUFFER_BYTES) - 1).unwrap_or(usize::MAX);
         let bytes = self.text.len();
         if bytes <= max_bytes {
@@ -205,10 +235,16 @@ impl Line<'_> {
             "HAProxy splits the line here, after {max_bytes} of {bytes} bytes, and reads the rest as another entry"
         );
         if known.is_some() {
-            findings.error(self.at(max_bytes), format!("{effect}; shorten it, or raise `tune.bufsize`"));
+            findings.error(
+                self.at(max_bytes),
+                format!("{effect}; shorten it, or raise `tune.bufsize`"),
+            );
         } else {
             let advice = "shorten it, or add haproxy.cfg to `dataFiles` if it raises `tune.bufsize`";
-            findings.warn(self.at(max_bytes), format!("with its default buffer, {effect}; {advice}"));
+            findings.warn(
+                self.at(max_bytes),
+                format!("with its default buffer, {effect}; {advice}"),
+            );
         }
     }
 
@@ -221,7 +257,10 @@ impl Line<'_> {
         if self.number == 1 && text.starts_with(BYTE_ORDER_MARK) {
             let message =
                 "the file starts with a byte order mark, which becomes part of the first key; save it without one";
-            if matches!(text[BYTE_ORDER_MARK.len()..].trim_ascii_start().first(), None | Some(b'#')) {
+            if matches!(
+                text[BYTE_ORDER_MARK.len()..].trim_ascii_start().first(),
+                None | Some(b'#')
+            ) {
                 findings.warn(self.at(0), message);
             } else {
                 findings.error(self.at(0), message);
@@ -230,7 +269,12 @@ impl Line<'_> {
         if text.len() as u64 >= limit.configured.unwrap_or(DEFAULT_BUFFER_BYTES) {
             self.check_length(limit, findings);
         }
-        let LineOffsets { start, blank, read: end, .. } = self.marks;
+        let LineOffsets {
+            start,
+            blank,
+            read: end,
+            ..
+        } = self.marks;
         if end < text.len() && !text[end..].trim_ascii().is_empty() {
             let description = if text[end] == 0 { "NUL byte" } else { "carriage return" };
             findings.error(
@@ -272,13 +316,28 @@ impl Line<'_> {
 impl LineOffsets {
     /// Returns the initial marks for a line that starts at offset `line`.
     fn from_line(line: usize) -> Self {
-        Self { line, start: line, blank: usize::MAX, read: usize::MAX }
+        Self {
+            line,
+            start: line,
+            blank: usize::MAX,
+            read: usize::MAX,
+        }
     }
 
     /// Makes the marks relative to the start of the line, and clamps them to `end`.
     fn within(self, end: usize) -> Self {
-        let Self { line, start, blank, read } = self;
-        Self { line: 0, start: start - line, blank: blank.min(end) - line, read: read.min(end) - line }
+        let Self {
+            line,
+            start,
+            blank,
+            read,
+        } = self;
+        Self {
+            line: 0,
+            start: start - line,
+            blank: blank.min(end) - line,
+            read: read.min(end) - line,
+        }
     }
 }
 
@@ -286,7 +345,12 @@ impl LineOffsets {
 
 impl<'a> SpecialBytes<'a> {
     fn find(text: &'a [u8]) -> Self {
-        Self { text, next: 0, found: 0, any: 0 }
+        Self {
+            text,
+            next: 0,
+            found: 0,
+            any: 0,
+        }
     }
 
     /// Scans the next eight bytes. Returns `false` at the end of the text.

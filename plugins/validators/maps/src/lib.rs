@@ -48,7 +48,10 @@ impl AuxiliaryFileValidator for Maps {
         let file = &request.file;
         let mut findings = Findings::default();
         if u32::try_from(file.size()).is_err() {
-            return Err(PluginError::new(format!("{} is larger than 4 GiB; exclude it from `files`", file.path())));
+            return Err(PluginError::new(format!(
+                "{} is larger than 4 GiB; exclude it from `files`",
+                file.path()
+            )));
         }
         let content = file.read_all();
         let limit = LineLimit::new(self.config.buffer_bytes, &request.data_files);
@@ -57,7 +60,14 @@ impl AuxiliaryFileValidator for Maps {
             let mut discarded = Findings::default();
             let lines = if index == 0 { &mut findings } else { &mut discarded };
             let entries = Entries::read(file, &content, usage, &limit, lines);
-            Inspection { file, entries: &entries, usage, config: &self.config, findings: &mut findings }.run();
+            Inspection {
+                file,
+                entries: &entries,
+                usage,
+                config: &self.config,
+                findings: &mut findings,
+            }
+            .run();
         }
         Ok(findings.finish(|| file.whole()))
     }
@@ -70,7 +80,11 @@ impl Maps {
             return vec![usage];
         }
         let found = usage::uses(file.path(), data_files);
-        if found.is_empty() { vec![FileUse::by_name(file.path())] } else { found }
+        if found.is_empty() {
+            vec![FileUse::by_name(file.path())]
+        } else {
+            found
+        }
     }
 }
 
@@ -141,7 +155,9 @@ impl Inspection<'_> {
     fn sorted(&mut self) {
         let pairs = self.entries.list().windows(2);
         let unsorted = |pair: &&[Entry]| self.entries.key(pair[0]) > self.entries.key(pair[1]);
-        let Some(pair) = pairs.into_iter().find(unsorted) else { return };
+        let Some(pair) = pairs.into_iter().find(unsorted) else {
+            return;
+        };
         let before = self.key_text(pair[0]);
         let line = pair[0].line();
         let message =

@@ -52,7 +52,9 @@ fn warn_leading_minus(inspection: &mut Inspection<'_>, entry: Entry, last: i64) 
 /// Parses `5`, `5:9`, `5-9`, `:9` or `5:` into inclusive bounds.
 fn range(key: &[u8]) -> Result<(i64, i64), &'static str> {
     let number = |digits: &[u8]| {
-        let text = std::str::from_utf8(digits).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
+        let text = std::str::from_utf8(digits)
+            .ok()
+            .filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
         let text = text.filter(|text| !text.is_empty()).ok_or("is not a number")?;
         text.parse::<i64>().map_err(|_| "exceeds HAProxy's integer range")
     };
@@ -61,9 +63,17 @@ fn range(key: &[u8]) -> Result<(i64, i64), &'static str> {
     };
     let first = &key[..at];
     let last = &key[at + 1..];
-    let first = if first.is_empty() && !last.is_empty() { i64::MIN } else { number(first)? };
+    let first = if first.is_empty() && !last.is_empty() {
+        i64::MIN
+    } else {
+        number(first)?
+    };
     let last = if last.is_empty() { i64::MAX } else { number(last)? };
-    if first > last { Err("is a range whose start is greater than its end") } else { Ok((first, last)) }
+    if first > last {
+        Err("is a range whose start is greater than its end")
+    } else {
+        Ok((first, last))
+    }
 }
 
 // === impl CoveredRanges ===
@@ -104,7 +114,18 @@ mod tests {
         assert_eq!(range(b":9"), Ok((i64::MIN, 9)));
         assert_eq!(range(b"-9"), Ok((i64::MIN, 9)));
         assert_eq!(range(b"5:"), Ok((5, i64::MAX)));
-        for invalid in ["", ":", "5:1", "x", "1x", "1.5", "+5", "9223372036854775808", "1:2:3", "5--9"] {
+        for invalid in [
+            "",
+            ":",
+            "5:1",
+            "x",
+            "1x",
+            "1.5",
+            "+5",
+            "9223372036854775808",
+            "1:2:3",
+            "5--9",
+        ] {
             assert!(range(invalid.as_bytes()).is_err(), "{invalid}");
         }
     }

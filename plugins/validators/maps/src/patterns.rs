@@ -25,14 +25,19 @@ pub(crate) fn check(inspection: &mut Inspection<'_>, matching: Match) {
 fn report(inspection: &mut Inspection<'_>, entry: Entry, offset: usize, message: &str) {
     let column = inspection.entries.column(entry) + u32::try_from(offset).unwrap_or(0);
     let position = haptic_plugin_sdk::Position::at(inspection.file.path(), entry.line(), column);
-    inspection.findings.error(position, format!("`{}`: {message}", inspection.key_text(entry)));
+    inspection
+        .findings
+        .error(position, format!("`{}`: {message}", inspection.key_text(entry)));
 }
 
 fn binary(key: &[u8]) -> Option<(usize, &'static str)> {
     if let Some(offset) = key.iter().position(|byte| !byte.is_ascii_hexdigit()) {
         return Some((offset, "invalid hexadecimal digit; use two digits (0-9, a-f) per byte"));
     }
-    (key.len() % 2 == 1).then_some((key.len() - 1, "odd number of hexadecimal digits; use two digits per byte"))
+    (key.len() % 2 == 1).then_some((
+        key.len() - 1,
+        "odd number of hexadecimal digits; use two digits per byte",
+    ))
 }
 
 /// Checks a match-only expression. HAProxy compiles these without capture groups, except for named ones.

@@ -22,8 +22,9 @@ const FILTER_BITS: usize = 8;
 const MAX_KEY_BYTES: usize = 512;
 
 /// Regular expressions that match any input.
-const MATCH_ALL: [&[u8]; 12] =
-    [b"", b"^", b"$", b".*", b"^.*", b".*$", b"^.*$", b"(.*)", b"^(.*)", b"(.*)$", b"^(.*)$", b".*?"];
+const MATCH_ALL: [&[u8]; 12] = [
+    b"", b"^", b"$", b".*", b"^.*", b".*$", b"^.*$", b"(.*)", b"^(.*)", b"(.*)$", b"^(.*)$", b".*?",
+];
 
 /// The keys seen so far, hashed forwards, or backwards for suffix matching.
 struct SeenKeys<'a> {
@@ -52,7 +53,13 @@ pub(crate) fn check(inspection: &mut Inspection<'_>, matching: Match) {
 
 fn match_all(inspection: &mut Inspection<'_>) {
     let entries = inspection.entries;
-    let Some(index) = entries.list().iter().position(|entry| MATCH_ALL.contains(&entries.key(*entry))) else { return };
+    let Some(index) = entries
+        .list()
+        .iter()
+        .position(|entry| MATCH_ALL.contains(&entries.key(*entry)))
+    else {
+        return;
+    };
     let first = entries.list()[index];
     if let Some(next) = entries.list().get(index + 1) {
         inspection.unreachable(*next, first, "matches any input");
@@ -68,7 +75,10 @@ fn pieces(inspection: &mut Inspection<'_>, matching: Match) {
         filter: vec![0; (entries.list().len() * FILTER_BITS / 64 + 1).next_power_of_two()],
         pieces: 0,
     };
-    for (index, entry) in (0..).zip(entries.list()).filter(|(_, entry)| entries.key(**entry).len() <= MAX_KEY_BYTES) {
+    for (index, entry) in (0..)
+        .zip(entries.list())
+        .filter(|(_, entry)| entries.key(**entry).len() <= MAX_KEY_BYTES)
+    {
         if seen.pieces > MAX_LOOKUPS {
             return;
         }
@@ -100,7 +110,8 @@ impl<'a> SeenKeys<'a> {
         let digest = hash(key(&index), matching);
         let (word, bit) = self.bit(digest);
         self.filter[word] |= bit;
-        self.table.insert_unique(digest, index, |known| hash(key(known), matching));
+        self.table
+            .insert_unique(digest, index, |known| hash(key(known), matching));
     }
 
     /// Returns an earlier entry that matches all the input that `entry` matches.
@@ -110,7 +121,10 @@ impl<'a> SeenKeys<'a> {
             Match::End => vec![0],
             Match::Sub => (0..key.len()).collect(),
             _ => {
-                let after = key.iter().enumerate().filter(|(_, byte)| is_delimiter(**byte, self.matching));
+                let after = key
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, byte)| is_delimiter(**byte, self.matching));
                 std::iter::once(0).chain(after.map(|(index, _)| index + 1)).collect()
             }
         };
@@ -161,7 +175,11 @@ fn compared(key: &[u8], matching: Match) -> &[u8] {
         return key;
     }
     let leading = key.iter().take_while(|byte| is_delimiter(**byte, matching)).count();
-    let trailing = key[leading..].iter().rev().take_while(|byte| is_delimiter(**byte, matching)).count();
+    let trailing = key[leading..]
+        .iter()
+        .rev()
+        .take_while(|byte| is_delimiter(**byte, matching))
+        .count();
     &key[leading..key.len() - trailing]
 }
 

@@ -27,7 +27,10 @@ fn lists_only_the_first_hundred_errors() {
     let content = lines(1000, |index| format!("{index}.300.0.1 x"));
     let report = report(matching("ip"), &content);
     assert_eq!(report.errors().len(), 101);
-    assert_eq!(report.errors()[100].message, "900 more errors are not listed; correct those above first");
+    assert_eq!(
+        report.errors()[100].message,
+        "900 more errors are not listed; correct those above first"
+    );
 }
 
 #[test]

@@ -34,7 +34,9 @@ const TEXT_FETCHES: [&str; 16] = [
 
 /// Returns the distinct uses of `path`, in order of appearance.
 pub(crate) fn uses(path: &str, data_files: &[File]) -> Vec<FileUse> {
-    let Some(config) = data_files.iter().find(|data| data.path() == CONFIG) else { return Vec::new() };
+    let Some(config) = data_files.iter().find(|data| data.path() == CONFIG) else {
+        return Vec::new();
+    };
     let content = config.read_all();
     let finder = Finder::new(path);
     let mut uses: Vec<FileUse> = Vec::new();
@@ -78,7 +80,11 @@ fn usage(words: &Words, index: usize, at: usize, end: usize) -> Option<FileUse> 
     }
     match (word[..start].last(), word.get(end)) {
         (Some(b'('), None | Some(b')' | b',')) => {
-            let name = word[..start - 1].iter().rev().take_while(|byte| is_word(**byte)).count();
+            let name = word[..start - 1]
+                .iter()
+                .rev()
+                .take_while(|byte| is_word(**byte))
+                .count();
             map(std::str::from_utf8(&word[start - 1 - name..start - 1]).ok()?)
         }
         (None, None) => list(words, index),
@@ -99,7 +105,12 @@ fn map(name: &str) -> Option<FileUse> {
         Some("ip") => Value::Ip,
         Some(_) => return None,
     };
-    Some(FileUse { kind: FileFormat::Map, matching: Some(matching), value, sorted: false })
+    Some(FileUse {
+        kind: FileFormat::Map,
+        matching: Some(matching),
+        value,
+        sorted: false,
+    })
 }
 
 /// Parses `acl NAME FETCH [-m METHOD] -f FILE` or an anonymous ACL in braces. `at` is the index of `FILE`.
@@ -107,23 +118,35 @@ fn list(words: &Words, at: usize) -> Option<FileUse> {
     if words.get(at.checked_sub(1)?) != Some(b"-f") {
         return None;
     }
-    let brace = (0..at).rev().find(|index| words.get(*index).is_some_and(|word| word.ends_with(b"{")));
+    let brace = (0..at)
+        .rev()
+        .find(|index| words.get(*index).is_some_and(|word| word.ends_with(b"{")));
     let fetch_at = match brace {
         Some(brace) => brace + 1,
         None if words.get(0) == Some(b"acl") => 2,
         None => return None,
     };
     let explicit = (fetch_at..words.len() - 1).take_while(|index| words.get(*index) != Some(b"}"));
-    let explicit =
-        explicit.into_iter().find(|index| words.get(*index) == Some(b"-m")).map(|index| words.text(index + 1));
+    let explicit = explicit
+        .into_iter()
+        .find(|index| words.get(*index) == Some(b"-m"))
+        .map(|index| words.text(index + 1));
     let matching = match explicit {
         Some(name) => Match::named(&name),
         None => by_fetch(&words.text(fetch_at)),
     };
     // With `-M`, HAProxy loads the file as a map.
-    let kind =
-        if (fetch_at..at).any(|index| words.get(index) == Some(b"-M")) { FileFormat::Map } else { FileFormat::List };
-    Some(FileUse { kind, matching, value: Value::Str, sorted: false })
+    let kind = if (fetch_at..at).any(|index| words.get(index) == Some(b"-M")) {
+        FileFormat::Map
+    } else {
+        FileFormat::List
+    };
+    Some(FileUse {
+        kind,
+        matching,
+        value: Value::Str,
+        sorted: false,
+    })
 }
 
 /// Returns the default match method of a sample expression, if it is known.
@@ -159,15 +182,26 @@ mod tests {
 
     fn found(config: &str) -> Vec<(FileFormat, Option<Match>, Value)> {
         let uses = uses("maps/a.map", &[file("haproxy.cfg", config)]);
-        uses.into_iter().map(|usage| (usage.kind, usage.matching, usage.value)).collect()
+        uses.into_iter()
+            .map(|usage| (usage.kind, usage.matching, usage.value))
+            .collect()
     }
 
     #[test]
     fn infers_map_use_from_converter() {
         let map = |matching, value| (FileFormat::Map, Some(matching), value);
-        assert_eq!(found("use_backend %[path,map_beg(maps/a.map,none)]"), [map(Match::Beg, Value::Str)]);
-        assert_eq!(found("x %[src,map_ip_int(/etc/haproxy/maps/a.map)]"), [map(Match::Ip, Value::Int)]);
-        assert_eq!(found("x %[src,map(opt@maps/a.map)] %[src,map(maps/a.map)]"), [map(Match::Str, Value::Str)]);
+        assert_eq!(
+            found("use_backend %[path,map_beg(maps/a.map,none)]"),
+            [map(Match::Beg, Value::Str)]
+        );
+        assert_eq!(
+            found("x %[src,map_ip_int(/etc/haproxy/maps/a.map)]"),
+            [map(Match::Ip, Value::Int)]
+        );
+        assert_eq!(
+            found("x %[src,map(opt@maps/a.map)] %[src,map(maps/a.map)]"),
+            [map(Match::Str, Value::Str)]
+        );
         assert_eq!(found("x %[src,map_str(\"maps/a.map\")]"), [map(Match::Str, Value::Str)]);
         assert_eq!(found("x %[src,lower(maps/a.map)]"), []);
         assert_eq!(found("x %[src,map(other-maps/a.map)] %[src,map(maps/a.map2)]"), []);
@@ -180,7 +214,10 @@ mod tests {
         assert_eq!(found("acl x path_beg -i -f \"maps/a.map\""), [list(Some(Match::Beg))]);
         assert_eq!(found("acl x path,lower -m end -f maps/a.map"), [list(Some(Match::End))]);
         assert_eq!(found("acl x req.hdr(host),lower -f maps/a.map"), [list(None)]);
-        assert_eq!(found("deny if { hdr(host) -f maps/a.map } { src -m reg x }"), [list(Some(Match::Str))]);
+        assert_eq!(
+            found("deny if { hdr(host) -f maps/a.map } { src -m reg x }"),
+            [list(Some(Match::Str))]
+        );
         assert_eq!(found("# -f maps/a.map"), []);
         let both = [list(Some(Match::Ip)), list(Some(Match::Beg))];
         assert_eq!(found("deny if { src -f maps/a.map } { path_beg -f maps/a.map }"), both);
@@ -190,7 +227,10 @@ mod tests {
     fn ignores_references_in_comments() {
         let map = (FileFormat::Map, Some(Match::Beg), Value::Str);
         assert_eq!(found("# use_backend %[src,map_ip(maps/a.map)]"), []);
-        assert_eq!(found("x %[path,map_beg(maps/a.map)] # %[src,map_ip(maps/a.map)]\n\t#map_ip(maps/a.map)"), [map]);
+        assert_eq!(
+            found("x %[path,map_beg(maps/a.map)] # %[src,map_ip(maps/a.map)]\n\t#map_ip(maps/a.map)"),
+            [map]
+        );
         assert_eq!(found(r"x \# %[path,map_beg(maps/a.map)]"), [map]);
         assert_eq!(found("x '# %[path,map_beg(maps/a.map)]'"), [map]);
     }

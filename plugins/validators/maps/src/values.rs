@@ -23,7 +23,11 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
             continue;
         }
         let value = entries.value(*entry);
-        let problem = if value.is_empty() { empty(inspection, *entry) } else { type_problem(inspection, value) };
+        let problem = if value.is_empty() {
+            empty(inspection, *entry)
+        } else {
+            type_problem(inspection, value)
+        };
         let Some((severity, message)) = problem else { continue };
         let position = Position::at(inspection.file.path(), entry.line(), entries.value_column(*entry));
         match severity {
@@ -44,9 +48,10 @@ fn empty(inspection: &Inspection<'_>, entry: Entry) -> Problem {
             inspection.config.empty_values,
             format!("`{key}` has no value, so it maps to an empty string; add a value"),
         ),
-        Value::Int => {
-            (inspection.config.empty_values, format!("`{key}` has no value, so HAProxy uses 0; add a number"))
-        }
+        Value::Int => (
+            inspection.config.empty_values,
+            format!("`{key}` has no value, so HAProxy uses 0; add a number"),
+        ),
         Value::Ip => (Severity::Error, format!("`{key}` has no value; add an IP address")),
     })
 }
@@ -86,14 +91,20 @@ fn integer(text: &str) -> Problem {
 
 fn address(text: &str) -> Problem {
     // HAProxy reads four decimal numbers, and ignores the rest.
-    let (address, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let (address, rest) = text.split_at(
+        text.find(|c: char| !c.is_ascii_digit() && c != '.')
+            .unwrap_or(text.len()),
+    );
     if address.split('.').count() == 4 && address.split('.').all(|part| part.parse::<u8>().is_ok()) {
         let message = || format!("HAProxy ignores `{rest}` after the address `{address}`; remove it");
         return (!rest.is_empty()).then(|| (Severity::Warning, message()));
     }
     let (address, rest) = text.split_at(text.find([' ', '\t', '/']).unwrap_or(text.len()));
     if address.parse::<Ipv6Addr>().is_err() {
-        return Some((Severity::Error, format!("`{address}` is not an IP address; use e.g. 192.0.2.1 or 2001:db8::1")));
+        return Some((
+            Severity::Error,
+            format!("`{address}` is not an IP address; use e.g. 192.0.2.1 or 2001:db8::1"),
+        ));
     }
     if rest.is_empty() {
         return None;

@@ -10,16 +10,23 @@ use crate::tls::TlsVersion;
 pub(crate) fn check(file: &File, bind: u32, minimum: TlsVersion, findings: &mut Findings) {
     let mut lines = Lines::of(file);
     while let Some(line) = lines.next_line() {
-        let Some((start, settings)) = settings(line.text) else { continue };
+        let Some((start, settings)) = settings(line.text) else {
+            continue;
+        };
         let words: Vec<(usize, &[u8])> = words(settings).collect();
         for (index, (_, word)) in words.iter().enumerate() {
             if !matches!(*word, b"ssl-min-ver" | b"ssl-max-ver") {
                 continue;
             }
-            let Some((at, value)) = words.get(index + 1) else { continue };
+            let Some((at, value)) = words.get(index + 1) else {
+                continue;
+            };
             if let Some(version) = TlsVersion::named(value).filter(|version| *version < minimum) {
                 let column = u32::try_from(start + at + 1).unwrap_or(u32::MAX);
-                let message = format!("{}; line {bind} of haproxy.cfg loads this list", version.too_old(minimum));
+                let message = format!(
+                    "{}; line {bind} of haproxy.cfg loads this list",
+                    version.too_old(minimum)
+                );
                 findings.error(Position::at(file.path(), line.number, column), message);
             }
         }
@@ -33,7 +40,10 @@ fn settings(text: &[u8]) -> Option<(usize, &[u8])> {
         return None;
     }
     let open = text.iter().position(|byte| *byte == b'[')?;
-    let end = text[open..].iter().position(|byte| *byte == b']').map_or(text.len(), |length| open + length);
+    let end = text[open..]
+        .iter()
+        .position(|byte| *byte == b']')
+        .map_or(text.len(), |length| open + length);
     Some((open + 1, &text[open + 1..end]))
 }
 

@@ -27,7 +27,10 @@ impl RenderedOutputValidator for Policy {
 
     fn new(config: Config) -> Result<Self, String> {
         let tls = config.min_tls_version.map(TlsRule::new);
-        Ok(Self { rules: Rules::new(config)?, tls })
+        Ok(Self {
+            rules: Rules::new(config)?,
+            tls,
+        })
     }
 
     fn validate(&self, request: &RenderedOutput) -> Result<Report, PluginError> {

@@ -61,14 +61,23 @@ pub(crate) struct MissingDirectives<'a> {
 impl Rules {
     pub(crate) fn new(config: Config) -> Result<Self, String> {
         let rules = |field: &str, rules: Vec<DirectiveRule>| {
-            rules.into_iter().map(|rule| Rule::new(field, rule)).collect::<Result<Vec<_>, _>>()
+            rules
+                .into_iter()
+                .map(|rule| Rule::new(field, rule))
+                .collect::<Result<Vec<_>, _>>()
         };
-        Ok(Self { forbidden: rules("forbidden", config.forbidden)?, required: rules("required", config.required)? })
+        Ok(Self {
+            forbidden: rules("forbidden", config.forbidden)?,
+            required: rules("required", config.required)?,
+        })
     }
 
     /// Returns whether any rule could match a line that starts with `word`. Called for every line.
     pub(crate) fn may_match(&self, word: &[u8]) -> bool {
-        self.forbidden.iter().chain(&self.required).any(|rule| rule.words[0].as_bytes() == word)
+        self.forbidden
+            .iter()
+            .chain(&self.required)
+            .any(|rule| rule.words[0].as_bytes() == word)
     }
 
     pub(crate) fn forbid(&self, file: &File, section: Section, words: &Words, report: &mut Findings) {
@@ -79,7 +88,9 @@ impl Rules {
     }
 
     pub(crate) fn required(&self) -> MissingDirectives<'_> {
-        MissingDirectives { missing: self.required.iter().collect() }
+        MissingDirectives {
+            missing: self.required.iter().collect(),
+        }
     }
 }
 
@@ -89,10 +100,16 @@ impl Rule {
     fn new(field: &str, rule: DirectiveRule) -> Result<Self, String> {
         let words: Vec<String> = rule.directive.split_whitespace().map(str::to_owned).collect();
         if words.is_empty() {
-            return Err(format!("`{field}[].directive` must be the first words of a line, e.g. `option httplog`"));
+            return Err(format!(
+                "`{field}[].directive` must be the first words of a line, e.g. `option httplog`"
+            ));
         }
         let sections = rule.sections.into_iter().map(Section::from).collect();
-        Ok(Self { words, reason: rule.reason, sections })
+        Ok(Self {
+            words,
+            reason: rule.reason,
+            sections,
+        })
     }
 
     fn matches(&self, section: Section, words: &Words) -> bool {

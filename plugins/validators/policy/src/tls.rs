@@ -52,7 +52,15 @@ struct TlsVersionOptions {
 }
 
 /// Keywords whose argument is a free name, which could be mistaken for a keyword.
-const NAMING: [&[u8]; 7] = [b"crt", b"crt-list", b"group", b"interface", b"name", b"namespace", b"user"];
+const NAMING: [&[u8]; 7] = [
+    b"crt",
+    b"crt-list",
+    b"group",
+    b"interface",
+    b"name",
+    b"namespace",
+    b"user",
+];
 
 // === impl TlsRule ===
 
@@ -116,7 +124,8 @@ impl TlsInspection<'_> {
         }
         for (list, bind) in self.lists {
             let named = |file: &&File| {
-                list.strip_suffix(file.path()).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
+                list.strip_suffix(file.path())
+                    .is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
             };
             if let Some(file) = files.iter().find(named) {
                 certificates::check(file, bind, self.minimum, findings);
@@ -132,7 +141,10 @@ pub(crate) fn may_match(word: &[u8]) -> bool {
 
 /// Returns whether all addresses of a `bind` line use QUIC, which requires TLS 1.3 whatever the options allow.
 fn is_quic(words: &Words) -> bool {
-    words.text(1).split(',').all(|address| address.starts_with("quic4@") || address.starts_with("quic6@"))
+    words
+        .text(1)
+        .split(',')
+        .all(|address| address.starts_with("quic4@") || address.starts_with("quic6@"))
 }
 
 /// Iterates over the options of a line with their indices, without an address and the arguments of [`NAMING`].
@@ -153,7 +165,12 @@ fn versions(words: &Words, minimum: TlsVersion, file: &File, findings: &mut Find
     let mut upper = None;
     let mut excludes_tls12 = false;
     for (index, word) in keywords(words) {
-        let argument = || words.get(index + 1).and_then(TlsVersion::named).map(|version| (index + 1, version));
+        let argument = || {
+            words
+                .get(index + 1)
+                .and_then(TlsVersion::named)
+                .map(|version| (index + 1, version))
+        };
         match (word, TlsVersion::forced(word)) {
             (b"ssl-min-ver", _) => lower = argument().or(lower),
             (b"ssl-max-ver", _) => upper = argument().or(upper),

@@ -40,8 +40,15 @@ type TypeResult = Result<Type, CheckError>;
 
 impl<'a> Checker<'a> {
     pub(crate) fn new(schema: &Schema, environment: &'a Env, names: &'a mut BTreeSet<String>) -> Self {
-        let variables = vec![(ROUTE.to_owned(), schema.route.clone()), (HOST_OWNER.to_owned(), schema.owner.clone())];
-        Self { environment, variables, names }
+        let variables = vec![
+            (ROUTE.to_owned(), schema.route.clone()),
+            (HOST_OWNER.to_owned(), schema.owner.clone()),
+        ];
+        Self {
+            environment,
+            variables,
+            names,
+        }
     }
 
     pub(crate) fn check_rule(mut self, expression: &IdedExpr) -> Result<(), CheckError> {
@@ -51,7 +58,10 @@ impl<'a> Checker<'a> {
     fn check_boolean(&mut self, expression: &IdedExpr) -> TypeResult {
         match self.check(expression)? {
             Type::Boolean | Type::Dynamic => Ok(Type::Boolean),
-            other => Err(CheckError::at(expression, format!("expected a Boolean, but found {other}"))),
+            other => Err(CheckError::at(
+                expression,
+                format!("expected a Boolean, but found {other}"),
+            )),
         }
     }
 
@@ -61,9 +71,10 @@ impl<'a> Checker<'a> {
             Expr::Literal(LiteralValue::Int(_) | LiteralValue::UInt(_)) => Ok(Type::Integer),
             Expr::Literal(LiteralValue::Double(_)) => Ok(Type::Double),
             Expr::Literal(LiteralValue::String(text)) => Ok(Type::Literals(vec![text.inner().to_owned()])),
-            Expr::Literal(LiteralValue::Null) => {
-                Err(CheckError::new("null", "no field is null; compare with its empty value, such as ''"))
-            }
+            Expr::Literal(LiteralValue::Null) => Err(CheckError::new(
+                "null",
+                "no field is null; compare with its empty value, such as ''",
+            )),
             Expr::Literal(LiteralValue::Bytes(_)) | Expr::Unspecified => Ok(Type::Dynamic),
             Expr::Ident(name) => self.variable(name),
             Expr::Select(select) => match self.check(&select.operand)? {
@@ -71,9 +82,9 @@ impl<'a> Checker<'a> {
                     &select.field,
                     "`has` is always true here; compare the field with its empty value",
                 )),
-                operand => {
-                    self.field(&operand, &select.field).map(|field| if select.test { Type::Boolean } else { field })
-                }
+                operand => self
+                    .field(&operand, &select.field)
+                    .map(|field| if select.test { Type::Boolean } else { field }),
             },
             Expr::List(list) => {
                 let mut items = Type::Dynamic;
@@ -100,9 +111,10 @@ impl<'a> Checker<'a> {
     /// Checks a value whose type is not tracked further, so it must not be an object.
     fn check_plain(&mut self, expression: &IdedExpr) -> TypeResult {
         match self.check(expression)? {
-            Type::Object(fields) => {
-                Err(CheckError::at(expression, format!("expected one of its fields: {}", list_field_names(&fields))))
-            }
+            Type::Object(fields) => Err(CheckError::at(
+                expression,
+                format!("expected one of its fields: {}", list_field_names(&fields)),
+            )),
             other => Ok(other),
         }
     }
@@ -165,9 +177,9 @@ impl<'a> Checker<'a> {
             LOGICAL_NOT, LOGICAL_OR, MODULO, MULTIPLY, NEGATE, NOT_EQUALS, OPT_INDEX, OPT_SELECT, SUBSTRACT,
         };
         match (call.func_name.as_str(), &call.args[..]) {
-            (LOGICAL_AND | LOGICAL_OR | LOGICAL_NOT, operands) => {
-                operands.iter().try_fold(Type::Boolean, |_, operand| self.check_boolean(operand))
-            }
+            (LOGICAL_AND | LOGICAL_OR | LOGICAL_NOT, operands) => operands
+                .iter()
+                .try_fold(Type::Boolean, |_, operand| self.check_boolean(operand)),
             (CONDITIONAL, [condition, first, second]) => {
                 self.check_boolean(condition)?;
                 Ok(merge(self.check(first)?, self.check(second)?))
@@ -181,7 +193,10 @@ impl<'a> Checker<'a> {
                     Type::List(items) => compare(&item_type, &items, collection),
                     Type::TextMap => compare(&item_type, &Type::Text, item),
                     Type::Dynamic => Ok(Type::Boolean),
-                    other => Err(CheckError::at(collection, format!("expected a list or a map, but found {other}"))),
+                    other => Err(CheckError::at(
+                        collection,
+                        format!("expected a list or a map, but found {other}"),
+                    )),
                 }
             }
             (INDEX | OPT_INDEX | OPT_SELECT, [collection, key]) => {
@@ -196,9 +211,9 @@ impl<'a> Checker<'a> {
                 Type::Choice(_) | Type::Literals(_) => Ok(Type::Text),
                 sum => Ok(sum),
             },
-            (SUBSTRACT | MULTIPLY | DIVIDE | MODULO | NEGATE, operands) => {
-                operands.iter().try_fold(Type::Dynamic, |_, operand| self.check_plain(operand))
-            }
+            (SUBSTRACT | MULTIPLY | DIVIDE | MODULO | NEGATE, operands) => operands
+                .iter()
+                .try_fold(Type::Dynamic, |_, operand| self.check_plain(operand)),
             _ => self.function(call),
         }
     }
@@ -228,9 +243,10 @@ impl<'a> Checker<'a> {
                 })
             }
             (name, [text, part]) if TEXT_TESTS.contains(&name) && is_text(text) && is_text(part) => Ok(Type::Boolean),
-            (name, _) if TEXT_TESTS.contains(&name) => {
-                Err(CheckError::new(name, format!("`{name}` needs two strings; to search a list or a map, use `in`")))
-            }
+            (name, _) if TEXT_TESTS.contains(&name) => Err(CheckError::new(
+                name,
+                format!("`{name}` needs two strings; to search a list or a map, use `in`"),
+            )),
             ("size", _) => Ok(Type::Integer),
             ("split", _) => Ok(Type::Text.list()),
             _ => Ok(Type::Dynamic),
@@ -243,7 +259,10 @@ impl<'a> Checker<'a> {
 }
 
 fn is_text(candidate: &Type) -> bool {
-    matches!(candidate, Type::Text | Type::Choice(_) | Type::Literals(_) | Type::Dynamic)
+    matches!(
+        candidate,
+        Type::Text | Type::Choice(_) | Type::Literals(_) | Type::Dynamic
+    )
 }
 
 /// Returns the type of a value that is one of two.
@@ -288,11 +307,17 @@ fn list_field_names(fields: &[(&str, Type)]) -> String {
 
 impl CheckError {
     fn new(word: &str, message: impl Into<String>) -> Self {
-        Self { word: word.to_owned(), message: message.into() }
+        Self {
+            word: word.to_owned(),
+            message: message.into(),
+        }
     }
 
     fn at(expression: &IdedExpr, message: String) -> Self {
-        Self { word: source_word(expression), message }
+        Self {
+            word: source_word(expression),
+            message,
+        }
     }
 
     /// Returns the message after its position. The parser keeps no positions, so this is the word's first occurrence.
@@ -302,9 +327,18 @@ impl CheckError {
             !source[..*start].ends_with(is_word_character)
                 && !source[start + self.word.len()..].starts_with(is_word_character)
         };
-        let start = source.match_indices(&self.word).map(|(start, _)| start).find(is_whole_word).unwrap_or(0);
+        let start = source
+            .match_indices(&self.word)
+            .map(|(start, _)| start)
+            .find(is_whole_word)
+            .unwrap_or(0);
         let line = source[..start].matches('\n').count() + 1;
-        let column = source[..start].chars().rev().take_while(|character| *character != '\n').count() + 1;
+        let column = source[..start]
+            .chars()
+            .rev()
+            .take_while(|character| *character != '\n')
+            .count()
+            + 1;
         format!("line {line}, column {column}: {}", self.message)
     }
 }

@@ -16,14 +16,18 @@ thread_local! {
 pub(crate) fn create() -> Result<Env, String> {
     let mut environment = Env::stdlib().with_optional_support(true);
     for extension in [extensions::strings, extensions::sets, extensions::network] {
-        environment.add_extension(extension).map_err(|error| error.to_string())?;
+        environment
+            .add_extension(extension)
+            .map_err(|error| error.to_string())?;
     }
     Ok(environment)
 }
 
 pub(crate) fn context(environment: Env) -> Result<Context<'static, 'static>, String> {
     let mut context = Context::with_env(Arc::new(environment));
-    context.add_function(MATCHES, matches).map_err(|error| error.to_string())?;
+    context
+        .add_function(MATCHES, matches)
+        .map_err(|error| error.to_string())?;
     Ok(context)
 }
 

@@ -24,9 +24,15 @@ use self::{
 
 /// The fields that the list has only on request, with the way to request them.
 const OPTIONAL_FIELDS: [(&str, &str); 3] = [
-    ("annotations", "set `annotations` on this plugin's entry in `validators`"),
+    (
+        "annotations",
+        "set `annotations` on this plugin's entry in `validators`",
+    ),
     ("namespaceLabels", "add `namespaces` to `watchedResources`"),
-    ("namespaceAnnotations", "add `namespaces` to `watchedResources`, and set `annotations` in `validators`"),
+    (
+        "namespaceAnnotations",
+        "add `namespaces` to `watchedResources`, and set `annotations` in `validators`",
+    ),
 ];
 
 /// The plugin's configuration.
@@ -57,17 +63,28 @@ impl RenderedOutputValidator for RouteRules {
         for (index, rule) in config.rules.into_iter().enumerate() {
             let place = format!("rules[{index}] `{}`", rule.name);
             if rules.iter().any(|earlier| earlier.name == rule.name) {
-                return Err(format!("{place}: an earlier rule has the same name; rename one of them"));
+                return Err(format!(
+                    "{place}: an earlier rule has the same name; rename one of them"
+                ));
             }
             rules.push(
                 Rule::compile(rule, &schema, &environment, &mut names).map_err(|error| format!("{place}: {error}"))?,
             );
         }
-        Ok(Self { rules, schema, names, context: environment::context(environment)? })
+        Ok(Self {
+            rules,
+            schema,
+            names,
+            context: environment::context(environment)?,
+        })
     }
 
     fn validate(&self, request: &RenderedOutput) -> Result<Report, PluginError> {
-        let host_owners = if self.names.contains(HOST_OWNER) { oldest_owners(request)? } else { HashMap::new() };
+        let host_owners = if self.names.contains(HOST_OWNER) {
+            oldest_owners(request)?
+        } else {
+            HashMap::new()
+        };
         let mut report = Report::default();
         let mut routes = Routes::changed(request)?;
         while let Some(route) = routes.next_route()? {
@@ -96,7 +113,9 @@ impl RenderedOutputValidator for RouteRules {
 
 impl RouteRules {
     fn missing_field(&self, route: &Value) -> Option<(&'static str, &'static str)> {
-        OPTIONAL_FIELDS.into_iter().find(|(name, _)| self.names.contains(*name) && route["owner"][*name].is_null())
+        OPTIONAL_FIELDS
+            .into_iter()
+            .find(|(name, _)| self.names.contains(*name) && route["owner"][*name].is_null())
     }
 }
 
@@ -110,13 +129,20 @@ fn route_fields(route: &Route<'_>) -> Result<Value, PluginError> {
 /// Returns the oldest owner of a route for each host. An object without a time has not been stored yet.
 fn oldest_owners(request: &RenderedOutput) -> Result<HashMap<String, Value>, PluginError> {
     fn rank(owner: &Value) -> (bool, [Option<&str>; 3]) {
-        (owner["created"].is_null(), ["created", "namespace", "name"].map(|field| owner[field].as_str()))
+        (
+            owner["created"].is_null(),
+            ["created", "namespace", "name"].map(|field| owner[field].as_str()),
+        )
     }
     let mut owners = HashMap::new();
     let mut routes = Routes::changed(request)?;
     while let Some(route) = routes.next_route()? {
         let owner = route_fields(&route)?["owner"].take();
-        if owner.is_object() && owners.get(&*route.host).is_none_or(|oldest| rank(&owner) < rank(oldest)) {
+        if owner.is_object()
+            && owners
+                .get(&*route.host)
+                .is_none_or(|oldest| rank(&owner) < rank(oldest))
+        {
             owners.insert(route.host.into_owned(), owner);
         }
     }

@@ -40,7 +40,13 @@ impl Rule {
         environment: &Env,
         names: &mut BTreeSet<String>,
     ) -> Result<Self, String> {
-        let RuleConfig { name, expression: source, message, namespaces, excluded_namespaces } = config;
+        let RuleConfig {
+            name,
+            expression: source,
+            message,
+            namespaces,
+            excluded_namespaces,
+        } = config;
         if name.trim().is_empty() || message.trim().is_empty() {
             return Err("a rule needs a name and a message".to_owned());
         }
@@ -48,18 +54,34 @@ impl Rule {
             return Err("`namespaces` is empty, so the rule would never apply; omit it for all namespaces".to_owned());
         }
         // The crate's default parser first builds its tables, and each request has a new instance of the plugin.
-        let expression = PrattParser::new().enable_optional_syntax(true).parse(&source).map_err(|errors| {
-            let describe =
-                |error: &cel::ParseError| format!("line {}, column {}: {}", error.pos.0, error.pos.1, error.msg);
-            errors.errors.first().map_or_else(|| "the expression is not CEL".to_owned(), describe)
-        })?;
-        Checker::new(schema, environment, names).check_rule(&expression).map_err(|error| error.located_in(&source))?;
-        Ok(Self { name, expression, message, namespaces, excluded_namespaces })
+        let expression = PrattParser::new()
+            .enable_optional_syntax(true)
+            .parse(&source)
+            .map_err(|errors| {
+                let describe =
+                    |error: &cel::ParseError| format!("line {}, column {}: {}", error.pos.0, error.pos.1, error.msg);
+                errors
+                    .errors
+                    .first()
+                    .map_or_else(|| "the expression is not CEL".to_owned(), describe)
+            })?;
+        Checker::new(schema, environment, names)
+            .check_rule(&expression)
+            .map_err(|error| error.located_in(&source))?;
+        Ok(Self {
+            name,
+            expression,
+            message,
+            namespaces,
+            excluded_namespaces,
+        })
     }
 
     pub(crate) fn applies_to(&self, namespace: &str) -> bool {
-        let matches =
-            |name: &String| name.strip_suffix('*').map_or(name == namespace, |start| namespace.starts_with(start));
+        let matches = |name: &String| {
+            name.strip_suffix('*')
+                .map_or(name == namespace, |start| namespace.starts_with(start))
+        };
         self.namespaces.as_ref().is_none_or(|names| names.iter().any(matches))
             && !self.excluded_namespaces.iter().any(matches)
     }

@@ -53,8 +53,13 @@ impl Schema {
             ("ignoreCase", Boolean),
             ("conditions", Text.list()),
         ]);
-        let backend =
-            Type::object([("name", Text), ("namespace", Text), ("service", Text), ("port", Text), ("weight", Integer)]);
+        let backend = Type::object([
+            ("name", Text),
+            ("namespace", Text),
+            ("service", Text),
+            ("port", Text),
+            ("weight", Integer),
+        ]);
         let tls = Type::object([
             ("certificate", Choice(&["own", "other", "default", ""])),
             ("pending", Boolean),
@@ -64,12 +69,18 @@ impl Schema {
         let access = Type::object([
             ("login", Boolean),
             ("networks", Text.list()),
-            ("methods", Choice(&["password", "apiKey", "jwt", "oidc", "external", "clientCertificate"]).list()),
+            (
+                "methods",
+                Choice(&["password", "apiKey", "jwt", "oidc", "external", "clientCertificate"]).list(),
+            ),
             ("plugins", Text.list()),
             ("firewalls", Text.list()),
         ]);
         let limits = Type::object([
-            ("rates", Type::object([("perSecond", Double), ("burst", Integer)]).list()),
+            (
+                "rates",
+                Type::object([("perSecond", Double), ("burst", Integer)]).list(),
+            ),
             ("sharedRate", Boolean),
             ("connections", Integer),
             ("bodyBytes", Integer),
@@ -77,12 +88,18 @@ impl Schema {
         ]);
         let route = Type::object([
             ("owner", owner.clone()),
-            ("listener", Type::object([("name", Text), ("gateway", Text), ("port", Text)])),
+            (
+                "listener",
+                Type::object([("name", Text), ("gateway", Text), ("port", Text)]),
+            ),
             ("class", Text),
             ("host", Text),
             ("protocol", Choice(&["http", "grpc", "tls", "tcp"])),
             ("match", matching),
-            ("action", Choice(&["forward", "redirect", "respond", "closed", "error", "conflict"])),
+            (
+                "action",
+                Choice(&["forward", "redirect", "respond", "closed", "error", "conflict"]),
+            ),
             ("backends", backend.list()),
             ("tls", tls),
             ("access", access),
@@ -113,14 +130,23 @@ impl Type {
             Self::Dynamic | Self::Text | Self::Choice(_) | Self::Literals(_) => text(json),
             Self::TextMap => {
                 let entries = json.as_object().into_iter().flatten();
-                entries.map(|(name, value)| (name.clone(), text(value))).collect::<HashMap<_, _>>().into()
+                entries
+                    .map(|(name, value)| (name.clone(), text(value)))
+                    .collect::<HashMap<_, _>>()
+                    .into()
             }
-            Self::List(item) => {
-                json.as_array().into_iter().flatten().map(|json| item.convert(json, names)).collect::<Vec<_>>().into()
-            }
+            Self::List(item) => json
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|json| item.convert(json, names))
+                .collect::<Vec<_>>()
+                .into(),
             Self::Object(fields) => {
                 let used = fields.iter().filter(|(name, _)| names.contains(*name));
-                used.map(|(name, field)| (*name, field.convert(&json[*name], names))).collect::<HashMap<_, _>>().into()
+                used.map(|(name, field)| (*name, field.convert(&json[*name], names)))
+                    .collect::<HashMap<_, _>>()
+                    .into()
             }
         }
     }

@@ -60,8 +60,15 @@ pub(crate) fn line(line: &mut Line<'_>, agent: &mut Agent) {
         "register-var-names" => variables(line),
         "log" => log(line),
         other => {
-            let suggestion = suggestion(line.report, other, KEYWORDS.into_iter().chain(["spoe-group", "spoe-message"]));
-            line.error(0, format!("unknown `spoe-agent` keyword `{other}`; fix or remove it{suggestion}"));
+            let suggestion = suggestion(
+                line.report,
+                other,
+                KEYWORDS.into_iter().chain(["spoe-group", "spoe-message"]),
+            );
+            line.error(
+                0,
+                format!("unknown `spoe-agent` keyword `{other}`; fix or remove it{suggestion}"),
+            );
         }
     }
 }
@@ -73,7 +80,10 @@ fn use_backend(line: &mut Line<'_>, agent: &mut Agent) {
     if let Some(earlier) = &agent.backend {
         let name = &earlier.text;
         let number = earlier.location.line();
-        line.warn(0, format!("this overrides `use-backend {name}` on line {number}; remove one of them"));
+        line.warn(
+            0,
+            format!("this overrides `use-backend {name}` on line {number}; remove one of them"),
+        );
     }
     agent.backend = Some(Name::from_word(line.words, 1));
 }
@@ -86,7 +96,10 @@ fn timeout(line: &mut Line<'_>, agent: &mut Agent) {
         _ => {
             let word = line.words.text(1);
             let suggestion = suggestion(line.report, &word, ["hello", "idle", "processing"]);
-            return line.error(1, format!("unknown timeout `{word}`; use `hello`, `idle` or `processing`{suggestion}"));
+            return line.error(
+                1,
+                format!("unknown timeout `{word}`; use `hello`, `idle` or `processing`{suggestion}"),
+            );
         }
     };
     if line.words.len() != 3 {
@@ -95,13 +108,22 @@ fn timeout(line: &mut Line<'_>, agent: &mut Agent) {
     let text = line.words.text(2);
     let duration = without_suffix(&text);
     if duration != text && !has_variable(&text) {
-        line.warn(2, format!("HAProxy reads `{text}` as `{duration}`, with a warning; write that instead"));
+        line.warn(
+            2,
+            format!("HAProxy reads `{text}` as `{duration}`, with a warning; write that instead"),
+        );
     }
     match milliseconds(duration) {
         _ if has_variable(&text) => {}
-        Err(error) => line.error(2, format!("{error}; use digits followed by us, ms, s, m, h or d, e.g. `500ms`")),
+        Err(error) => line.error(
+            2,
+            format!("{error}; use digits followed by us, ms, s, m, h or d, e.g. `500ms`"),
+        ),
         Ok(0) if name == "processing" => {
-            line.warn(2, "a timeout of 0 makes HAProxy wait for the agent indefinitely; set a duration, e.g. `500ms`");
+            line.warn(
+                2,
+                "a timeout of 0 makes HAProxy wait for the agent indefinitely; set a duration, e.g. `500ms`",
+            );
         }
         Ok(_) => {}
     }
@@ -114,7 +136,9 @@ fn timeout(line: &mut Line<'_>, agent: &mut Agent) {
 /// Removes the text that follows the unit of a duration, as in `5sec`. HAProxy ignores it.
 fn without_suffix(text: &str) -> &str {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let unit = ["us", "ms", "s", "m", "h", "d"].into_iter().find(|unit| digits > 0 && text[digits..].starts_with(unit));
+    let unit = ["us", "ms", "s", "m", "h", "d"]
+        .into_iter()
+        .find(|unit| digits > 0 && text[digits..].starts_with(unit));
     unit.map_or(text, |unit| &text[..digits + unit.len()])
 }
 
@@ -122,7 +146,9 @@ fn without_suffix(text: &str) -> &str {
 fn milliseconds(text: &str) -> Result<u64, String> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| format!("`{text}` is not a valid duration"))?;
+    let number: u64 = number
+        .parse()
+        .map_err(|_| format!("`{text}` is not a valid duration"))?;
     let milliseconds = match unit {
         "us" => number.div_ceil(1000),
         "" | "ms" => number,
@@ -143,17 +169,29 @@ fn option(line: &mut Line<'_>, agent: &mut Agent) {
     let option = line.words.text(at);
     if !OPTIONS.contains(&option.as_str()) {
         let suggestion = suggestion(line.report, &option, OPTIONS);
-        return line.error(at, format!("unknown `spoe-agent` option `{option}`; fix or remove it{suggestion}"));
+        return line.error(
+            at,
+            format!("unknown `spoe-agent` option `{option}`; fix or remove it{suggestion}"),
+        );
     }
-    let switchable = matches!(option.as_str(), "async" | "dontlog-normal" | "pipelining" | "send-frag-payload");
+    let switchable = matches!(
+        option.as_str(),
+        "async" | "dontlog-normal" | "pipelining" | "send-frag-payload"
+    );
     if line.negated && !switchable {
         return line.error(0, format!("`option {option}` cannot be negated; remove the line"));
     }
-    let takes_name = matches!(option.as_str(), "set-on-error" | "set-process-time" | "set-total-time" | "var-prefix");
+    let takes_name = matches!(
+        option.as_str(),
+        "set-on-error" | "set-process-time" | "set-total-time" | "var-prefix"
+    );
     let wanted = at + 1 + usize::from(takes_name);
     if line.words.len() != wanted {
         let shape = if takes_name { " NAME" } else { "" };
-        return line.error(wanted, format!("wrong number of arguments; expected `option {option}{shape}`"));
+        return line.error(
+            wanted,
+            format!("wrong number of arguments; expected `option {option}{shape}`"),
+        );
     }
     if takes_name {
         let name = Name::from_word(line.words, at + 1);
@@ -168,13 +206,21 @@ fn option(line: &mut Line<'_>, agent: &mut Agent) {
 }
 
 fn frame_size(line: &mut Line<'_>) {
-    let Some(bytes) = number(line, "max-frame-size") else { return };
+    let Some(bytes) = number(line, "max-frame-size") else {
+        return;
+    };
     let max = line.rules.buffer_bytes.unwrap_or(DEFAULT_BUFFER_BYTES) - FRAME_LENGTH_BYTES;
     if bytes > max && line.rules.buffer_bytes.is_none() {
         let advice = "lower it, or add haproxy.cfg to `dataFiles` if it raises `tune.bufsize`";
-        line.warn(1, format!("{bytes} exceeds {max}, the limit with HAProxy's default buffer; {advice}"));
+        line.warn(
+            1,
+            format!("{bytes} exceeds {max}, the limit with HAProxy's default buffer; {advice}"),
+        );
     } else if !(MIN_FRAME_BYTES..=max).contains(&bytes) {
-        line.error(1, format!("{bytes} is out of range; use {MIN_FRAME_BYTES} to {max} (`tune.bufsize` minus 4)"));
+        line.error(
+            1,
+            format!("{bytes} is out of range; use {MIN_FRAME_BYTES} to {max} (`tune.bufsize` minus 4)"),
+        );
     }
 }
 
@@ -189,7 +235,11 @@ fn number(line: &mut Line<'_>, keyword: &str) -> Option<u64> {
         return None;
     }
     let digits = &text[..text.bytes().take_while(u8::is_ascii_digit).count()];
-    let number = if digits.is_empty() { 0 } else { digits.parse().unwrap_or(u64::MAX) };
+    let number = if digits.is_empty() {
+        0
+    } else {
+        digits.parse().unwrap_or(u64::MAX)
+    };
     if digits != text {
         line.warn(
             1,
@@ -210,10 +260,15 @@ fn variables(line: &mut Line<'_>) {
 }
 
 fn variable(line: &mut Line<'_>, index: usize, name: &str) {
-    if let Some(bad) = name.chars().find(|c| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '.'))
+    if let Some(bad) = name
+        .chars()
+        .find(|c| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '.'))
         && !has_variable(name)
     {
-        line.error(index, format!("`{bad}` is not allowed in a variable name; use letters, digits, `_` and `.`"));
+        line.error(
+            index,
+            format!("`{bad}` is not allowed in a variable name; use letters, digits, `_` and `.`"),
+        );
     }
 }
 
@@ -225,12 +280,18 @@ fn log(line: &mut Line<'_>) {
         None => false,
     };
     if !enough {
-        line.error(0, "expected `log global` or `log ADDRESS FACILITY`, e.g. `log 127.0.0.1:514 local0`");
+        line.error(
+            0,
+            "expected `log global` or `log ADDRESS FACILITY`, e.g. `log 127.0.0.1:514 local0`",
+        );
     }
 }
 
 fn warn_if_ignored(line: &mut Line<'_>, description: &str) {
     if line.rules.multiplexed == Some(true) {
-        line.warn(0, format!("HAProxy 3.1 and later silently ignore `{description}`; remove the line"));
+        line.warn(
+            0,
+            format!("HAProxy 3.1 and later silently ignore `{description}`; remove the line"),
+        );
     }
 }

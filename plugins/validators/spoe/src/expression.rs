@@ -69,7 +69,10 @@ pub(crate) fn check(expression: &str) -> Result<(), SyntaxError> {
     let bytes = expression.as_bytes();
     let mut index = 0;
     loop {
-        let name = bytes[index..].iter().take_while(|byte| !matches!(byte, b'(' | b')' | b',')).count();
+        let name = bytes[index..]
+            .iter()
+            .take_while(|byte| !matches!(byte, b'(' | b')' | b','))
+            .count();
         // HAProxy skips an empty converter, as in `src,,lower`.
         if name == 0 && index == 0 {
             return error(index, "expected a sample fetch, e.g. `src` or `req.hdr(host)`");
@@ -149,7 +152,14 @@ mod tests {
 
     #[test]
     fn checks_syntax_of_fetch_and_converters() {
-        for valid in ["src", "req.hdr(host)", "req.hdr(host),lower,field(1,:)", "str(a)", r#"str("a)b")"#, "path,"] {
+        for valid in [
+            "src",
+            "req.hdr(host)",
+            "req.hdr(host),lower,field(1,:)",
+            "str(a)",
+            r#"str("a)b")"#,
+            "path,",
+        ] {
             assert_eq!(offset(valid), None, "{valid}");
         }
         assert_eq!(offset(""), Some(0));

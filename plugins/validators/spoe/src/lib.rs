@@ -58,15 +58,22 @@ impl Config {
         let multiplexed = match &self.haproxy_version {
             None => None,
             Some(version) => {
-                let numbers =
-                    version.split_once('.').map(|(major, minor)| (major.parse::<u32>(), minor.parse::<u32>()));
+                let numbers = version
+                    .split_once('.')
+                    .map(|(major, minor)| (major.parse::<u32>(), minor.parse::<u32>()));
                 let Some((Ok(major), Ok(minor))) = numbers else {
-                    return Err(format!("`haproxyVersion` must be two numbers such as `3.2`, not `{version}`"));
+                    return Err(format!(
+                        "`haproxyVersion` must be two numbers such as `3.2`, not `{version}`"
+                    ));
                 };
                 Some((major, minor) >= (3, 1))
             }
         };
-        Ok(Rules { buffer_bytes: self.buffer_bytes, usage: None, multiplexed })
+        Ok(Rules {
+            buffer_bytes: self.buffer_bytes,
+            usage: None,
+            multiplexed,
+        })
     }
 }
 

@@ -42,10 +42,16 @@ pub(crate) fn line(line: &mut Line<'_>, message: &mut Message) {
         "event" => event(line, message),
         "no" => line.error(0, "`no` is not allowed in a `spoe-message` section; remove the line"),
         other => {
-            let suggestion =
-                suggestion(line.report, other, ["args", "acl", "event", "spoe-agent", "spoe-group", "spoe-message"]);
+            let suggestion = suggestion(
+                line.report,
+                other,
+                ["args", "acl", "event", "spoe-agent", "spoe-group", "spoe-message"],
+            );
             let advice = "fix or remove it";
-            line.warn(0, format!("HAProxy ignores the unknown `spoe-message` keyword `{other}`; {advice}{suggestion}"));
+            line.warn(
+                0,
+                format!("HAProxy ignores the unknown `spoe-message` keyword `{other}`; {advice}{suggestion}"),
+            );
         }
     }
 }
@@ -67,9 +73,15 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
             Some(name) => {
                 if let Some(number) = message.argument_names.find_line(name) {
                     let advice = "the agent would receive both, so rename one";
-                    line.warn(index, format!("argument `{name}` is already defined on line {number}; {advice}"));
+                    line.warn(
+                        index,
+                        format!("argument `{name}` is already defined on line {number}; {advice}"),
+                    );
                 } else {
-                    message.argument_names.add(Name { text: name.to_owned(), location: word.location });
+                    message.argument_names.add(Name {
+                        text: name.to_owned(),
+                        location: word.location,
+                    });
                 }
             }
             None => {}
@@ -79,7 +91,10 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
             Err(error) => line.error_at(word.location.plus(start + error.offset), error.message),
             Ok(()) => {
                 let text = expression::fetch(expression).to_owned();
-                message.fetches.push(Name { text, location: word.location.plus(start) });
+                message.fetches.push(Name {
+                    text,
+                    location: word.location.plus(start),
+                });
             }
         }
     }
@@ -88,10 +103,16 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
 fn acl(line: &mut Line<'_>, message: &mut Message) {
     let name = Name::from_word(line.words, 1);
     if line.words.len() < 3 {
-        return line.error(1, "expected an ACL name and a criterion, e.g. `acl local src 127.0.0.1`");
+        return line.error(
+            1,
+            "expected an ACL name and a criterion, e.g. `acl local src 127.0.0.1`",
+        );
     }
     if let Some(bad) = invalid_name_char(&name.text) {
-        return line.error(1, format!("`{bad}` is not allowed in a name; use letters, digits, `_`, `-`, `.`, `:`"));
+        return line.error(
+            1,
+            format!("`{bad}` is not allowed in a name; use letters, digits, `_`, `-`, `.`, `:`"),
+        );
     }
     if name.text.eq_ignore_ascii_case("or") {
         return line.error(1, "`or` is an operator and cannot be an ACL name; rename the ACL");
@@ -117,7 +138,10 @@ fn event(line: &mut Line<'_>, message: &mut Message) {
         let earlier = earlier.name();
         let number = location.line();
         let advice = "remove one of them, or declare a second message";
-        line.warn(1, format!("this overrides `event {earlier}` on line {number}; {advice}"));
+        line.warn(
+            1,
+            format!("this overrides `event {earlier}` on line {number}; {advice}"),
+        );
     }
     message.event = Some((event, SourceLocation::from_word(line.words, 1)));
     match line.words.get(2) {
@@ -125,7 +149,10 @@ fn event(line: &mut Line<'_>, message: &mut Message) {
         Some(b"if" | b"unless") => condition(line, message, event),
         Some(_) => {
             let word = line.words.text(2);
-            line.error(2, format!("expected `if` or `unless` before the condition, found `{word}`"));
+            line.error(
+                2,
+                format!("expected `if` or `unless` before the condition, found `{word}`"),
+            );
         }
     }
 }
@@ -143,7 +170,10 @@ fn condition(line: &mut Line<'_>, message: &mut Message, event: Event) {
                 continue;
             }
             if terms == 0 {
-                line.warn(index, format!("`{word}` has no left operand; add an ACL name, or remove it"));
+                line.warn(
+                    index,
+                    format!("`{word}` has no left operand; add an ACL name, or remove it"),
+                );
             }
             terms = 0;
             index += 1;
@@ -166,9 +196,15 @@ fn condition(line: &mut Line<'_>, message: &mut Message, event: Event) {
         index += 1;
     }
     if line.words.len() == 3 && line.words.get(2) == Some(b"if") {
-        line.error(index, "the condition is incomplete and never true; add an ACL name, or remove the condition");
+        line.error(
+            index,
+            "the condition is incomplete and never true; add an ACL name, or remove the condition",
+        );
     } else if terms == 0 {
-        line.warn(index, "the condition is incomplete; add an ACL name, or remove this word");
+        line.warn(
+            index,
+            "the condition is incomplete; add an ACL name, or remove this word",
+        );
     }
 }
 
@@ -182,7 +218,11 @@ fn anonymous(line: &mut Line<'_>, start: usize, end: usize, event: Event) {
     }
     let fetch = expression::fetch(&expression.text);
     // In HTTP mode, a session starts after the request headers have arrived, so a condition can read them.
-    let stage = if event == Event::ClientSession { Event::FrontendHttpRequest } else { event };
+    let stage = if event == Event::ClientSession {
+        Event::FrontendHttpRequest
+    } else {
+        event
+    };
     if let Err(reads) = expression::available(fetch, stage) {
         let name = event.name();
         line.warn_at(
@@ -197,7 +237,10 @@ fn undefined(line: &mut Line<'_>, index: usize, term: &str, message: &Message) {
         return line.error(index, "add a space after `{` and before `}`");
     }
     if matches!(term, "&&" | "and") {
-        return line.error(index, format!("remove `{term}`: adjacent conditions are already joined with AND"));
+        return line.error(
+            index,
+            format!("remove `{term}`: adjacent conditions are already joined with AND"),
+        );
     }
     let known = message.acls.texts().chain(BUILT_IN_ACLS);
     let suggestion = suggestion(line.report, term, known);

@@ -95,11 +95,17 @@ pub(crate) fn has_variable(text: &str) -> bool {
 
 impl SourceLocation {
     pub(crate) fn from_word(words: &Words, index: usize) -> Self {
-        Self { line: words.line(), column: words.column(index) }
+        Self {
+            line: words.line(),
+            column: words.column(index),
+        }
     }
 
     pub(crate) fn plus(self, bytes: usize) -> Self {
-        Self { line: self.line, column: self.column + u32::try_from(bytes).unwrap_or(0) }
+        Self {
+            line: self.line,
+            column: self.column + u32::try_from(bytes).unwrap_or(0),
+        }
     }
 
     pub(crate) fn line(self) -> u32 {
@@ -115,7 +121,10 @@ impl SourceLocation {
 
 impl Name {
     pub(crate) fn from_word(words: &Words, index: usize) -> Self {
-        Self { text: words.text(index), location: SourceLocation::from_word(words, index) }
+        Self {
+            text: words.text(index),
+            location: SourceLocation::from_word(words, index),
+        }
     }
 }
 
@@ -155,7 +164,10 @@ impl NameSet {
 
 impl Default for Scopes {
     fn default() -> Self {
-        Self { list: vec![Scope::default()], index: HashMap::new() }
+        Self {
+            list: vec![Scope::default()],
+            index: HashMap::new(),
+        }
     }
 }
 
@@ -166,7 +178,10 @@ impl Scopes {
             return *index;
         }
         self.index.insert(name.text.clone(), self.list.len());
-        self.list.push(Scope { name: Some(name), ..Scope::default() });
+        self.list.push(Scope {
+            name: Some(name),
+            ..Scope::default()
+        });
         self.list.len() - 1
     }
 }
@@ -224,10 +239,16 @@ impl Event {
     ];
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, event)| *event)
+        Self::ALL
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, event)| *event)
     }
 
     pub(crate) fn name(self) -> &'static str {
-        Self::ALL.iter().find(|(_, event)| *event == self).map_or("", |(name, _)| name)
+        Self::ALL
+            .iter()
+            .find(|(_, event)| *event == self)
+            .map_or("", |(name, _)| name)
     }
 }

@@ -47,7 +47,14 @@ pub(crate) fn scopes(file: &File, rules: &Rules, report: &mut Findings) -> Vec<S
         let negated = first == b"no" && words.len() > 1;
         let is_scope = first.first() == Some(&b'[');
         if is_scope {
-            let next = Line { words: &words, negated, file, rules, report }.scope(&mut scopes);
+            let next = Line {
+                words: &words,
+                negated,
+                file,
+                rules,
+                report,
+            }
+            .scope(&mut scopes);
             if next != scope {
                 scope = next;
                 section = Section::None;
@@ -58,9 +65,19 @@ pub(crate) fn scopes(file: &File, rules: &Rules, report: &mut Findings) -> Vec<S
         has_section |= opens_section;
         let scope = &mut scopes.list[scope];
         // HAProxy rejects a line before the first section in any scope.
-        let part = if has_section { rules.part(scope.engine()) } else { LoadStatus::Loaded };
+        let part = if has_section {
+            rules.part(scope.engine())
+        } else {
+            LoadStatus::Loaded
+        };
         report.within(part, |report| {
-            let mut line = Line { words: &words, negated, file, rules, report };
+            let mut line = Line {
+                words: &words,
+                negated,
+                file,
+                rules,
+                report,
+            };
             match section {
                 _ if opens_section => section = line.section(scope),
                 Section::None => line.outside(),
@@ -85,8 +102,14 @@ pub(crate) fn suggestion<'a>(report: &Findings, word: &str, known: impl IntoIter
         return String::new();
     }
     let near = |known: &&str| known.len().abs_diff(word.len()) <= 2 && word.len() <= 40 && distance(word, known) <= 2;
-    let nearest = known.into_iter().take(MAX_CANDIDATES).filter(near).min_by_key(|known| distance(word, known));
-    nearest.map(|known| format!("; did you mean `{known}`?")).unwrap_or_default()
+    let nearest = known
+        .into_iter()
+        .take(MAX_CANDIDATES)
+        .filter(near)
+        .min_by_key(|known| distance(word, known));
+    nearest
+        .map(|known| format!("; did you mean `{known}`?"))
+        .unwrap_or_default()
 }
 
 /// Returns the Levenshtein distance.
@@ -134,13 +157,22 @@ impl Line<'_> {
     /// Opens or resumes the scope that this line names, and returns its index.
     fn scope(&mut self, scopes: &mut Scopes) -> usize {
         let text = self.words.text(0);
-        let name = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or_default();
+        let name = text
+            .strip_prefix('[')
+            .and_then(|text| text.strip_suffix(']'))
+            .unwrap_or_default();
         if name.is_empty() || self.words.len() > 1 {
             self.error(0, "expected the engine name in brackets on its own line, e.g. `[waf]`");
         } else if let Some(bad) = invalid_name_char(name) {
-            self.error(0, format!("`{bad}` is not allowed in an engine name; use letters, digits, `_`, `-`, `.`, `:`"));
+            self.error(
+                0,
+                format!("`{bad}` is not allowed in an engine name; use letters, digits, `_`, `-`, `.`, `:`"),
+            );
         }
-        scopes.named(Name { text: name.to_owned(), location: SourceLocation::from_word(self.words, 0) })
+        scopes.named(Name {
+            text: name.to_owned(),
+            location: SourceLocation::from_word(self.words, 0),
+        })
     }
 
     fn section(&mut self, scope: &mut Scope) -> Section {
@@ -151,10 +183,16 @@ impl Line<'_> {
         }
         let name = Name::from_word(self.words, 1);
         if let Some(bad) = invalid_name_char(&name.text) {
-            self.error(1, format!("`{bad}` is not allowed in a name; use letters, digits, `_`, `-`, `.`, `:`"));
+            self.error(
+                1,
+                format!("`{bad}` is not allowed in a name; use letters, digits, `_`, `-`, `.`, `:`"),
+            );
         }
         if self.words.len() > 2 {
-            self.error(2, format!("unexpected text after the `{kind}` name; remove it, or move it to its own line"));
+            self.error(
+                2,
+                format!("unexpected text after the `{kind}` name; remove it, or move it to its own line"),
+            );
         }
         let earlier = match kind.as_str() {
             "spoe-agent" => scope.agent.as_ref().map(|agent| agent.name.location.line()),
@@ -182,7 +220,10 @@ impl Line<'_> {
             }
             "spoe-group" => {
                 scope.group_names.add(name.clone());
-                scope.groups.push(Group { name, messages: NameSet::default() });
+                scope.groups.push(Group {
+                    name,
+                    messages: NameSet::default(),
+                });
                 Section::Group(scope.groups.len() - 1)
             }
             _ => {
@@ -210,7 +251,10 @@ impl Line<'_> {
             return self.names(&mut group.messages, "message");
         }
         let suggestion = suggestion(self.report, &word, ["messages"].into_iter().chain(SECTIONS));
-        self.error(0, format!("unknown `spoe-group` keyword `{word}`; only `messages` is allowed{suggestion}"));
+        self.error(
+            0,
+            format!("unknown `spoe-group` keyword `{word}`; only `messages` is allowed{suggestion}"),
+        );
     }
 
     /// Adds the line's arguments to `list`, and reports duplicates.
@@ -242,7 +286,10 @@ mod tests {
     #[test]
     fn skips_suggestions_when_the_report_is_full() {
         let mut report = Findings::default();
-        assert_eq!(suggestion(&report, "mesages", ["groups", "messages"]), "; did you mean `messages`?");
+        assert_eq!(
+            suggestion(&report, "mesages", ["groups", "messages"]),
+            "; did you mean `messages`?"
+        );
         while !report.is_full() {
             report.error(Position::whole("f"), "wrong");
         }

@@ -40,11 +40,26 @@ pub(crate) fn check(file: &File, scopes: &[Scope], rules: &Rules, report: &mut F
         );
     }
     let has_agent = scopes.iter().any(|scope| scope.agent.is_some());
-    for scope in scopes.iter().filter(|scope| scope.name.is_some() || scope.agent.is_some() || named.is_empty()) {
+    for scope in scopes
+        .iter()
+        .filter(|scope| scope.name.is_some() || scope.agent.is_some() || named.is_empty())
+    {
         // Without haproxy.cfg, an engine without an agent is presumably unused if the file has another one.
         let is_spare = rules.usage.is_none() && has_agent && scope.agent.is_none();
-        let part = if is_spare { LoadStatus::Unused } else { rules.part(scope.engine()) };
-        report.within(part, |report| ScopeInspection { file, scope, rules, report }.run());
+        let part = if is_spare {
+            LoadStatus::Unused
+        } else {
+            rules.part(scope.engine())
+        };
+        report.within(part, |report| {
+            ScopeInspection {
+                file,
+                scope,
+                rules,
+                report,
+            }
+            .run()
+        });
     }
 }
 
@@ -61,12 +76,16 @@ impl<'a> ScopeInspection<'a> {
         let Some(agent) = &scope.agent else {
             let location = scope.name.as_ref().or(scope.first());
             let position = location.map_or(self.file.whole(), |name| name.location.in_file(self.file));
-            self.report.error(position, "this engine has no `spoe-agent` section; add one");
+            self.report
+                .error(position, "this engine has no `spoe-agent` section; add one");
             return;
         };
         self.agent(agent);
         let messages: HashMap<&str, &'a Message> = scope.messages.iter().map(|m| (m.name.text.as_str(), m)).collect();
-        let used_groups = scope.groups.iter().filter(|group| agent.groups.contains(&group.name.text));
+        let used_groups = scope
+            .groups
+            .iter()
+            .filter(|group| agent.groups.contains(&group.name.text));
         let sent_by_group: HashSet<&str> = used_groups.flat_map(|group| group.messages.texts()).collect();
         let has_event = |name| messages.get(name).is_some_and(|message| message.event.is_some());
         let sends_any = !sent_by_group.is_empty() || agent.messages.texts().any(has_event);
@@ -88,7 +107,11 @@ impl<'a> ScopeInspection<'a> {
                 None => self.undeclared(name, "spoe-message", &scope.message_names),
             }
         }
-        for name in agent.groups.iter().filter(|name| !scope.group_names.contains(&name.text)) {
+        for name in agent
+            .groups
+            .iter()
+            .filter(|name| !scope.group_names.contains(&name.text))
+        {
             self.undeclared(name, "spoe-group", &scope.group_names);
         }
         let grouped = self.groups(agent, &messages);
@@ -100,7 +123,10 @@ impl<'a> ScopeInspection<'a> {
     fn agent(&mut self, agent: &Agent) {
         let name = &agent.name;
         if agent.backend.is_none() {
-            self.error(name, "the agent has no backend; add `use-backend NAME` with a backend from haproxy.cfg");
+            self.error(
+                name,
+                "the agent has no backend; add `use-backend NAME` with a backend from haproxy.cfg",
+            );
         }
         let wanted: &[&str] = match self.rules.multiplexed {
             Some(false) => &["hello", "idle", "processing"],
@@ -111,9 +137,15 @@ impl<'a> ScopeInspection<'a> {
             self.warn(name, format!("{message} a timeout, e.g. `timeout {timeout} 500ms`"));
         }
         if agent.messages.is_empty() && agent.groups.is_empty() {
-            self.warn(name, "the agent receives no messages; add `messages NAME` or `groups NAME`");
+            self.warn(
+                name,
+                "the agent receives no messages; add `messages NAME` or `groups NAME`",
+            );
         }
-        let bad = name.text.chars().find(|c| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '.'));
+        let bad = name
+            .text
+            .chars()
+            .find(|c| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '.'));
         if let (Some(bad), None) = (bad, &agent.prefix)
             && !has_variable(&name.text)
         {
@@ -142,7 +174,10 @@ impl<'a> ScopeInspection<'a> {
                 );
             }
             if group.messages.is_empty() {
-                self.warn(&group.name, "the group has no messages; add `messages NAME`, or remove the group");
+                self.warn(
+                    &group.name,
+                    "the group has no messages; add `messages NAME`, or remove the group",
+                );
             }
             for name in group.messages.iter() {
                 let Some(message) = messages.get(name.text.as_str()) else {
@@ -150,11 +185,13 @@ impl<'a> ScopeInspection<'a> {
                     let file = self.file;
                     let rules = self.rules;
                     let undeclared = |report: &mut Findings| {
-                        ScopeInspection { file, scope, rules, report }.undeclared(
-                            name,
-                            "spoe-message",
-                            &scope.message_names,
-                        );
+                        ScopeInspection {
+                            file,
+                            scope,
+                            rules,
+                            report,
+                        }
+                        .undeclared(name, "spoe-message", &scope.message_names);
                     };
                     if used {
                         undeclared(self.report);
@@ -203,7 +240,13 @@ impl<'a> ScopeInspection<'a> {
             _ => {}
         }
         for acl in message.acls.iter().filter(|acl| !message.used_acls.contains(&acl.text)) {
-            self.warn(acl, format!("no condition uses the ACL `{}`; use it in `event … if`, or remove it", acl.text));
+            self.warn(
+                acl,
+                format!(
+                    "no condition uses the ACL `{}`; use it in `event … if`, or remove it",
+                    acl.text
+                ),
+            );
         }
     }
 
@@ -212,7 +255,11 @@ impl<'a> ScopeInspection<'a> {
             return;
         }
         let suggestion = suggestion(self.report, &name.text, known.texts());
-        let engine = self.scope.name.as_ref().map_or(String::new(), |name| format!(" of engine `{}`", name.text));
+        let engine = self
+            .scope
+            .name
+            .as_ref()
+            .map_or(String::new(), |name| format!(" of engine `{}`", name.text));
         let text = &name.text;
         self.error(
             name,
@@ -237,6 +284,9 @@ impl Scope {
         let agent = self.agent.iter().map(|agent| &agent.name);
         let groups = self.groups.iter().map(|group| &group.name);
         let messages = self.messages.iter().map(|message| &message.name);
-        agent.chain(groups).chain(messages).min_by_key(|name| name.location.line())
+        agent
+            .chain(groups)
+            .chain(messages)
+            .min_by_key(|name| name.location.line())
     }
 }

@@ -56,7 +56,9 @@ pub(crate) fn check(file: &File, rules: &Rules, scopes: &[Scope], listed: &[Stri
     let usage = rules.usage.as_ref();
     for scope in scopes {
         if let Some(name) = scope.agent.as_ref().and_then(|agent| agent.backend.as_ref()) {
-            report.within(rules.part(scope.engine()), |report| backend(file, usage, name, listed, report));
+            report.within(rules.part(scope.engine()), |report| {
+                backend(file, usage, name, listed, report)
+            });
         }
     }
     if let Some(usage) = usage {
@@ -96,7 +98,10 @@ fn backend(file: &File, usage: Option<&SpoeUsage>, backend: &Name, listed: &[Str
 impl SpoeUsage {
     /// Scans `haproxy.cfg` for the file at `path`. Returns `None` if it is not a data file.
     pub(crate) fn find(data_files: &[File], path: &str) -> Option<Self> {
-        data_files.iter().find(|data| data.path() == CONFIG).map(|config| Self::from_config(config, path))
+        data_files
+            .iter()
+            .find(|data| data.path() == CONFIG)
+            .map(|config| Self::from_config(config, path))
     }
 
     /// Returns whether no filter loads the file.
@@ -169,7 +174,11 @@ impl SpoeUsage {
             );
             return;
         }
-        let names: Vec<&str> = scopes.iter().filter_map(|scope| scope.name.as_ref()).map(|n| n.text.as_str()).collect();
+        let names: Vec<&str> = scopes
+            .iter()
+            .filter_map(|scope| scope.name.as_ref())
+            .map(|n| n.text.as_str())
+            .collect();
         let known: HashSet<&str> = names.iter().copied().collect();
         for Filter { engine, line } in &self.filters {
             match engine {
@@ -243,12 +252,17 @@ impl Filter {
             return None;
         }
         let value = |keyword: &str| {
-            let at = (2..words.len()).step_by(2).find(|at| words.get(*at) == Some(keyword.as_bytes()))?;
+            let at = (2..words.len())
+                .step_by(2)
+                .find(|at| words.get(*at) == Some(keyword.as_bytes()))?;
             Some(words.text(at + 1))
         };
         let config = value("config")?;
         let before = config.strip_suffix(path)?;
-        (before.is_empty() || before.ends_with('/')).then(|| Self { engine: value("engine"), line: words.line() })
+        (before.is_empty() || before.ends_with('/')).then(|| Self {
+            engine: value("engine"),
+            line: words.line(),
+        })
     }
 }
 

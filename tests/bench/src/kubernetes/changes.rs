@@ -61,7 +61,11 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
         probe.wait_for(workload.new_route(env, number)).await?;
     }
     let cold_start = probe.proxy.installed.elapsed();
-    stats::print("cold start until the pods are ready and serve", &format_duration(cold_start), "");
+    stats::print(
+        "cold start until the pods are ready and serve",
+        &format_duration(cold_start),
+        "",
+    );
     probe.wait_for_statuses(workload, scenario.routes).await?;
     if scenario.webhook {
         proxy::wait_for_webhook(env).await?;
@@ -102,15 +106,25 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
     }
     let mut memory_kib = [Some(usage::memory_kib(controller)?), None, None];
     if scenario.product != Product::Traefik {
-        [memory_kib[1], memory_kib[2]] = [Some(usage::haproxy_memory_kib(server)?), Some(usage::memory_kib(server)?)];
+        [memory_kib[1], memory_kib[2]] = [
+            Some(usage::haproxy_memory_kib(server)?),
+            Some(usage::memory_kib(server)?),
+        ];
     }
-    for (process, kib) in ["controller", "HAProxy", "agent"].into_iter().zip(memory_kib.into_iter().flatten()) {
+    for (process, kib) in ["controller", "HAProxy", "agent"]
+        .into_iter()
+        .zip(memory_kib.into_iter().flatten())
+    {
         stats::print(&format!("memory (RSS): {process}"), &format!("{} MiB", kib / 1024), "");
     }
     let report = load.finish().await;
     let reloads = probe.reloads().await? - reloads_before;
     stats::print("reloads", &reloads.to_string(), "0");
-    stats::print("failed requests", &format!("{} of {}", report.failed, report.requests), "0");
+    stats::print(
+        "failed requests",
+        &format!("{} of {}", report.failed, report.requests),
+        "0",
+    );
     for sample in report.samples.iter().take(3) {
         println!("  {sample}");
     }
@@ -122,11 +136,26 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
         let count = u32::try_from(changes.len() * scenario.changes)?;
         let total = probe.cpu_time().saturating_sub(cpu_before) / count;
         let own = usage::cpu_time(controller)?.own.saturating_sub(own_cpu_before) / count;
-        stats::print("CPU time of the controller per change, until it is idle", &format_duration(total), "");
-        stats::print("  of which in haproxy -c", &format_duration(total.saturating_sub(own)), "");
+        stats::print(
+            "CPU time of the controller per change, until it is idle",
+            &format_duration(total),
+            "",
+        );
+        stats::print(
+            "  of which in haproxy -c",
+            &format_duration(total.saturating_sub(own)),
+            "",
+        );
         cpu = Some(total);
     }
-    Ok(Measurement { cold_start, changes, cpu, memory_kib, reloads, failed_requests: report.failed })
+    Ok(Measurement {
+        cold_start,
+        changes,
+        cpu,
+        memory_kib,
+        reloads,
+        failed_requests: report.failed,
+    })
 }
 
 async fn time_changes(
@@ -154,7 +183,9 @@ async fn time_changes(
     times.own_share = sum_fields(&reconciliations, &["total_ms"], millisecond);
     times.write.print(&format!("{}: API request", kind.label()), "");
     times.latency.print("  API response to first request served", "");
-    times.own_share.print("  haptic's share: watch event to acknowledgement", "");
+    times
+        .own_share
+        .print("  haptic's share: watch event to acknowledgement", "");
     sum_fields(&reconciliations, &["render_ms"], millisecond).print("  of which rendering", "");
     sum_fields(&applies, &["stage_us", "write_us"], microsecond).print("  of which verifying and writing files", "");
     sum_fields(&applies, &["ops_us"], microsecond).print("  of which HAProxy's runtime commands", "");
@@ -163,7 +194,11 @@ async fn time_changes(
 
 /// Returns the log records after byte `start` that report a change of HAProxy.
 fn logged_changes(log: &str, start: usize) -> Vec<Value> {
-    let records = log.get(start..).unwrap_or_default().lines().filter_map(|line| serde_json::from_str(line).ok());
+    let records = log
+        .get(start..)
+        .unwrap_or_default()
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok());
     records
         .filter(|record: &Value| matches!(record["mode"].as_str(), Some("runtime" | "reload" | "scheduled")))
         .collect()
@@ -172,7 +207,11 @@ fn logged_changes(log: &str, start: usize) -> Vec<Value> {
 /// Returns one sample for each record that has all of the fields.
 fn sum_fields(records: &[Value], fields: &[&str], unit: Duration) -> Samples {
     let sum = |record: &Value| fields.iter().map(|field| record[*field].as_f64()).sum::<Option<f64>>();
-    records.iter().filter_map(sum).map(|units| unit.mul_f64(units)).collect()
+    records
+        .iter()
+        .filter_map(sum)
+        .map(|units| unit.mul_f64(units))
+        .collect()
 }
 
 // === impl ChangeKind ===

@@ -33,6 +33,10 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
     stats::print("last route served", &format_duration(served), "");
     probe.wait_for_statuses(workload, scenario.routes).await?;
     stats::print("statuses written", &format_duration(start.elapsed()), "");
-    stats::print("CPU time of the controller", &format_duration(probe.cpu_time().saturating_sub(cpu_before)), "");
+    stats::print(
+        "CPU time of the controller",
+        &format_duration(probe.cpu_time().saturating_sub(cpu_before)),
+        "",
+    );
     Ok(served)
 }

@@ -93,24 +93,82 @@ fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 1
     let task = Task::Changes;
     let product = Product::Haptic;
     let form = RouteForm::PlainIngress;
-    let plain = Scenario { name: "plain", task, product, webhook: true, validator: false, form, routes, changes };
-    let large = Scenario { name: "large", routes: large_routes, ..plain };
-    let tls = Scenario { name: "tls", task: Task::ChangesAndCpu, form: RouteForm::TlsIngress, ..plain };
-    let create = Scenario { name: "create", task: Task::Creation, changes: 0, ..tls };
+    let plain = Scenario {
+        name: "plain",
+        task,
+        product,
+        webhook: true,
+        validator: false,
+        form,
+        routes,
+        changes,
+    };
+    let large = Scenario {
+        name: "large",
+        routes: large_routes,
+        ..plain
+    };
+    let tls = Scenario {
+        name: "tls",
+        task: Task::ChangesAndCpu,
+        form: RouteForm::TlsIngress,
+        ..plain
+    };
+    let create = Scenario {
+        name: "create",
+        task: Task::Creation,
+        changes: 0,
+        ..tls
+    };
     let few = changes.min(FEW_CHANGES);
     [
-        Scenario { name: "create-no-webhook", webhook: false, ..create },
+        Scenario {
+            name: "create-no-webhook",
+            webhook: false,
+            ..create
+        },
         create,
         tls,
-        Scenario { name: "tls-baseline", product: Product::Baseline, ..tls },
-        Scenario { name: "traefik", task, product: Product::Traefik, webhook: false, changes: few, ..tls },
-        Scenario { name: "httproute", form: RouteForm::HttpRoute, ..plain },
+        Scenario {
+            name: "tls-baseline",
+            product: Product::Baseline,
+            ..tls
+        },
+        Scenario {
+            name: "traefik",
+            task,
+            product: Product::Traefik,
+            webhook: false,
+            changes: few,
+            ..tls
+        },
+        Scenario {
+            name: "httproute",
+            form: RouteForm::HttpRoute,
+            ..plain
+        },
         plain,
-        Scenario { name: "validator", validator: true, ..plain },
-        Scenario { name: "plain-baseline", product: Product::Baseline, ..plain },
+        Scenario {
+            name: "validator",
+            validator: true,
+            ..plain
+        },
+        Scenario {
+            name: "plain-baseline",
+            product: Product::Baseline,
+            ..plain
+        },
         large,
-        Scenario { name: "large-validator", validator: true, ..large },
-        Scenario { name: "large-baseline", product: Product::Baseline, ..large },
+        Scenario {
+            name: "large-validator",
+            validator: true,
+            ..large
+        },
+        Scenario {
+            name: "large-baseline",
+            product: Product::Baseline,
+            ..large
+        },
     ]
 }
 
@@ -124,7 +182,9 @@ impl Options {
             arguments.number("--large-routes", 20_000, MIN_ROUTES)?,
             arguments.number("--changes", 40, 1)?,
         ));
-        let named = arguments.select(&scenarios, |scenario| scenario.name).unwrap_or_default();
+        let named = arguments
+            .select(&scenarios, |scenario| scenario.name)
+            .unwrap_or_default();
         let has_targets = arguments.select(&["targets"], |name| name).is_some() || named.is_empty();
         scenarios.retain(|scenario| {
             let is_target = !matches!(scenario.name, "traefik" | "httproute");
@@ -134,11 +194,21 @@ impl Options {
         let page = arguments.text("--page").map(PathBuf::from);
         arguments.finish(USAGE)?;
         let path_for = |product, variable| {
-            scenarios.iter().any(|scenario| scenario.product == product).then(|| path_in(variable)).transpose()
+            scenarios
+                .iter()
+                .any(|scenario| scenario.product == product)
+                .then(|| path_in(variable))
+                .transpose()
         };
         let traefik = path_for(Product::Traefik, "TRAEFIK")?;
         let baseline = path_for(Product::Baseline, "HAPTIC_BASELINE")?;
-        Ok(Self { scenarios, aftermath, page, traefik, baseline })
+        Ok(Self {
+            scenarios,
+            aftermath,
+            page,
+            traefik,
+            baseline,
+        })
     }
 }
 

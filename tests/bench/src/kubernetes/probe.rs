@@ -43,10 +43,20 @@ pub(super) struct Probe<'a> {
 
 impl<'a> Probe<'a> {
     pub(super) fn new(env: &'a TestEnv, proxy: Proxy, scenario: &Scenario) -> Result<Self> {
-        let port = if scenario.form == RouteForm::HttpRoute { GATEWAY_PORT } else { HTTP };
+        let port = if scenario.form == RouteForm::HttpRoute {
+            GATEWAY_PORT
+        } else {
+            HTTP
+        };
         let address = SocketAddr::new(proxy.server.pod.ip.context("the pod has no IP address")?, port);
         let network = PodNetwork::enter(proxy.server.pid, address)?;
-        Ok(Self { env, product: scenario.product, proxy, client: network.client()?, network })
+        Ok(Self {
+            env,
+            product: scenario.product,
+            proxy,
+            client: network.client()?,
+            network,
+        })
     }
 
     /// Returns the time of the first response that shows the change.
@@ -60,7 +70,10 @@ impl<'a> Probe<'a> {
         // The step is odd, so that the sample is spread over the namespaces.
         for number in (0..routes).rev().step_by((routes / STATUS_SAMPLES) | 1) {
             while self.product != Product::Traefik && !workload.has_status(self.env, number).await? {
-                ensure!(start.elapsed() < STATUS_TIMEOUT, "route {number} has no status after {STATUS_TIMEOUT:?}");
+                ensure!(
+                    start.elapsed() < STATUS_TIMEOUT,
+                    "route {number} has no status after {STATUS_TIMEOUT:?}"
+                );
                 sleep(Duration::from_millis(250)).await;
             }
         }
@@ -98,6 +111,9 @@ impl<'a> Probe<'a> {
         }
         let tunnel = self.env.tunnel(&self.proxy.server.pod, AGENT_METRICS).await?;
         // Adding zero turns the empty sum, which is -0, into 0.
-        Ok(Scrape::fetch(tunnel.address()).await?.sum("haptic_agent_reloads_total", &[]) + 0.0)
+        Ok(Scrape::fetch(tunnel.address())
+            .await?
+            .sum("haptic_agent_reloads_total", &[])
+            + 0.0)
     }
 }

@@ -58,7 +58,11 @@ pub(super) async fn install(testbed: &Testbed, scenario: &Scenario, options: &Op
     };
     let installed = Instant::now();
     let controller = wait_until_ready(env, controller).await?;
-    Ok(Proxy { installed, controller, server: wait_until_ready(env, server).await? })
+    Ok(Proxy {
+        installed,
+        controller,
+        server: wait_until_ready(env, server).await?,
+    })
 }
 
 pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<()> {
@@ -66,13 +70,21 @@ pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<
     if scenario.product == Product::Traefik {
         for object in traefik(env).iter().rev() {
             let name = object["metadata"]["name"].as_str().unwrap_or_default();
-            env.objects.delete(Kind::from_object(object)?, env.system(), name).await?;
+            env.objects
+                .delete(Kind::from_object(object)?, env.system(), name)
+                .await?;
         }
     } else {
-        block_in_place(|| testbed.helm.run(&["uninstall", &release(scenario), "--namespace", env.system()]))?;
+        block_in_place(|| {
+            testbed
+                .helm
+                .run(&["uninstall", &release(scenario), "--namespace", env.system()])
+        })?;
     }
     let is_empty = |pods: &[&Value]| pods.is_empty().then_some(());
-    env.objects.until_all((POD, env.system(), ""), "the pods to be deleted", is_empty).await
+    env.objects
+        .until_all((POD, env.system(), ""), "the pods to be deleted", is_empty)
+        .await
 }
 
 /// Returns an Ingress that the rules reject.
@@ -127,7 +139,18 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
     fs::write(&file, values.to_string()).context("writing the values")?;
     let release = release(scenario);
     let file = file.to_string_lossy();
-    testbed.helm.run(&["install", &release, &chart, "--namespace", env.system(), "--values", &file]).map(|_| ())
+    testbed
+        .helm
+        .run(&[
+            "install",
+            &release,
+            &chart,
+            "--namespace",
+            env.system(),
+            "--values",
+            &file,
+        ])
+        .map(|_| ())
 }
 
 /// Each scenario has its own release, so that it starts without the retained configuration of the previous one.
@@ -139,8 +162,16 @@ fn release(scenario: &Scenario) -> String {
 async fn assign_address(env: &TestEnv, scenario: &Scenario) -> Result<()> {
     let service = format!("service/{}-haproxy", release(scenario));
     let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } } }).to_string();
-    let patch =
-        ["patch", &service, "--namespace", env.system(), "--subresource=status", "--type=merge", "--patch", &status];
+    let patch = [
+        "patch",
+        &service,
+        "--namespace",
+        env.system(),
+        "--subresource=status",
+        "--type=merge",
+        "--patch",
+        &status,
+    ];
     env.cluster().kubectl(&patch).await.map(|_| ())
 }
 
@@ -150,11 +181,19 @@ pub(super) async fn wait_for_webhook(env: &TestEnv) -> Result<()> {
     invalid["metadata"]["annotations"] = json!({ "haptic.rs/load-balance": "heavy" });
     let start = Instant::now();
     loop {
-        let denial = env.objects.dry_run(&invalid).await.err().map(|error| format!("{error:#}"));
+        let denial = env
+            .objects
+            .dry_run(&invalid)
+            .await
+            .err()
+            .map(|error| format!("{error:#}"));
         if denial.as_ref().is_some_and(|denial| denial.contains("load-balance")) {
             return Ok(());
         }
-        ensure!(start.elapsed() < WEBHOOK_TIMEOUT, "the webhook does not deny an invalid Ingress: {denial:?}");
+        ensure!(
+            start.elapsed() < WEBHOOK_TIMEOUT,
+            "the webhook does not deny an invalid Ingress: {denial:?}"
+        );
         sleep(Duration::from_millis(250)).await;
     }
 }
@@ -162,7 +201,9 @@ pub(super) async fn wait_for_webhook(env: &TestEnv) -> Result<()> {
 async fn wait_until_ready(env: &TestEnv, (labels, container): (&str, &str)) -> Result<Container> {
     let pod = env.ready_pods(labels, 1).await?.remove(0);
     let processes = env.cluster().processes(env.system(), &pod.name).await?;
-    let pid = *processes.get(container).with_context(|| format!("{} is not running", pod.name))?;
+    let pid = *processes
+        .get(container)
+        .with_context(|| format!("{} is not running", pod.name))?;
     Ok(Container { pod, pid })
 }
 
@@ -171,7 +212,10 @@ fn traefik(env: &TestEnv) -> [Value; 5] {
     let rbac = "rbac.authorization.k8s.io/v1";
     let rule = |group: &str, resources: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": ["get", "list", "watch"] });
     let rules = [
-        rule("", &["services", "secrets", "configmaps", "namespaces", "nodes", "pods"]),
+        rule(
+            "",
+            &["services", "secrets", "configmaps", "namespaces", "nodes", "pods"],
+        ),
         rule("discovery.k8s.io", &["endpointslices"]),
         rule("networking.k8s.io", &["ingresses", "ingressclasses"]),
     ];

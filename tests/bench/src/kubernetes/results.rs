@@ -17,7 +17,10 @@ pub(super) struct Results {
 }
 
 fn find<'a, T>(results: &'a [(Scenario, T)], name: &str) -> Option<&'a T> {
-    results.iter().find(|(scenario, _)| scenario.name == name).map(|(_, result)| result)
+    results
+        .iter()
+        .find(|(scenario, _)| scenario.name == name)
+        .map(|(_, result)| result)
 }
 
 /// Returns `None` for the median of no samples.
@@ -36,8 +39,19 @@ impl Results {
         self.tables().iter().for_each(Table::print);
         println!();
         self.print_ratios();
-        for (scenario, Measurement { reloads, failed_requests, .. }) in &self.changes {
-            println!("{}: {reloads} reloads, {failed_requests} failed requests", scenario.name);
+        for (
+            scenario,
+            Measurement {
+                reloads,
+                failed_requests,
+                ..
+            },
+        ) in &self.changes
+        {
+            println!(
+                "{}: {reloads} reloads, {failed_requests} failed requests",
+                scenario.name
+            );
         }
     }
 
@@ -49,20 +63,39 @@ impl Results {
     fn tables(&self) -> [Table; 4] {
         let headings = ["Routes", "New route", "Endpoint change", "Certificate renewal"];
         let mut changes = Table::new("changes", &headings);
-        let mut sizing =
-            Table::new("sizing", &["Routes", "Controller", "HAProxy master and worker", "Agent", "Cold start"]);
+        let mut sizing = Table::new(
+            "sizing",
+            &[
+                "Routes",
+                "Controller",
+                "HAProxy master and worker",
+                "Agent",
+                "Cold start",
+            ],
+        );
         let mut writes = Table::new("writes", &["Routes", "Creating all", "Writing one more"]);
         let mut cpu = Table::new("cpu", &["Routes", "Controller CPU per change"]);
-        for (scenario, measurement) in self.changes.iter().filter(|(scenario, _)| scenario.product != Product::Baseline)
+        for (scenario, measurement) in self
+            .changes
+            .iter()
+            .filter(|(scenario, _)| scenario.product != Product::Baseline)
         {
             let cell =
                 |kind, figure: fn(&ChangeTimes) -> Duration| milliseconds(figure(measurement.changes.get(&kind)?));
             let latencies = ChangeKind::ALL.map(|kind| cell(kind, |times| times.latency.median()));
             changes.push(&scenario.label(), latencies);
             if scenario.product == Product::Haptic {
-                let memory = measurement.memory_kib.map(|kib| kib.map(|kib| format!("{} MiB", kib / 1024)));
-                sizing.push(&scenario.label(), memory.into_iter().chain([Some(seconds(measurement.cold_start))]));
-                let creation = self.creations.iter().find(|(created, _)| created.label() == scenario.label());
+                let memory = measurement
+                    .memory_kib
+                    .map(|kib| kib.map(|kib| format!("{} MiB", kib / 1024)));
+                sizing.push(
+                    &scenario.label(),
+                    memory.into_iter().chain([Some(seconds(measurement.cold_start))]),
+                );
+                let creation = self
+                    .creations
+                    .iter()
+                    .find(|(created, _)| created.label() == scenario.label());
                 let write = cell(ChangeKind::NewRoute, |times| times.write.median());
                 writes.push(&scenario.label(), [creation.map(|(_, time)| seconds(*time)), write]);
                 cpu.push(&scenario.label(), [measurement.cpu.and_then(milliseconds)]);
@@ -80,27 +113,57 @@ impl Results {
         let own_share = |name, kind| times(name, kind).map(|times| times.own_share.median());
         for kind in [ChangeKind::NewRoute, ChangeKind::Endpoint] {
             let value = ratio(own_share("large", kind), own_share("plain", kind));
-            print_ratio(&format!("{}, haptic's share: large against plain", kind.label()), value, Target::AtMost(1.5));
+            print_ratio(
+                &format!("{}, haptic's share: large against plain", kind.label()),
+                value,
+                Target::AtMost(1.5),
+            );
         }
         for (kind, limit) in [(ChangeKind::NewRoute, 2.0), (ChangeKind::Endpoint, 1.3)] {
             let value = ratio(latency("tls", kind), latency("plain", kind));
-            print_ratio(&format!("{}: tls against plain", kind.label()), value, Target::AtMost(limit));
+            print_ratio(
+                &format!("{}: tls against plain", kind.label()),
+                value,
+                Target::AtMost(limit),
+            );
         }
-        for (with, without, target) in
-            [("validator", "plain", Target::AtMost(2.0)), ("large-validator", "large", Target::None)]
-        {
-            let value = ratio(latency(with, ChangeKind::NewRoute), latency(without, ChangeKind::NewRoute));
-            print_ratio(&format!("{}: {with} against {without}", ChangeKind::NewRoute.label()), value, target);
+        for (with, without, target) in [
+            ("validator", "plain", Target::AtMost(2.0)),
+            ("large-validator", "large", Target::None),
+        ] {
+            let value = ratio(
+                latency(with, ChangeKind::NewRoute),
+                latency(without, ChangeKind::NewRoute),
+            );
+            print_ratio(
+                &format!("{}: {with} against {without}", ChangeKind::NewRoute.label()),
+                value,
+                target,
+            );
         }
         let cpu = |name| find(&self.changes, name)?.cpu;
         let value = ratio(cpu("tls"), cpu("tls-baseline"));
-        print_ratio("controller CPU per change: tls against tls-baseline", value, Target::AtMost(1.0));
+        print_ratio(
+            "controller CPU per change: tls against tls-baseline",
+            value,
+            Target::AtMost(1.0),
+        );
         let creation = |name| find(&self.creations, name).copied();
         let value = ratio(creation("create"), creation("create-no-webhook"));
-        print_ratio("creating the routes: with the webhook against without", value, Target::AtMost(1.5));
+        print_ratio(
+            "creating the routes: with the webhook against without",
+            value,
+            Target::AtMost(1.5),
+        );
         let memory = |name| find(&self.changes, name)?.memory_kib[0].map(f64::from);
-        let value = memory("large").zip(memory("large-baseline")).map(|(large, baseline)| large / baseline);
-        print_ratio("controller memory: large against large-baseline", value, Target::AtMost(0.73));
+        let value = memory("large")
+            .zip(memory("large-baseline"))
+            .map(|(large, baseline)| large / baseline);
+        print_ratio(
+            "controller memory: large against large-baseline",
+            value,
+            Target::AtMost(0.73),
+        );
         for kind in ChangeKind::ALL {
             let value = ratio(latency("traefik", kind), latency("tls", kind));
             print_ratio(&format!("{}: traefik against tls", kind.label()), value, Target::None);

@@ -44,7 +44,13 @@ impl Testbed {
             create_gateway(&env).await?;
         }
         let workload = Workload::start(&env, form).await?;
-        Ok(Self { env, helm, workload, installed: None, has_failed: false })
+        Ok(Self {
+            env,
+            helm,
+            workload,
+            installed: None,
+            has_failed: false,
+        })
     }
 
     /// Prepares the cluster for the next scenario, or closes it if that needs a new one.
@@ -60,21 +66,31 @@ impl Testbed {
 
     /// Removes the proxy and the routes that the last scenario added.
     async fn reset(&mut self) -> Result<()> {
-        let Some(scenario) = self.installed.take() else { return Ok(()) };
+        let Some(scenario) = self.installed.take() else {
+            return Ok(());
+        };
         proxy::uninstall(self, &scenario).await?;
         self.workload.delete_new_routes(&self.env, &scenario).await
     }
 
     pub(super) async fn close(self) -> Result<()> {
-        if self.has_failed { Ok(()) } else { self.env.close().await }
+        if self.has_failed {
+            Ok(())
+        } else {
+            self.env.close().await
+        }
     }
 }
 
 /// Installs the Gateway API CRDs and creates the Gateway. The chart creates its class.
 async fn create_gateway(env: &TestEnv) -> Result<()> {
     let crds = tools::program("gateway-conformance", "conformance-tools").join("crds");
-    env.cluster().kubectl(&["apply", "--server-side", "-f", &crds.to_string_lossy()]).await?;
-    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    env.cluster()
+        .kubectl(&["apply", "--server-side", "-f", &crds.to_string_lossy()])
+        .await?;
+    env.cluster()
+        .kubectl(&["wait", "--for=condition=Established", "crd", "--all"])
+        .await?;
     let gateway = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
         "metadata": { "name": GATEWAY, "namespace": env.shop() },

@@ -53,20 +53,49 @@ impl Workload {
     pub(super) async fn start(env: &TestEnv, form: RouteForm) -> Result<Self> {
         let object =
             |number| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace(number) } });
-        env.objects.create_all((0..NAMESPACES).map(object).collect::<Vec<_>>()).await?;
-        let web = env.example("cluster/backends.yaml")?.into_iter().find(|object| object["metadata"]["name"] == "web");
+        env.objects
+            .create_all((0..NAMESPACES).map(object).collect::<Vec<_>>())
+            .await?;
+        let web = env
+            .example("cluster/backends.yaml")?
+            .into_iter()
+            .find(|object| object["metadata"]["name"] == "web");
         let mut web = web.context("the example has no Deployment `web`")?;
         web["spec"]["replicas"] = PODS.into();
         env.objects.apply(&web).await?;
         let is_ready = |deployment: &Value| (deployment["status"]["readyReplicas"] == PODS).then_some(());
-        env.objects.until((DEPLOYMENT, env.shop(), "web"), "the backend pods to be ready", is_ready).await?;
+        env.objects
+            .until(
+                (DEPLOYMENT, env.shop(), "web"),
+                "the backend pods to be ready",
+                is_ready,
+            )
+            .await?;
         let read = |pod: &Value| {
             let name = pod["metadata"]["name"].as_str()?.to_owned();
-            Some(Pod { name, address: pod["status"]["podIP"].as_str()?.to_owned() })
+            Some(Pod {
+                name,
+                address: pod["status"]["podIP"].as_str()?.to_owned(),
+            })
         };
-        let pods: Vec<_> = env.objects.list(POD, env.shop(), "app=web").await?.iter().filter_map(read).collect();
-        ensure!(pods.len() == PODS, "the Deployment `web` has {} pods instead of {PODS}", pods.len());
-        Ok(Self { form, pods, routes: 0, services: Vec::new() })
+        let pods: Vec<_> = env
+            .objects
+            .list(POD, env.shop(), "app=web")
+            .await?
+            .iter()
+            .filter_map(read)
+            .collect();
+        ensure!(
+            pods.len() == PODS,
+            "the Deployment `web` has {} pods instead of {PODS}",
+            pods.len()
+        );
+        Ok(Self {
+            form,
+            pods,
+            routes: 0,
+            services: Vec::new(),
+        })
     }
 
     pub(super) fn can_extend_to(&self, scenario: &Scenario) -> bool {
@@ -78,7 +107,10 @@ impl Workload {
         let mut objects = Vec::new();
         for number in self.routes..scenario.routes + scenario.changes {
             if number == self.services.len() {
-                self.services.push(ServiceState { unused_pod: number % PODS, certificate: None });
+                self.services.push(ServiceState {
+                    unused_pod: number % PODS,
+                    certificate: None,
+                });
                 let [service, ..] = template(env, number);
                 objects.extend([service, self.slice(env, number)]);
                 if self.form == RouteForm::TlsIngress {
@@ -96,12 +128,16 @@ impl Workload {
     /// Returns whether haptic has written the status of a route.
     pub(super) async fn has_status(&self, env: &TestEnv, number: usize) -> Result<bool> {
         let route = env.objects.get(self.kind(), &namespace(number), &name(number)).await?;
-        Ok(["/status/loadBalancer/ingress/0", "/status/parents/0"].iter().any(|field| route.pointer(field).is_some()))
+        Ok(["/status/loadBalancer/ingress/0", "/status/parents/0"]
+            .iter()
+            .any(|field| route.pointer(field).is_some()))
     }
 
     pub(super) async fn delete_new_routes(&self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
         for number in self.routes..self.routes + scenario.changes {
-            env.objects.delete(self.kind(), &namespace(number), &name(number)).await?;
+            env.objects
+                .delete(self.kind(), &namespace(number), &name(number))
+                .await?;
         }
         Ok(())
     }
@@ -116,7 +152,10 @@ impl Workload {
 
     /// Returns the targets of the load. The last one has annotations.
     pub(super) fn targets() -> [Target; 3] {
-        [1, 2, 3].map(|number| Target { host: host(number), served_by: "web-".to_owned() })
+        [1, 2, 3].map(|number| Target {
+            host: host(number),
+            served_by: "web-".to_owned(),
+        })
     }
 
     /// Returns the Ingress or HTTPRoute of a route.
@@ -147,7 +186,10 @@ impl Workload {
                 "haptic.rs/https-redirect": (is_tls && may_redirect(number)).to_string(),
             });
         }
-        let expected = self.services[number].certificate.clone().map_or(Expected::AnyPod, Expected::Certificate);
+        let expected = self.services[number]
+            .certificate
+            .clone()
+            .map_or(Expected::AnyPod, Expected::Certificate);
         Change { object, host, expected }
     }
 
@@ -156,25 +198,44 @@ impl Workload {
         let added = self.services[number].unused_pod;
         self.services[number].unused_pod = (added + 1) % PODS;
         let expected = Expected::Pod(self.pods[added].name.clone());
-        Change { object: self.slice(env, number), host: host(number), expected }
+        Change {
+            object: self.slice(env, number),
+            host: host(number),
+            expected,
+        }
     }
 
     pub(super) fn renew_certificate(&mut self, env: &TestEnv, number: usize) -> Result<Change> {
         let host = host(number);
         let certificate = Certificate::issue(&host)?;
-        let mut object = env.manifest(&certificate.manifest(&name(number)))?.pop().context("the manifest is empty")?;
+        let mut object = env
+            .manifest(&certificate.manifest(&name(number)))?
+            .pop()
+            .context("the manifest is empty")?;
         object["metadata"]["namespace"] = namespace(number).into();
         self.services[number].certificate = Some(certificate.der.to_vec());
-        Ok(Change { object, host, expected: Expected::Certificate(certificate.der.to_vec()) })
+        Ok(Change {
+            object,
+            host,
+            expected: Expected::Certificate(certificate.der.to_vec()),
+        })
     }
 
     fn kind(&self) -> Kind {
-        if self.form == RouteForm::HttpRoute { HTTP_ROUTE } else { INGRESS }
+        if self.form == RouteForm::HttpRoute {
+            HTTP_ROUTE
+        } else {
+            INGRESS
+        }
     }
 
     fn slice(&self, env: &TestEnv, number: usize) -> Value {
         let [_, mut slice, _] = template(env, number);
-        let pods = self.pods.iter().enumerate().filter(|(index, _)| *index != self.services[number].unused_pod);
+        let pods = self
+            .pods
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| *index != self.services[number].unused_pod);
         // Each route has its own pod names, as in a real cluster. Equal ones would share memory.
         let endpoint = |(_, pod): (usize, &Pod)| {
             json!({
@@ -195,7 +256,13 @@ fn may_redirect(number: usize) -> bool {
 
 /// Returns the route's Service, EndpointSlice and Ingress, without endpoints, TLS and annotations.
 fn template(env: &TestEnv, number: usize) -> [Value; 3] {
-    route(&name(number), &host(number), &namespace(number), env.ingress_class(), "")
+    route(
+        &name(number),
+        &host(number),
+        &namespace(number),
+        env.ingress_class(),
+        "",
+    )
 }
 
 fn name(number: usize) -> String {

@@ -33,19 +33,31 @@ const RENDERED_CALLS: usize = 100_000;
 
 pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
     let plugin = plugin(subject, host, "network", json!({}))?;
-    let set = Arc::new(PluginSet::new(vec![PluginUse { plugin, validators: Vec::new() }])?);
+    let set = Arc::new(PluginSet::new(vec![PluginUse {
+        plugin,
+        validators: Vec::new(),
+    }])?);
     calls(&set)?;
     render(subject, &set)
 }
 
 /// Reports the mean call time per batch.
 fn calls(set: &PluginSet) -> Result<()> {
-    let values: Vec<String> = (0..CALLS).map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250)).collect();
+    let values: Vec<String> = (0..CALLS)
+        .map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250))
+        .collect();
     let mut new = Samples::default();
     let mut native = Samples::default();
     let mut session = set.session();
     let mut call = |value: &String| {
-        session.call(FilterCall { filter: "ip_version", value, positional: &[], named: &[] }).map(drop)
+        session
+            .call(FilterCall {
+                filter: "ip_version",
+                value,
+                positional: &[],
+                named: &[],
+            })
+            .map(drop)
     };
     for batch in values.chunks_exact(BATCH as usize) {
         new.push(time_per_call(|| batch.iter().try_for_each(&mut call))?);
@@ -83,10 +95,17 @@ fn render(subject: &Subject, set: &Arc<PluginSet>) -> Result<()> {
             native_samples.push(time_render(subject, &with_native)?);
         }
         let calls = RENDERED_CALLS / 1000;
-        wasm_samples.print(&format!("render with {calls},000 calls of ip_version, {MEMOISED} values"), "");
+        wasm_samples.print(
+            &format!("render with {calls},000 calls of ip_version, {MEMOISED} values"),
+            "",
+        );
         native_samples.print(&format!("render with {calls},000 calls of the native {native}"), "");
         let ratio = wasm_samples.median().as_secs_f64() / native_samples.median().as_secs_f64();
-        stats::print(&format!("render with ip_version ÷ with {native}"), &format!("{ratio:.2}"), "≤ 1.5");
+        stats::print(
+            &format!("render with ip_version ÷ with {native}"),
+            &format!("{ratio:.2}"),
+            "≤ 1.5",
+        );
     }
     Ok(())
 }
@@ -96,8 +115,15 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
     let source = format!(
         "{{% for round in range({rounds}) %}}{{% for value in addresses %}}{{{{ value | {filter} }}}}\n{{% endfor %}}{{% endfor %}}"
     );
-    let template = |name: &str, source: &str| Template { name: name.into(), source: source.into() };
-    let file = FileTemplate { template: template("calls", &source), reload_on_change: false, sensitive: false };
+    let template = |name: &str, source: &str| Template {
+        name: name.into(),
+        source: source.into(),
+    };
+    let file = FileTemplate {
+        template: template("calls", &source),
+        reload_on_change: false,
+        sensitive: false,
+    };
     let addresses: Vec<String> = (0..MEMOISED).map(|n| format!("10.{}.{}.1", n / 250, n % 250)).collect();
     let set = TemplateSet {
         config: template("main", "global\n"),
@@ -126,7 +152,10 @@ fn time_render(subject: &Subject, renderer: &Renderer) -> Result<Duration> {
     let start = Instant::now();
     let rendered = renderer.render(&inputs, &mut Memo::default())?;
     let time = start.elapsed();
-    let file = rendered.files.values().find(|file| file.path.as_str() == "general/calls");
+    let file = rendered
+        .files
+        .values()
+        .find(|file| file.path.as_str() == "general/calls");
     let lines = file.map_or(0, |file| file.content.split(|byte| *byte == b'\n').count() - 1);
     ensure!(lines == RENDERED_CALLS, "expected one line per call, got {lines}");
     Ok(time)

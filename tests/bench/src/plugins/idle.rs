@@ -24,8 +24,15 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
     write_variants(subject, variants.path())?;
     for source in ["compiled", "from the cache"] {
         let mut child = Command::new(env::current_exe()?);
-        child.arg("idle").arg(variants.path()).arg(cache.path()).arg(&subject.haptic);
-        let output = child.stderr(Stdio::inherit()).output().context("starting a child that loads plugins")?;
+        child
+            .arg("idle")
+            .arg(variants.path())
+            .arg(cache.path())
+            .arg(&subject.haptic);
+        let output = child
+            .stderr(Stdio::inherit())
+            .output()
+            .context("starting a child that loads plugins")?;
         ensure!(output.status.success(), "the child failed to load {PLUGINS} plugins");
         let kib: u64 = String::from_utf8(output.stdout)?.trim().parse()?;
         stats::print(
@@ -40,7 +47,11 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
 /// Runs in the child process and prints the memory that the plugins added, in KiB. As in haptic, a separate process
 /// compiles them.
 pub(crate) fn child(directory: &Path, cache: &Path, haptic: &Path) -> Result<()> {
-    let compiler = CompilerProcess::new(haptic.to_owned(), vec!["compile-plugin".into()], CompileLimits::default());
+    let compiler = CompilerProcess::new(
+        haptic.to_owned(),
+        vec!["compile-plugin".into()],
+        CompileLimits::default(),
+    );
     let host = PluginHost::with_compiler(Some(cache.to_owned()), Compiler::Process(compiler))?;
     let modules = list_directory(directory)?;
     // Runtime initialisation counts towards the host, not the plugins.
@@ -50,7 +61,11 @@ pub(crate) fn child(directory: &Path, cache: &Path, haptic: &Path) -> Result<()>
         plugins.push(host.load(&name(&module), &fs::read(&module)?, None, &PluginSettings::default())?);
     }
     let after = resident_kib()?;
-    ensure!(plugins.len() == PLUGINS, "unexpected number of plugins loaded: {}", plugins.len());
+    ensure!(
+        plugins.len() == PLUGINS,
+        "unexpected number of plugins loaded: {}",
+        plugins.len()
+    );
     println!("{}", after.saturating_sub(before));
     Ok(())
 }
@@ -70,14 +85,18 @@ fn write_variants(subject: &Subject, directory: &Path) -> Result<()> {
 }
 
 fn list_directory(directory: &Path) -> Result<Vec<PathBuf>> {
-    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    let mut paths = fs::read_dir(directory)?
+        .map(|entry| Ok(entry?.path()))
+        .collect::<Result<Vec<_>>>()?;
     paths.sort();
     Ok(paths)
 }
 
 fn resident_kib() -> Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
+    let kib = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
     Ok(kib.context("VmRSS")?.trim().parse()?)
 }
 

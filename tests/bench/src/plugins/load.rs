@@ -33,7 +33,10 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
             ensure!(loaded.from_cache(), "the load did not use the compiled cache");
         }
         let size = bytes.len() / 1000;
-        samples.print(&format!("load {name} ({size} kB, compiled in {compiled}) from the cache"), "4 ms");
+        samples.print(
+            &format!("load {name} ({size} kB, compiled in {compiled}) from the cache"),
+            "4 ms",
+        );
     }
     Ok(())
 }

@@ -41,8 +41,14 @@ pub(crate) fn in_process(validator: &str, config: &Value, path: &str, content: &
     let file = directory.path().join("file");
     fs::write(&file, content)?;
     let mut command = Command::new(binary()?);
-    command.args(["time", validator, &config.to_string(), path]).arg(&file).arg(calls.to_string());
-    let output = command.stderr(Stdio::inherit()).output().context("timing a native validator")?;
+    command
+        .args(["time", validator, &config.to_string(), path])
+        .arg(&file)
+        .arg(calls.to_string());
+    let output = command
+        .stderr(Stdio::inherit())
+        .output()
+        .context("timing a native validator")?;
     ensure!(output.status.success(), "the native `{validator}` failed");
     Ok(Duration::from_nanos(String::from_utf8(output.stdout)?.trim().parse()?))
 }
@@ -50,7 +56,9 @@ pub(crate) fn in_process(validator: &str, config: &Value, path: &str, content: &
 fn binary() -> Result<PathBuf> {
     let message =
         "HAPTIC_NATIVE_VALIDATORS is not set: point it at the built `tests/bench/native`, or run `make bench`";
-    env::var_os("HAPTIC_NATIVE_VALIDATORS").map(PathBuf::from).context(message)
+    env::var_os("HAPTIC_NATIVE_VALIDATORS")
+        .map(PathBuf::from)
+        .context(message)
 }
 
 // === impl NativeProcess ===
@@ -61,14 +69,24 @@ impl NativeProcess {
         let socket = directory.path().join("v1.sock");
         let mut command = Command::new(binary()?);
         command.arg("serve").arg(&socket).args([validator, &config.to_string()]);
-        let child = command.stdin(Stdio::null()).spawn().context("starting a native validator")?;
+        let child = command
+            .stdin(Stdio::null())
+            .spawn()
+            .context("starting a native validator")?;
         let connection = connect(&socket)?;
-        Ok(Self { child, connection, _directory: directory })
+        Ok(Self {
+            child,
+            connection,
+            _directory: directory,
+        })
     }
 
     /// Validates one file. The response has the verdict in `result`.
     pub(crate) fn validate(&mut self, path: &str, content: &str) -> Result<Value> {
-        let request = Request { protocol_version: 1, files: [RequestFile { path, content }] };
+        let request = Request {
+            protocol_version: 1,
+            files: [RequestFile { path, content }],
+        };
         let body = serde_json::to_vec(&request)?;
         self.connection.write_all(&u32::try_from(body.len())?.to_be_bytes())?;
         self.connection.write_all(&body)?;

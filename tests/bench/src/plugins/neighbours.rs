@@ -41,8 +41,15 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
     };
     let path = subject.guests.join("fault.wasm");
     let bytes = fs::read(&path).with_context(|| format!("reading {}: run `make guests`", path.display()))?;
-    let limits = Limits { timeout: TIMEOUT, ..Limits::default() };
-    let settings = |fault: &str| PluginSettings { config: json!({"on_call": fault}), limits, ..Default::default() };
+    let limits = Limits {
+        timeout: TIMEOUT,
+        ..Limits::default()
+    };
+    let settings = |fault: &str| PluginSettings {
+        config: json!({"on_call": fault}),
+        limits,
+        ..Default::default()
+    };
     for fault in FAULTS {
         let hostile = host.load(fault, &bytes, None, &settings(fault))?;
         let (hostile, hostile_files) = validation_inputs(&hostile, "general/x", "x")?;
@@ -74,11 +81,18 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
             run.join().map_err(|_| anyhow!("the hostile thread panicked"))??;
             measured?
         })?;
-        ensure!(neighbour.stopped.load(Ordering::SeqCst) > 0, "`{fault}` never ran or was never stopped");
+        ensure!(
+            neighbour.stopped.load(Ordering::SeqCst) > 0,
+            "`{fault}` never ran or was never stopped"
+        );
         alone.print(&format!("1 KiB call, baseline for `{fault}`"), "");
         let ratio = contended.median().as_secs_f64() / alone.median().as_secs_f64();
         contended.print(&format!("1 KiB call while `{fault}` runs"), "");
-        stats::print(&format!("with `{fault}` ÷ alone, {} cores", cores.len()), &format!("{ratio:.2}"), "≤ 1.1");
+        stats::print(
+            &format!("with `{fault}` ÷ alone, {} cores", cores.len()),
+            &format!("{ratio:.2}"),
+            "≤ 1.1",
+        );
     }
     Ok(())
 }
@@ -98,7 +112,14 @@ impl Neighbour {
         let running = AtomicBool::new(false);
         let shutdown = AtomicBool::new(false);
         let idle = AtomicBool::new(true);
-        Self { hostile, files, running, shutdown, idle, stopped: AtomicU64::new(0) }
+        Self {
+            hostile,
+            files,
+            running,
+            shutdown,
+            idle,
+            stopped: AtomicU64::new(0),
+        }
     }
 
     fn run(&self) -> Result<()> {
@@ -110,7 +131,10 @@ impl Neighbour {
                 continue;
             }
             let reports = self.hostile.validate_auxiliary(&self.files, Now(0));
-            ensure!(reports[0].failure.is_some(), "the hostile plugin was not stopped: {reports:?}");
+            ensure!(
+                reports[0].failure.is_some(),
+                "the hostile plugin was not stopped: {reports:?}"
+            );
             self.stopped.fetch_add(1, Ordering::SeqCst);
         }
         Ok(())

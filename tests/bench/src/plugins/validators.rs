@@ -41,7 +41,13 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
             config: error_pages,
             content: error_file,
         },
-        Comparison { plugin: "maps", label: "file", path: "maps/hosts.map", config: json!({}), content: map },
+        Comparison {
+            plugin: "maps",
+            label: "file",
+            path: "maps/hosts.map",
+            config: json!({}),
+            content: map,
+        },
         Comparison {
             plugin: "maps",
             label: "unsorted",
@@ -50,7 +56,9 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
             content: unsorted_map,
         },
     ];
-    comparisons.iter().try_for_each(|comparison| comparison.measure(subject, host))?;
+    comparisons
+        .iter()
+        .try_for_each(|comparison| comparison.measure(subject, host))?;
     policy(subject, host)
 }
 
@@ -71,7 +79,9 @@ fn unsorted_map(bytes: usize) -> String {
     let sorted = map(bytes);
     let lines: Vec<&str> = sorted.split_inclusive('\n').collect();
     // Stepping by a prime larger than the line count visits every line exactly once.
-    (0..lines.len()).map(|number| lines[number * 1_000_003 % lines.len()]).collect()
+    (0..lines.len())
+        .map(|number| lines[number * 1_000_003 % lines.len()])
+        .collect()
 }
 
 fn policy(subject: &Subject, host: &PluginHost) -> Result<()> {
@@ -81,7 +91,10 @@ fn policy(subject: &Subject, host: &PluginHost) -> Result<()> {
     let file = File::new(FilePath::new("haproxy.cfg")?, FileKind::Config, config);
     let files = FileSet::from_iter([(file.path.clone(), file)]);
     let scopes = vec![ValidatorScope::default()];
-    let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(&plugin), validators: scopes }])?;
+    let set = PluginSet::new(vec![PluginUse {
+        plugin: Arc::clone(&plugin),
+        validators: scopes,
+    }])?;
     let mut samples = Samples::default();
     for _ in 0..POLICY_CALLS {
         let start = Instant::now();
@@ -99,7 +112,13 @@ impl Comparison {
     /// Alternates between Wasm and native calls, so that background load affects both equally. Each round makes several
     /// calls, so that neither side always starts with CPU caches that the other has filled.
     fn measure(&self, subject: &Subject, host: &PluginHost) -> Result<()> {
-        let Self { plugin: name, label, path, ref config, content: make } = *self;
+        let Self {
+            plugin: name,
+            label,
+            path,
+            ref config,
+            content: make,
+        } = *self;
         let plugin = plugin(subject, host, name, config.clone())?;
         let mut process = native::NativeProcess::start(name, config)?;
         for (bytes, calls, target) in SIZES {
@@ -121,10 +140,17 @@ impl Comparison {
                     let start = Instant::now();
                     let response = process.validate(path, &content)?;
                     socket.push(start.elapsed());
-                    ensure!(response["result"] == "valid", "the native process rejected the valid file: {response}");
+                    ensure!(
+                        response["result"] == "valid",
+                        "the native process rejected the valid file: {response}"
+                    );
                 }
             }
-            let size = if bytes < 1 << 20 { format!("{} KiB", bytes >> 10) } else { format!("{} MiB", bytes >> 20) };
+            let size = if bytes < 1 << 20 {
+                format!("{} KiB", bytes >> 10)
+            } else {
+                format!("{} MiB", bytes >> 20)
+            };
             wasm.print(&format!("{name}, {label} of {size}, wasm, fresh instance"), target);
             let native = native::in_process(name, config, path, &content, ROUNDS * calls)?;
             stats::print(
@@ -132,10 +158,17 @@ impl Comparison {
                 &stats::format_duration(native),
                 "",
             );
-            socket.print(&format!("{name}, {label} of {size}, native process, unix socket and JSON"), "");
+            socket.print(
+                &format!("{name}, {label} of {size}, native process, unix socket and JSON"),
+                "",
+            );
             let ratio = socket.median().as_secs_f64() / wasm.median().as_secs_f64();
             let target = if bytes >= 1 << 20 { "≥ 2" } else { "" };
-            stats::print(&format!("{name}, {label} of {size}, native process ÷ wasm"), &format!("{ratio:.2}"), target);
+            stats::print(
+                &format!("{name}, {label} of {size}, native process ÷ wasm"),
+                &format!("{ratio:.2}"),
+                target,
+            );
         }
         Ok(())
     }

@@ -23,12 +23,20 @@ const GAP: f64 = 10.0;
 
 pub(super) fn write(results: &Results, path: &Path) -> Result<()> {
     let micros = |protocol, kind, proxy| Some(results.median(protocol, kind, proxy)?.cpu.as_secs_f64() * 1e6);
-    let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| kind.is_feature() && Proxy::Traefik.has(*kind)).collect();
+    let kinds: Vec<_> = Kind::ALL
+        .into_iter()
+        .filter(|kind| kind.is_feature() && Proxy::Traefik.has(*kind))
+        .collect();
     let panels = [(Protocol::Http1, LABELS), (Protocol::Http2, LABELS + PANEL)];
     let figures = |kind: &Kind| Protocol::ALL.map(|protocol| COMPARED.map(|proxy| micros(protocol, *kind, proxy)));
     let longest = kinds.iter().flat_map(figures).flatten().flatten().fold(1.0, f64::max);
 
-    let mut body = text(0.0, 16.0, r#" font-weight="bold""#, "CPU time per request in µs (less is better)");
+    let mut body = text(
+        0.0,
+        16.0,
+        r#" font-weight="bold""#,
+        "CPU time per request in µs (less is better)",
+    );
     let mut x = LABELS + PANEL;
     for (proxy, colour) in COMPARED.into_iter().zip(COLOURS) {
         body += &(bar(x, 6.0, BAR, colour) + &text(x + 18.0, 16.0, "", proxy.label()));
@@ -42,7 +50,9 @@ pub(super) fn write(results: &Results, path: &Path) -> Result<()> {
         body += &text(LABELS - GAP, y + 22.0, r#" text-anchor="end""#, kind.label());
         for (proxy, colour) in COMPARED.into_iter().zip(COLOURS) {
             for (protocol, x) in panels {
-                let Some(micros) = micros(protocol, kind, proxy) else { continue };
+                let Some(micros) = micros(protocol, kind, proxy) else {
+                    continue;
+                };
                 let length = micros / longest * LONGEST_BAR;
                 body += &bar(x, y, length, colour);
                 body += &text(x + length + 4.0, y + 9.5, r#" font-size="11""#, &format!("{micros:.0}"));
@@ -62,5 +72,8 @@ fn text(x: f64, y: f64, attributes: &str, content: &str) -> String {
 }
 
 fn bar(x: f64, y: f64, length: f64, colour: &str) -> String {
-    format!("<rect x=\"{x}\" y=\"{y}\" width=\"{length:.1}\" height=\"{}\" fill=\"{colour}\"/>\n", BAR - 1.0)
+    format!(
+        "<rect x=\"{x}\" y=\"{y}\" width=\"{length:.1}\" height=\"{}\" fill=\"{colour}\"/>\n",
+        BAR - 1.0
+    )
 }

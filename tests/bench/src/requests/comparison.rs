@@ -15,8 +15,16 @@ use super::{
 use crate::report::{Table, Target, ratio};
 
 /// The kinds and the proxies that are also measured behind a trusted proxy.
-pub(super) const KINDS: [Kind; 8] =
-    [Kind::Plain, Kind::AddressList, Kind::Rewrite, Kind::Cors, Kind::AuthUrl, Kind::Plugin, Kind::TlsPost, Kind::Grpc];
+pub(super) const KINDS: [Kind; 8] = [
+    Kind::Plain,
+    Kind::AddressList,
+    Kind::Rewrite,
+    Kind::Cors,
+    Kind::AuthUrl,
+    Kind::Plugin,
+    Kind::TlsPost,
+    Kind::Grpc,
+];
 pub(super) const PROXIES: [Proxy; 3] = [Proxy::Haptic, Proxy::Baseline, Proxy::Traefik];
 
 const HEADINGS: [&str; 10] = [
@@ -40,29 +48,58 @@ const HAPROXY: Figure = |sample| sample.haproxy_cpu;
 pub(super) fn print(results: &Results) {
     for protocol in Protocol::ALL {
         for variant in Variant::ALL {
-            if !results.0.keys().any(|case| case.protocol == protocol && case.variant == variant) {
+            if !results
+                .0
+                .keys()
+                .any(|case| case.protocol == protocol && case.variant == variant)
+            {
                 continue;
             }
             let mut table = Table::new("comparison", &HEADINGS);
             for kind in Kind::ALL {
-                table.push(kind.label(), cells(results, Case { protocol, variant, kind, proxy: Proxy::Haptic }));
+                table.push(
+                    kind.label(),
+                    cells(
+                        results,
+                        Case {
+                            protocol,
+                            variant,
+                            kind,
+                            proxy: Proxy::Haptic,
+                        },
+                    ),
+                );
             }
-            println!("\n{}, {}: CPU time per request in µs, and its ratios", protocol.label(), variant.label());
+            println!(
+                "\n{}, {}: CPU time per request in µs, and its ratios",
+                protocol.label(),
+                variant.label()
+            );
             table.print();
         }
     }
 }
 
 fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
-    let baseline = Case { proxy: Proxy::Baseline, ..haptic };
-    let traefik = Case { proxy: Proxy::Traefik, ..haptic };
+    let baseline = Case {
+        proxy: Proxy::Baseline,
+        ..haptic
+    };
+    let traefik = Case {
+        proxy: Proxy::Traefik,
+        ..haptic
+    };
     let micros = |case: Case, figure: Figure| {
         let time = figure(&results.median_sample(case)?);
         Some(format!("{:.0}", time.as_secs_f64() * 1e6))
     };
     let against = |figure: Figure, reference: (Case, Figure), target: Target| {
         let value = median_ratio(results, (haptic, figure), reference)?;
-        Some(format!("{value:.2}× {}", target.verdict(value).trim_start()).trim_end().to_owned())
+        Some(
+            format!("{value:.2}× {}", target.verdict(value).trim_start())
+                .trim_end()
+                .to_owned(),
+        )
     };
     let target = match haptic.kind {
         Kind::Plain | Kind::AddressList | Kind::Cors | Kind::Rewrite | Kind::Post | Kind::TlsPost | Kind::Grpc => {
@@ -87,7 +124,9 @@ fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
 fn median_ratio(results: &Results, subject: (Case, Figure), reference: (Case, Figure)) -> Option<f64> {
     let times = |(case, figure): (Case, Figure)| results.0.get(&case).map(|samples| samples.iter().map(figure));
     let rounds = times(subject)?.zip(times(reference)?);
-    let mut ratios: Vec<f64> = rounds.filter_map(|(time, reference)| ratio(Some(time), Some(reference))).collect();
+    let mut ratios: Vec<f64> = rounds
+        .filter_map(|(time, reference)| ratio(Some(time), Some(reference)))
+        .collect();
     ratios.sort_by(f64::total_cmp);
     ratios.get(ratios.len() / 2).copied()
 }

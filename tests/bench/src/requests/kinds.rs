@@ -24,8 +24,13 @@ pub(super) const JWT_KEY: &[u8; 32] = b"a key that only this run accepts";
 pub(super) const JWT_ISSUER: &str = "https://issuer.test";
 pub(super) const LARGE_BYTES: usize = 10_000_000;
 const PASSWORD: &str = "bench";
-const FORWARDING_HEADERS: [&str; 5] =
-    ["x-forwarded-for", "x-forwarded-proto", "x-forwarded-host", "x-forwarded-port", "x-real-ip"];
+const FORWARDING_HEADERS: [&str; 5] = [
+    "x-forwarded-for",
+    "x-forwarded-proto",
+    "x-forwarded-host",
+    "x-forwarded-port",
+    "x-real-ip",
+];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -58,8 +63,9 @@ pub(super) fn password_file() -> String {
 
 fn token() -> String {
     let claims = json!({ "iss": JWT_ISSUER, "aud": "shop", "sub": "ann", "exp": u32::MAX });
-    let signed =
-        [json!({ "alg": "HS256" }), claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    let signed = [json!({ "alg": "HS256" }), claims]
+        .map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, JWT_KEY), signed.as_bytes());
     format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature))
 }
@@ -173,7 +179,10 @@ impl Kind {
             Self::Cors => vec![format!("Origin: {ORIGIN}")],
             Self::AuthUrl => vec!["Authorization: Bearer session".to_owned()],
             Self::Password => {
-                vec![format!("Authorization: Basic {}", BASE64_STANDARD.encode(format!("ann:{PASSWORD}")))]
+                vec![format!(
+                    "Authorization: Basic {}",
+                    BASE64_STANDARD.encode(format!("ann:{PASSWORD}"))
+                )]
             }
             Self::ApiKey => vec![format!("X-API-Key: {API_KEY}")],
             Self::Jwt => vec![format!("Authorization: Bearer {}", token())],
@@ -192,7 +201,11 @@ impl Kind {
                 (response, acts)
             }
             Self::Download | Self::Upload => {
-                ensure!(response.body.len() == LARGE_BYTES, "the response has {} bytes", response.body.len());
+                ensure!(
+                    response.body.len() == LARGE_BYTES,
+                    "the response has {} bytes",
+                    response.body.len()
+                );
                 return Ok(());
             }
             Self::Rewrite => {
@@ -201,7 +214,9 @@ impl Kind {
                 (response, acts)
             }
             Self::Redirect => {
-                let acts = response.header("location").is_some_and(|location| location.starts_with(LOCATION));
+                let acts = response
+                    .header("location")
+                    .is_some_and(|location| location.starts_with(LOCATION));
                 (response, acts)
             }
             Self::Cors => {
@@ -230,7 +245,9 @@ impl Kind {
             }
             Self::Plugin | Self::BothPhases => {
                 let response = self.send(curl(PLUGIN_PROBE)).await?;
-                let acts = response.header(if self == Self::Plugin { "x-calls" } else { "x-seen" }).is_some();
+                let acts = response
+                    .header(if self == Self::Plugin { "x-calls" } else { "x-seen" })
+                    .is_some();
                 (response, acts)
             }
         };
@@ -240,18 +257,28 @@ impl Kind {
 
     pub(super) async fn verify_forwarding_headers(self, curl: impl Fn(&str) -> Curl, variant: Variant) -> Result<()> {
         let request = self.send(curl(PATH).header("X-Reflect: 1")).await?.body;
-        let has_all = FORWARDING_HEADERS.iter().all(|name| request.contains(&format!("\n{name}: ")));
+        let has_all = FORWARDING_HEADERS
+            .iter()
+            .all(|name| request.contains(&format!("\n{name}: ")));
         ensure!(has_all, "the backend's request lacks a forwarding header:\n{request}");
         for header in variant.proxy_headers() {
             let is_trusted = request.contains(&format!("\n{}", header.to_ascii_lowercase()));
-            ensure!(is_trusted, "the backend's request lacks the trusted proxy's `{header}`:\n{request}");
+            ensure!(
+                is_trusted,
+                "the backend's request lacks the trusted proxy's `{header}`:\n{request}"
+            );
         }
         Ok(())
     }
 
     /// Sends a request that the route must accept.
     async fn send(self, curl: Curl) -> Result<HttpResponse> {
-        let response = self.headers().iter().fold(curl, |curl, header| curl.header(header)).send().await?;
+        let response = self
+            .headers()
+            .iter()
+            .fold(curl, |curl, header| curl.header(header))
+            .send()
+            .await?;
         ensure!(response.status == self.status(), "unexpected response: {response:?}");
         Ok(response)
     }

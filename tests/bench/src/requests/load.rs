@@ -53,12 +53,22 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
         h2load.arg("--data").arg(testbed.file(name));
     }
     // Each proxy would otherwise choose its own cipher and key exchange.
-    h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--groups=X25519", "--connection-inactivity-timeout=10s"]);
-    h2load.args([format!("--requests={requests}"), format!("--connect-to={}", testbed.address(case))]);
+    h2load.args([
+        "--tls13-ciphers=TLS_AES_128_GCM_SHA256",
+        "--groups=X25519",
+        "--connection-inactivity-timeout=10s",
+    ]);
+    h2load.args([
+        format!("--requests={requests}"),
+        format!("--connect-to={}", testbed.address(case)),
+    ]);
     for header in case.variant.headers().map(str::to_owned).chain(case.kind.headers()) {
         h2load.arg("--header").arg(header);
     }
-    h2load.arg("--log-file").arg(&log).arg(case.protocol.url(&case.kind.host(), PATH));
+    h2load
+        .arg("--log-file")
+        .arg(&log)
+        .arg(case.protocol.url(&case.kind.host(), PATH));
 
     let before = ThreadTimes::read(pid);
     let haproxy_before = ThreadTimes::read_haproxy(pid);
@@ -79,7 +89,11 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
         latencies.len(),
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
     );
-    let p99 = latencies.into_iter().skip(FIRST_RESPONSES.min(requests / 4)).collect::<Samples>().p99();
+    let p99 = latencies
+        .into_iter()
+        .skip(FIRST_RESPONSES.min(requests / 4))
+        .collect::<Samples>()
+        .p99();
     Ok(Sample { cpu, haproxy_cpu, p99 })
 }
 

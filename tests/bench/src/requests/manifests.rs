@@ -37,11 +37,20 @@ pub(super) struct Backends {
 
 /// Returns the configuration, with these settings for the access log.
 pub(super) fn config(address: Ipv4Addr, access_log: &Value, variant: Variant) -> Result<String> {
-    let references: Vec<_> = LIBRARIES.split(' ').map(|name| json!({ "name": name, "bundled": true })).collect();
-    let files = fs::read_dir(chart("libraries")).context("listing charts/libraries")?.count();
+    let references: Vec<_> = LIBRARIES
+        .split(' ')
+        .map(|name| json!({ "name": name, "bundled": true }))
+        .collect();
+    let files = fs::read_dir(chart("libraries"))
+        .context("listing charts/libraries")?
+        .count();
     let known = references.len() + UNUSED_LIBRARIES.len();
     ensure!(files == known, "charts/libraries has a new file: add it to LIBRARIES");
-    let trusted_proxies = if variant == Variant::Proxied { vec![TRUSTED_NETWORK] } else { Vec::new() };
+    let trusted_proxies = if variant == Variant::Proxied {
+        vec![TRUSTED_NETWORK]
+    } else {
+        Vec::new()
+    };
     let spec = json!({
         "libraryRefs": references, "plugins": [{ "name": "guest" }],
         "extraContext": {
@@ -65,8 +74,16 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
     });
     let mut objects = vec![
         format!("{class}\n"),
-        secret("tls", "kubernetes.io/tls", json!({ "tls.crt": certificate, "tls.key": key })),
-        secret("keys", "Opaque", json!({ "jwks.json": keys.to_string(), "auth": password_file() })),
+        secret(
+            "tls",
+            "kubernetes.io/tls",
+            json!({ "tls.crt": certificate, "tls.key": key }),
+        ),
+        secret(
+            "keys",
+            "Opaque",
+            json!({ "jwks.json": keys.to_string(), "auth": password_file() }),
+        ),
         secret("consumers", "Opaque", json!({ "ann": API_KEY })),
         service("web", backends.web, None),
         service("canary", backends.canary, None),
@@ -76,7 +93,10 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         service("grpc", backends.grpc, None),
     ];
     objects.extend(gateway());
-    for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::HttpRoute && kind.route() == *kind) {
+    for kind in Kind::ALL
+        .into_iter()
+        .filter(|kind| *kind != Kind::HttpRoute && kind.route() == *kind)
+    {
         let backend = match kind {
             Kind::Download => "transfers",
             Kind::TlsPost => "tls",
@@ -92,11 +112,16 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         }
         objects.push(format!("{route}\n"));
     }
-    let canary = [("nginx.ingress.kubernetes.io/canary", "true"), ("nginx.ingress.kubernetes.io/canary-weight", "50")];
+    let canary = [
+        ("nginx.ingress.kubernetes.io/canary", "true"),
+        ("nginx.ingress.kubernetes.io/canary-weight", "50"),
+    ];
     objects.push(ingress("canary", &Kind::Weights.host(), "/", &canary, "canary"));
     for name in (0..further).map(|number| format!("app-{number}")) {
-        objects
-            .extend([ingress(&name, &format!("{name}.{DOMAIN}"), "/", &[], &name), service(&name, backends.web, None)]);
+        objects.extend([
+            ingress(&name, &format!("{name}.{DOMAIN}"), "/", &[], &name),
+            service(&name, backends.web, None),
+        ]);
     }
     Ok(objects.join("---\n"))
 }
@@ -152,14 +177,22 @@ fn gateway() -> [String; 3] {
     });
     [
         format!("{class}\n"),
-        object(version, "Gateway", "edge", json!({ "gatewayClassName": "haptic", "listeners": listeners })),
+        object(
+            version,
+            "Gateway",
+            "edge",
+            json!({ "gatewayClassName": "haptic", "listeners": listeners }),
+        ),
         object(version, "HTTPRoute", Kind::HttpRoute.name(), route),
     ]
 }
 
 fn object(version: &str, kind: &str, name: &str, spec: Value) -> String {
     let metadata = json!({ "name": name, "namespace": "shop" });
-    format!("{}\n", json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec }))
+    format!(
+        "{}\n",
+        json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec })
+    )
 }
 
 fn secret(name: &str, kind: &str, data: Value) -> String {

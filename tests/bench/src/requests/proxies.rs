@@ -108,9 +108,10 @@ impl Proxy {
         match self {
             Self::Baseline | Self::Haptic => true,
             Self::Nginx if matches!(kind, Kind::TlsPost | Kind::Grpc) => false,
-            Self::Nginx | Self::Traefik => {
-                !matches!(kind, Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases)
-            }
+            Self::Nginx | Self::Traefik => !matches!(
+                kind,
+                Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases
+            ),
             Self::HapticWithLog => kind == Kind::Plain || kind.is_decided_at_once(),
             Self::Haproxy | Self::HaproxyWithHeaders => kind == Kind::Plain,
         }
@@ -141,7 +142,14 @@ impl Testbed {
         let mut testbed = Self {
             proxies: BTreeMap::new(),
             backend_process: None,
-            backends: Backends { web, canary, auth, transfers, tls, grpc },
+            backends: Backends {
+                web,
+                canary,
+                auth,
+                transfers,
+                tls,
+                grpc,
+            },
             // Two neighbours could be threads of one physical core.
             cores: [cores[0], cores[(cores.len() - 1).min(2)]],
             network,
@@ -154,11 +162,19 @@ impl Testbed {
         }
         super::transfers::start(transfers).await?;
         fs::write(testbed.file("passwords"), password_file())?;
-        fs::write(testbed.file("routes.yaml"), manifests::routes(&testbed.backends, [&certificate, &key], routes)?)?;
+        fs::write(
+            testbed.file("routes.yaml"),
+            manifests::routes(&testbed.backends, [&certificate, &key], routes)?,
+        )?;
 
         let mut backends = testbed.beside_proxies(&subject.haproxy.path);
-        let bare = Instance { proxy: Proxy::Haproxy, variant: Variant::Direct };
-        backends.arg("-f").arg(testbed.configure("backends.cfg", include_str!("backends.cfg"), bare)?);
+        let bare = Instance {
+            proxy: Proxy::Haproxy,
+            variant: Variant::Direct,
+        };
+        backends
+            .arg("-f")
+            .arg(testbed.configure("backends.cfg", include_str!("backends.cfg"), bare)?);
         testbed.backend_process = Some(Process::start(backends, testbed.file("backends.log"))?);
         for &instance in instances {
             let process = Process::start(testbed.command(subject, instance)?, testbed.log(instance))?;
@@ -166,15 +182,28 @@ impl Testbed {
         }
         for &instance in instances {
             let address = SocketAddr::from((testbed.ip(instance), PORTS[0]));
-            let process = testbed.proxies.get_mut(&instance).context("the proxy was not started")?;
-            process.wait_until_serving(address).await.with_context(|| format!("starting {}", instance.name()))?;
+            let process = testbed
+                .proxies
+                .get_mut(&instance)
+                .context("the proxy was not started")?;
+            process
+                .wait_until_serving(address)
+                .await
+                .with_context(|| format!("starting {}", instance.name()))?;
         }
         Ok(testbed)
     }
 
     pub(super) fn address(&self, case: Case) -> SocketAddr {
-        let [http, https] = if case.kind == Kind::HttpRoute { GATEWAY_PORTS } else { PORTS };
-        SocketAddr::from((self.ip(case.instance()), if case.protocol == Protocol::Http1 { http } else { https }))
+        let [http, https] = if case.kind == Kind::HttpRoute {
+            GATEWAY_PORTS
+        } else {
+            PORTS
+        };
+        SocketAddr::from((
+            self.ip(case.instance()),
+            if case.protocol == Protocol::Http1 { http } else { https },
+        ))
     }
 
     pub(super) fn pid(&self, instance: Instance) -> Result<i32> {
@@ -207,7 +236,8 @@ impl Testbed {
     }
 
     fn ip(&self, instance: Instance) -> Ipv4Addr {
-        self.network.address(10 + 10 * (instance.variant as u8) + instance.proxy as u8)
+        self.network
+            .address(10 + 10 * (instance.variant as u8) + instance.proxy as u8)
     }
 
     fn command(&self, subject: &Subject, instance: Instance) -> Result<Command> {
@@ -218,7 +248,9 @@ impl Testbed {
         match proxy {
             Proxy::Haproxy | Proxy::HaproxyWithHeaders => {
                 command = on_core(self.cores[1], &subject.haproxy.path);
-                command.arg("-f").arg(self.configure(&name, include_str!("haproxy.cfg"), instance)?);
+                command
+                    .arg("-f")
+                    .arg(self.configure(&name, include_str!("haproxy.cfg"), instance)?);
                 command.envs((proxy == Proxy::HaproxyWithHeaders).then_some(("FORWARDING_HEADERS", "1")));
             }
             Proxy::Baseline | Proxy::Haptic | Proxy::HapticWithLog => {
@@ -235,15 +267,24 @@ impl Testbed {
                 }
                 symlink(fs::canonicalize(cache)?, state.join("plugin-cache"))?;
                 let access_log = json!({ "enabled": proxy == Proxy::HapticWithLog });
-                fs::write(manifests.join("config.yaml"), manifests::config(ip, &access_log, variant)?)?;
+                fs::write(
+                    manifests.join("config.yaml"),
+                    manifests::config(ip, &access_log, variant)?,
+                )?;
                 fs::copy(self.file("routes.yaml"), manifests.join("routes.yaml"))?;
                 command = on_core(self.cores[1], binary);
-                command.args(["run", "--standalone"]).arg(manifests).arg("--state").arg(state);
+                command
+                    .args(["run", "--standalone"])
+                    .arg(manifests)
+                    .arg("--state")
+                    .arg(state);
                 command.arg("--haproxy").arg(&subject.haproxy.path);
             }
             Proxy::Nginx => {
                 command = on_core(self.cores[1], "nginx");
-                command.arg("-c").arg(self.configure("nginx.conf", include_str!("nginx.conf"), instance)?);
+                command
+                    .arg("-c")
+                    .arg(self.configure("nginx.conf", include_str!("nginx.conf"), instance)?);
                 command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
             }
             Proxy::Traefik => {
@@ -259,8 +300,9 @@ impl Testbed {
                 ]);
                 if variant == Variant::Proxied {
                     for entry_point in ["web", "websecure"] {
-                        command
-                            .arg(format!("--entrypoints.{entry_point}.forwardedheaders.trustedips={TRUSTED_NETWORK}"));
+                        command.arg(format!(
+                            "--entrypoints.{entry_point}.forwardedheaders.trustedips={TRUSTED_NETWORK}"
+                        ));
                     }
                 }
             }
@@ -281,7 +323,10 @@ impl Testbed {
             ("@TLS@", self.backends.tls.to_string()),
             ("@GRPC@", self.backends.grpc.to_string()),
             // The client's position in X-Forwarded-For, from the right. With 0, the client is the peer.
-            ("@FORWARDED_DEPTH@", u8::from(instance.variant == Variant::Proxied).to_string()),
+            (
+                "@FORWARDED_DEPTH@",
+                u8::from(instance.variant == Variant::Proxied).to_string(),
+            ),
             ("@DIRECTORY@", self.directory.path().display().to_string()),
             ("@DOMAIN@", DOMAIN.to_owned()),
             ("@LOCATION@", LOCATION.to_owned()),
@@ -289,7 +334,9 @@ impl Testbed {
             ("@NETWORKS@", NETWORKS.join(", ")),
             ("@ALLOW@", NETWORKS.map(|network| format!("allow {network};")).join(" ")),
         ];
-        let text = values.iter().fold(template.to_owned(), |text, (name, value)| text.replace(name, value));
+        let text = values
+            .iter()
+            .fold(template.to_owned(), |text, (name, value)| text.replace(name, value));
         fs::write(self.file(name), text)?;
         Ok(self.file(name))
     }
@@ -300,10 +347,18 @@ impl Testbed {
         openssl.args(
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -out tls.crt -keyout tls.key".split(' '),
         );
-        openssl.args(["-subj", &format!("/CN={DOMAIN}"), "-addext", &format!("subjectAltName=DNS:*.{DOMAIN}")]);
+        openssl.args([
+            "-subj",
+            &format!("/CN={DOMAIN}"),
+            "-addext",
+            &format!("subjectAltName=DNS:*.{DOMAIN}"),
+        ]);
         let output = CommandOutput::capture(openssl.current_dir(self.directory.path()))?;
         ensure!(output.code == 0, "openssl: {}", output.err);
-        Ok([fs::read_to_string(self.file("tls.crt"))?, fs::read_to_string(self.file("tls.key"))?])
+        Ok([
+            fs::read_to_string(self.file("tls.crt"))?,
+            fs::read_to_string(self.file("tls.key"))?,
+        ])
     }
 }
 
@@ -319,7 +374,10 @@ impl Process {
     fn start(mut command: Command, output: PathBuf) -> Result<Self> {
         let file = File::create(&output)?;
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
-        Ok(Self { child: command.spawn().with_context(|| format!("running {command:?}"))?, output })
+        Ok(Self {
+            child: command.spawn().with_context(|| format!("running {command:?}"))?,
+            output,
+        })
     }
 
     fn pid(&self) -> i32 {
@@ -333,12 +391,18 @@ impl Process {
             let before = processes::total_cpu_time(self.pid());
             sleep(Duration::from_millis(200)).await;
             if processes::total_cpu_time(self.pid()) == before
-                && get(address, &Kind::Plain.host(), "/").await.is_ok_and(|response| response.status == 200)
+                && get(address, &Kind::Plain.host(), "/")
+                    .await
+                    .is_ok_and(|response| response.status == 200)
             {
                 return Ok(());
             }
             let is_starting = self.child.try_wait()?.is_none() && start.elapsed() < START_TIMEOUT;
-            ensure!(is_starting, "it does not serve requests; its output:\n{}", fs::read_to_string(&self.output)?);
+            ensure!(
+                is_starting,
+                "it does not serve requests; its output:\n{}",
+                fs::read_to_string(&self.output)?
+            );
         }
     }
 }

@@ -27,9 +27,25 @@ pub(super) struct Results(pub(super) BTreeMap<Case, Vec<Sample>>);
 impl Results {
     /// Returns the medians of the direct requests. For the peers, an HTTPRoute is a plain route.
     pub(super) fn median(&self, protocol: Protocol, kind: Kind, proxy: Proxy) -> Option<Sample> {
-        let case = Case { protocol, variant: Variant::Direct, kind, proxy };
-        let is_plain = kind == Kind::HttpRoute && self.0.contains_key(&Case { proxy: Proxy::Haptic, ..case });
-        self.median_sample(if is_plain && !proxy.has(kind) { Case { kind: Kind::Plain, ..case } } else { case })
+        let case = Case {
+            protocol,
+            variant: Variant::Direct,
+            kind,
+            proxy,
+        };
+        let is_plain = kind == Kind::HttpRoute
+            && self.0.contains_key(&Case {
+                proxy: Proxy::Haptic,
+                ..case
+            });
+        self.median_sample(if is_plain && !proxy.has(kind) {
+            Case {
+                kind: Kind::Plain,
+                ..case
+            }
+        } else {
+            case
+        })
     }
 
     /// Returns the medians of all rounds.
@@ -58,18 +74,40 @@ impl Results {
     fn tables(&self) -> [Table; 2] {
         let cell = |protocol, kind, proxy| {
             let sample = self.median(protocol, kind, proxy)?;
-            Some(format!("{:.0} ({:.1})", sample.cpu.as_secs_f64() * 1e6, sample.p99.as_secs_f64() * 1e3))
+            Some(format!(
+                "{:.0} ({:.1})",
+                sample.cpu.as_secs_f64() * 1e6,
+                sample.p99.as_secs_f64() * 1e3
+            ))
         };
-        let headings = ["Route", "HTTP/1.1: haptic", "nginx", "Traefik", "HTTP/2 over TLS: haptic", "nginx", "Traefik"];
+        let headings = [
+            "Route",
+            "HTTP/1.1: haptic",
+            "nginx",
+            "Traefik",
+            "HTTP/2 over TLS: haptic",
+            "nginx",
+            "Traefik",
+        ];
         let mut kinds = Table::new("requests", &headings);
         for kind in Kind::ALL {
             let cells = Protocol::ALL.map(|protocol| COMPARED.map(|proxy| cell(protocol, kind, proxy)));
             kinds.push(kind.label(), cells.concat());
         }
-        let mut plain =
-            Table::new("plain-requests", &["Plain route", Protocol::Http1.label(), Protocol::Http2.label()]);
-        for proxy in [Proxy::Haproxy, Proxy::HaproxyWithHeaders, Proxy::Haptic, Proxy::HapticWithLog] {
-            plain.push(proxy.label(), Protocol::ALL.map(|protocol| cell(protocol, Kind::Plain, proxy)));
+        let mut plain = Table::new(
+            "plain-requests",
+            &["Plain route", Protocol::Http1.label(), Protocol::Http2.label()],
+        );
+        for proxy in [
+            Proxy::Haproxy,
+            Proxy::HaproxyWithHeaders,
+            Proxy::Haptic,
+            Proxy::HapticWithLog,
+        ] {
+            plain.push(
+                proxy.label(),
+                Protocol::ALL.map(|protocol| cell(protocol, Kind::Plain, proxy)),
+            );
         }
         [kinds, plain]
     }
@@ -87,16 +125,44 @@ impl Results {
                 _ => Target::None,
             };
             let bare = cpu(Kind::Plain, Proxy::Haproxy);
-            print(kind, "CPU against HAProxy without rules", ratio(cpu(kind, Proxy::Haptic), bare), target);
-            print(kind, "the same with the access log", ratio(cpu(kind, Proxy::HapticWithLog), bare), Target::None);
+            print(
+                kind,
+                "CPU against HAProxy without rules",
+                ratio(cpu(kind, Proxy::Haptic), bare),
+                target,
+            );
+            print(
+                kind,
+                "the same with the access log",
+                ratio(cpu(kind, Proxy::HapticWithLog), bare),
+                Target::None,
+            );
         }
         let post = ratio(cpu(Kind::Post, Proxy::Haptic), cpu(Kind::Plain, Proxy::Haptic));
-        print(Kind::Post, "CPU against a GET, which reuses its connection", post, Target::None);
+        print(
+            Kind::Post,
+            "CPU against a GET, which reuses its connection",
+            post,
+            Target::None,
+        );
         for kind in Kind::ALL {
-            let [of_cpu, of_p99] =
-                if kind.is_feature() { [Target::AtMost(0.8), Target::Below(1.0)] } else { [Target::None; 2] };
-            print(kind, "CPU against Traefik", ratio(cpu(kind, Proxy::Haptic), cpu(kind, Proxy::Traefik)), of_cpu);
-            print(kind, "p99 against Traefik", ratio(p99(kind, Proxy::Haptic), p99(kind, Proxy::Traefik)), of_p99);
+            let [of_cpu, of_p99] = if kind.is_feature() {
+                [Target::AtMost(0.8), Target::Below(1.0)]
+            } else {
+                [Target::None; 2]
+            };
+            print(
+                kind,
+                "CPU against Traefik",
+                ratio(cpu(kind, Proxy::Haptic), cpu(kind, Proxy::Traefik)),
+                of_cpu,
+            );
+            print(
+                kind,
+                "p99 against Traefik",
+                ratio(p99(kind, Proxy::Haptic), p99(kind, Proxy::Traefik)),
+                of_p99,
+            );
         }
     }
 }

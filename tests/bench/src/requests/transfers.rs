@@ -33,10 +33,14 @@ async fn serve(stream: TcpStream, large: Arc<[u8]>) -> io::Result<()> {
             }
         }
         head.make_ascii_lowercase();
-        let length = head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
         io::copy_buf(&mut (&mut stream).take(length.unwrap_or(0)), &mut io::sink()).await?;
         let body = if head.starts_with("get ") { &large[..] } else { &[] };
-        stream.write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len()).as_bytes()).await?;
+        stream
+            .write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len()).as_bytes())
+            .await?;
         stream.write_all(body).await?;
     }
 }

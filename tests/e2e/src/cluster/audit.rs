@@ -112,7 +112,9 @@ impl Permission {
                 let binding_namespace = binding["metadata"]["namespace"].as_str().unwrap_or_default();
                 // A RoleBinding may refer to a ClusterRole, but haptic's bindings never do.
                 anyhow::ensure!(binding["roleRef"]["kind"] == kind.kind, "{binding}");
-                let name = binding["roleRef"]["name"].as_str().context("the binding has no role name")?;
+                let name = binding["roleRef"]["name"]
+                    .as_str()
+                    .context("the binding has no role name")?;
                 let role = objects.get(kind, binding_namespace, name).await?;
                 items(&role["rules"]).for_each(|rule| permissions.extend(Self::from_rule(rule, binding_namespace)));
             }
@@ -121,8 +123,12 @@ impl Permission {
     }
 
     fn from_rule(rule: &Value, namespace: &str) -> Vec<Self> {
-        let strings =
-            |field: &str| -> Vec<String> { items(&rule[field]).filter_map(Value::as_str).map(str::to_owned).collect() };
+        let strings = |field: &str| -> Vec<String> {
+            items(&rule[field])
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect()
+        };
         let mut names = strings("resourceNames");
         if names.is_empty() {
             names.push(String::new());
@@ -147,7 +153,13 @@ impl Permission {
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { verb, group, resource, namespace, name } = self;
+        let Self {
+            verb,
+            group,
+            resource,
+            namespace,
+            name,
+        } = self;
         write!(f, "{verb} {resource}")?;
         if !group.is_empty() {
             write!(f, ".{group}")?;
@@ -160,7 +172,10 @@ impl fmt::Display for Permission {
 
 impl AuditEntry {
     fn request(self) -> AuditedRequest {
-        let allowed = self.annotations.get(DECISION).is_some_and(|decision| decision == "allow");
+        let allowed = self
+            .annotations
+            .get(DECISION)
+            .is_some_and(|decision| decision == "allow");
         let target = self.object_ref.unwrap_or_default();
         let resource = match (target.resource.as_str(), target.subresource.as_str()) {
             ("", _) => self.request_uri.split('?').next().unwrap_or_default().to_owned(),
@@ -230,6 +245,9 @@ mod tests {
     fn non_resource_request_uses_its_path_and_missing_decision_means_denied() {
         let line = json!({ "verb": "get", "requestURI": "/apis?timeout=1s", "user": { "username": "somebody" } });
         let request = serde_json::from_value::<AuditEntry>(line).unwrap().request();
-        assert_eq!((request.permission.resource.as_str(), request.allowed), ("/apis", false));
+        assert_eq!(
+            (request.permission.resource.as_str(), request.allowed),
+            ("/apis", false)
+        );
     }
 }

@@ -17,14 +17,25 @@ pub struct Credentials {
 impl Credentials {
     pub fn issue() -> Result<Self> {
         let authority = Authority::new("haptic").context("create a CA")?;
-        let controller = authority.issue(&Subject::controller()).context("issue the controller certificate")?;
-        let agent = authority.issue(&Subject::agent()).context("issue the agent certificate")?;
-        Ok(Self { authority, controller, agent })
+        let controller = authority
+            .issue(&Subject::controller())
+            .context("issue the controller certificate")?;
+        let agent = authority
+            .issue(&Subject::agent())
+            .context("issue the agent certificate")?;
+        Ok(Self {
+            authority,
+            controller,
+            agent,
+        })
     }
 
     /// Issues a new controller certificate from the same CA and returns it as Secret data.
     pub fn reissue_controller(&self) -> Result<Value> {
-        let pair = self.authority.issue(&Subject::controller()).context("issue the controller certificate")?;
+        let pair = self
+            .authority
+            .issue(&Subject::controller())
+            .context("issue the controller certificate")?;
         Ok(json!({ "tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": self.authority.pem() }))
     }
 

@@ -22,8 +22,17 @@ pub struct PortForward {
 impl PortForward {
     pub(super) async fn open(cluster: &Cluster, namespace: &str, pod: &str, port: u16) -> Result<Self> {
         let mut command = cluster.kubectl_command();
-        command.args(["port-forward", "--namespace", namespace, &format!("pod/{pod}"), &format!(":{port}")]);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args([
+            "port-forward",
+            "--namespace",
+            namespace,
+            &format!("pod/{pod}"),
+            &format!(":{port}"),
+        ]);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let mut kubectl = command.spawn().context("start kubectl port-forward")?;
         let mut lines = BufReader::new(kubectl.stdout.take().context("kubectl has no stdout")?).lines();
         let reader = tokio::task::spawn_blocking(move || {

@@ -21,8 +21,12 @@ const USER: u32 = 65532;
 /// `haptic-haproxy:VERSION` is the same binary with that HAProxy in its `PATH`. `demo` is built in. If the
 /// previous release has been built, its images have the same names with the prefix `previous/`.
 pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
-    let haptic = fs::canonicalize(binary())
-        .with_context(|| format!("{} is missing: run `cargo build --workspace --all-targets`", binary().display()))?;
+    let haptic = fs::canonicalize(binary()).with_context(|| {
+        format!(
+            "{} is missing: run `cargo build --workspace --all-targets`",
+            binary().display()
+        )
+    })?;
     let mut images = test_images(&haptic)?;
     // Compiling the plugins costs more CPU time than the rest of a controller's start, so all clusters share the result.
     let cache = scratch_path("pod-plugin-cache");
@@ -33,7 +37,11 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     images.extend(further);
     let previous = previous_release().join("haptic");
     if previous.exists() {
-        images.extend(test_images(&previous)?.into_iter().map(|(name, image)| (format!("previous/{name}"), image)));
+        images.extend(
+            test_images(&previous)?
+                .into_iter()
+                .map(|(name, image)| (format!("previous/{name}"), image)),
+        );
     }
     let binds = json!({ "/haptic-traffic": tool("haptic-traffic") });
     images.insert(
@@ -70,7 +78,10 @@ pub fn test_images(haptic: &Path) -> Result<Map<String, Value>> {
     }
     let newest = images.get(&format!("haptic-haproxy:{}", VERSIONS[2])).cloned();
     images.insert("haptic-haproxy".to_owned(), newest.unwrap_or_default());
-    images.insert("haptic".to_owned(), json!({ "entrypoint": ["/haptic"], "user": USER, "binds": binds }));
+    images.insert(
+        "haptic".to_owned(),
+        json!({ "entrypoint": ["/haptic"], "user": USER, "binds": binds }),
+    );
     Ok(images)
 }
 

@@ -15,11 +15,19 @@ pub struct Kind {
 }
 
 pub const CLUSTER_ROLE: Kind = cluster_kind("rbac.authorization.k8s.io", "v1", "ClusterRole", "clusterroles");
-pub const CLUSTER_ROLE_BINDING: Kind =
-    cluster_kind("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding", "clusterrolebindings");
+pub const CLUSTER_ROLE_BINDING: Kind = cluster_kind(
+    "rbac.authorization.k8s.io",
+    "v1",
+    "ClusterRoleBinding",
+    "clusterrolebindings",
+);
 pub const CONFIG_MAP: Kind = namespaced_kind("", "v1", "ConfigMap", "configmaps");
-pub const CUSTOM_RESOURCE_DEFINITION: Kind =
-    cluster_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition", "customresourcedefinitions");
+pub const CUSTOM_RESOURCE_DEFINITION: Kind = cluster_kind(
+    "apiextensions.k8s.io",
+    "v1",
+    "CustomResourceDefinition",
+    "customresourcedefinitions",
+);
 pub const DEPLOYMENT: Kind = namespaced_kind("apps", "v1", "Deployment", "deployments");
 pub const ENDPOINT_SLICE: Kind = namespaced_kind("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices");
 pub const EVENT: Kind = namespaced_kind("", "v1", "Event", "events");
@@ -36,10 +44,18 @@ pub const ROUTE_POLICY: Kind = namespaced_kind("haptic.rs", "v1alpha1", "RoutePo
 pub const SECRET: Kind = namespaced_kind("", "v1", "Secret", "secrets");
 pub const SERVICE: Kind = namespaced_kind("", "v1", "Service", "services");
 pub const SERVICE_ACCOUNT: Kind = namespaced_kind("", "v1", "ServiceAccount", "serviceaccounts");
-pub const TEMPLATE_CONFIG: Kind =
-    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyTemplateConfig", "haproxytemplateconfigs");
-pub const TEMPLATE_LIBRARY: Kind =
-    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyTemplateLibrary", "haproxytemplatelibraries");
+pub const TEMPLATE_CONFIG: Kind = namespaced_kind(
+    "haptic.rs",
+    "v1alpha1",
+    "HAProxyTemplateConfig",
+    "haproxytemplateconfigs",
+);
+pub const TEMPLATE_LIBRARY: Kind = namespaced_kind(
+    "haptic.rs",
+    "v1alpha1",
+    "HAProxyTemplateLibrary",
+    "haproxytemplatelibraries",
+);
 pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "admissionregistration.k8s.io",
     "v1",
@@ -65,7 +81,12 @@ const ALL: [Kind; 34] = [
     HTTP_ROUTE,
     INGRESS,
     cluster_kind("networking.k8s.io", "v1", "IngressClass", "ingressclasses"),
-    namespaced_kind("autoscaling", "v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
+    namespaced_kind(
+        "autoscaling",
+        "v2",
+        "HorizontalPodAutoscaler",
+        "horizontalpodautoscalers",
+    ),
     LEASE,
     NAMESPACE,
     namespaced_kind("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies"),
@@ -85,11 +106,23 @@ const ALL: [Kind; 34] = [
 ];
 
 const fn namespaced_kind(group: &'static str, version: &'static str, kind: &'static str, plural: &'static str) -> Kind {
-    Kind { group, version, kind, plural, namespaced: true }
+    Kind {
+        group,
+        version,
+        kind,
+        plural,
+        namespaced: true,
+    }
 }
 
 const fn cluster_kind(group: &'static str, version: &'static str, kind: &'static str, plural: &'static str) -> Kind {
-    Kind { group, version, kind, plural, namespaced: false }
+    Kind {
+        group,
+        version,
+        kind,
+        plural,
+        namespaced: false,
+    }
 }
 
 /// Returns a CRD for the kind `Gadget` in `group`. It is served as `v1` and `v1beta1` and accepts any fields.
@@ -117,8 +150,9 @@ impl Kind {
         let api_version = object["apiVersion"].as_str();
         let kind = object["kind"].as_str();
         let (group, version) = api_version.map_or(("", ""), |version| version.split_once('/').unwrap_or(("", version)));
-        let known =
-            ALL.into_iter().find(|known| (known.group, known.version, Some(known.kind)) == (group, version, kind));
+        let known = ALL
+            .into_iter()
+            .find(|known| (known.group, known.version, Some(known.kind)) == (group, version, kind));
         known.with_context(|| format!("{api_version:?} {kind:?} is not in the table of kinds: add it there"))
     }
 

@@ -70,9 +70,14 @@ impl LeaseHistory {
             value = states.last().and_then(&mut condition);
             value.is_some()
         };
-        let waited = timeout(TIMEOUT, states.wait_for(is_met)).await.map(|waited| waited.map(|_| ()));
+        let waited = timeout(TIMEOUT, states.wait_for(is_met))
+            .await
+            .map(|waited| waited.map(|_| ()));
         waited.with_context(|| {
-            format!("timed out after {TIMEOUT:?} waiting for: {description}; Lease states: {:?}", self.states())
+            format!(
+                "timed out after {TIMEOUT:?} waiting for: {description}; Lease states: {:?}",
+                self.states()
+            )
         })??;
         value.context("the wait returned no value")
     }
@@ -83,11 +88,16 @@ impl LeaseHistory {
         for pair in states.windows(2) {
             ensure!(pair[1].epoch >= pair[0].epoch, "the epoch decreased: {pair:?}");
         }
-        let held = states.iter().filter_map(|state| state.holder.as_ref().map(|holder| (state.epoch, holder)));
+        let held = states
+            .iter()
+            .filter_map(|state| state.holder.as_ref().map(|holder| (state.epoch, holder)));
         let mut holders = std::collections::BTreeMap::new();
         for (epoch, holder) in held {
             let first = holders.entry(epoch).or_insert(holder);
-            ensure!(*first == holder, "epoch {epoch} was held by both {first} and {holder}: {states:?}");
+            ensure!(
+                *first == holder,
+                "epoch {epoch} was held by both {first} and {holder}: {states:?}"
+            );
         }
         Ok(())
     }
@@ -118,13 +128,19 @@ async fn watch_once(api: &Api<Lease>, fields: &str, sender: &watch::Sender<Vec<L
 /// Records a state if its holder or epoch changed. Renewals are ignored.
 fn record(sender: &watch::Sender<Vec<LeaseState>>, lease: Option<&Lease>) {
     let spec = lease.and_then(|lease| lease.spec.as_ref());
-    let holder = spec.and_then(|spec| spec.holder_identity.as_deref()).filter(|holder| !holder.is_empty());
+    let holder = spec
+        .and_then(|spec| spec.holder_identity.as_deref())
+        .filter(|holder| !holder.is_empty());
     let annotations = lease.and_then(|lease| lease.metadata.annotations.as_ref());
     let epoch = annotations.and_then(|annotations| annotations.get(FENCING_EPOCH)?.parse().ok());
     let last = sender.borrow().last().cloned();
     // A deleted Lease has no epoch, so keep the previous one.
     let epoch = epoch.unwrap_or_else(|| last.as_ref().map_or(0, |last| last.epoch));
-    let state = LeaseState { at: Instant::now(), holder: holder.map(Arc::from), epoch };
+    let state = LeaseState {
+        at: Instant::now(),
+        holder: holder.map(Arc::from),
+        epoch,
+    };
     if last.is_none_or(|last| (last.holder, last.epoch) != (state.holder.clone(), state.epoch)) {
         sender.send_modify(|states| states.push(state));
     }

@@ -54,15 +54,24 @@ impl Objects {
     pub async fn apply(&self, object: &Value) -> Result<Value> {
         let (kind, namespace, name) = locate(object)?;
         let params = PatchParams::apply(MANAGER).force().validation_strict();
-        let applied = self.api(kind, namespace).patch(name, &params, &Patch::Apply(object)).await;
+        let applied = self
+            .api(kind, namespace)
+            .patch(name, &params, &Patch::Apply(object))
+            .await;
         value(applied).with_context(|| format!("apply {} {namespace}/{name}", kind.kind))
     }
 
     /// Applies an object as a server-side dry run, with strict validation and admission, and returns the result.
     pub async fn dry_run(&self, object: &Value) -> Result<Value> {
         let (kind, namespace, name) = locate(object)?;
-        let params = PatchParams { dry_run: true, ..PatchParams::apply(MANAGER).force().validation_strict() };
-        let applied = self.api(kind, namespace).patch(name, &params, &Patch::Apply(object)).await;
+        let params = PatchParams {
+            dry_run: true,
+            ..PatchParams::apply(MANAGER).force().validation_strict()
+        };
+        let applied = self
+            .api(kind, namespace)
+            .patch(name, &params, &Patch::Apply(object))
+            .await;
         value(applied).with_context(|| format!("dry-run {} {namespace}/{name}", kind.kind))
     }
 
@@ -71,14 +80,24 @@ impl Objects {
         let mut running: JoinSet<Result<()>> = JoinSet::new();
         for object in objects {
             if running.len() >= CONCURRENCY {
-                running.join_next().await.transpose().context("create objects")?.transpose()?;
+                running
+                    .join_next()
+                    .await
+                    .transpose()
+                    .context("create objects")?
+                    .transpose()?;
             }
             let objects = self.clone();
             running.spawn(async move {
                 let (kind, namespace, name) = locate(&object)?;
                 let wanted: DynamicObject = serde_json::from_value(object.clone()).context("convert an object")?;
-                let created = objects.api(kind, namespace).create(&PostParams::default(), &wanted).await;
-                created.map(|_| ()).with_context(|| format!("create {} {namespace}/{name}", kind.kind))
+                let created = objects
+                    .api(kind, namespace)
+                    .create(&PostParams::default(), &wanted)
+                    .await;
+                created
+                    .map(|_| ())
+                    .with_context(|| format!("create {} {namespace}/{name}", kind.kind))
             });
         }
         while let Some(built) = running.join_next().await {
@@ -91,26 +110,39 @@ impl Objects {
     pub async fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Value> {
         let found = self.api(kind, namespace).get_opt(name).await;
         let found = found.with_context(|| format!("read {} {namespace}/{name}", kind.kind))?;
-        found.map_or(Ok(Value::Null), |found| serde_json::to_value(found).context("convert an object"))
+        found.map_or(Ok(Value::Null), |found| {
+            serde_json::to_value(found).context("convert an object")
+        })
     }
 
     /// Applies a JSON merge patch.
     pub async fn merge(&self, kind: Kind, namespace: &str, name: &str, patch: &Value) -> Result<Value> {
-        let patched = self.api(kind, namespace).patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
+        let patched = self
+            .api(kind, namespace)
+            .patch(name, &PatchParams::default(), &Patch::Merge(patch))
+            .await;
         value(patched).with_context(|| format!("patch {} {namespace}/{name}", kind.kind))
     }
 
     /// Deletes an object if it exists.
     pub async fn delete(&self, kind: Kind, namespace: &str, name: &str) -> Result<()> {
-        match self.api(kind, namespace).delete(name, &DeleteParams::background()).await {
+        match self
+            .api(kind, namespace)
+            .delete(name, &DeleteParams::background())
+            .await
+        {
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-            deleted => deleted.map(|_| ()).with_context(|| format!("delete {} {namespace}/{name}", kind.kind)),
+            deleted => deleted
+                .map(|_| ())
+                .with_context(|| format!("delete {} {namespace}/{name}", kind.kind)),
         }
     }
 
     /// Lists the objects that match a label selector. An empty selector matches all objects.
     pub async fn list(&self, kind: Kind, namespace: &str, labels: &str) -> Result<Vec<Value>> {
-        let (found, _) = self.list_with_version(kind, namespace, Selection::Labelled(labels)).await?;
+        let (found, _) = self
+            .list_with_version(kind, namespace, Selection::Labelled(labels))
+            .await?;
         Ok(found.into_values().collect())
     }
 
@@ -122,7 +154,8 @@ impl Objects {
         mut condition: impl FnMut(&Value) -> Option<T>,
     ) -> Result<T> {
         let found = |all: &BTreeMap<String, Value>| condition(all.get(name).unwrap_or(&Value::Null));
-        self.wait_for(kind, namespace, Selection::Named(name), description, TIMEOUT, found).await
+        self.wait_for(kind, namespace, Selection::Named(name), description, TIMEOUT, found)
+            .await
     }
 
     /// Waits until `condition` returns `Some` for the objects with these labels, sorted by name.
@@ -133,7 +166,15 @@ impl Objects {
         mut condition: impl FnMut(&[&Value]) -> Option<T>,
     ) -> Result<T> {
         let found = |all: &BTreeMap<String, Value>| condition(&all.values().collect::<Vec<_>>());
-        self.wait_for(kind, namespace, Selection::Labelled(labels), description, TIMEOUT, found).await
+        self.wait_for(
+            kind,
+            namespace,
+            Selection::Labelled(labels),
+            description,
+            TIMEOUT,
+            found,
+        )
+        .await
     }
 
     async fn wait_for<T>(
@@ -152,7 +193,10 @@ impl Objects {
             loop {
                 retries.tick().await;
                 // Retry until the timeout, because the test may stop the API server.
-                if let Ok(Some(result)) = self.watch_once(kind, namespace, selection, &mut last, &mut condition).await {
+                if let Ok(Some(result)) = self
+                    .watch_once(kind, namespace, selection, &mut last, &mut condition)
+                    .await
+                {
                     return result;
                 }
             }
@@ -186,7 +230,11 @@ impl Objects {
             Selection::Named(name) => WatchParams::default().fields(&format!("metadata.name={name}")),
             Selection::Labelled(labels) => WatchParams::default().labels(labels),
         };
-        let events = self.api(kind, namespace).watch(&params, &version).await.context("watch")?;
+        let events = self
+            .api(kind, namespace)
+            .watch(&params, &version)
+            .await
+            .context("watch")?;
         pin_mut!(events);
         while let Some(event) = events.next().await {
             match event.context("watch")? {
@@ -217,7 +265,11 @@ impl Objects {
             Selection::Named(name) => ListParams::default().fields(&format!("metadata.name={name}")),
             Selection::Labelled(labels) => ListParams::default().labels(labels),
         };
-        let list = self.api(kind, namespace).list(&params).await.with_context(|| format!("list {}", kind.plural))?;
+        let list = self
+            .api(kind, namespace)
+            .list(&params)
+            .await
+            .with_context(|| format!("list {}", kind.plural))?;
         let version = list.metadata.resource_version.unwrap_or_default();
         let mut all = BTreeMap::new();
         for object in list.items {
@@ -244,7 +296,9 @@ fn value(object: kube::Result<DynamicObject>) -> Result<Value> {
 
 fn locate(object: &Value) -> Result<(Kind, &str, &str)> {
     let kind = Kind::from_object(object)?;
-    let name = object["metadata"]["name"].as_str().with_context(|| format!("a {} has no name", kind.kind))?;
+    let name = object["metadata"]["name"]
+        .as_str()
+        .with_context(|| format!("a {} has no name", kind.kind))?;
     Ok((kind, object["metadata"]["namespace"].as_str().unwrap_or_default(), name))
 }
 
@@ -254,6 +308,10 @@ fn object_name(object: &Value) -> String {
 
 /// Summarizes an object for a failure message.
 fn summarize(object: &Value) -> String {
-    let status = if object["status"].is_null() { &object["spec"] } else { &object["status"] };
+    let status = if object["status"].is_null() {
+        &object["spec"]
+    } else {
+        &object["status"]
+    };
     format!("{}: {status}", object_name(object))
 }

@@ -59,7 +59,11 @@ impl Relocation {
         for (name, api_version, index) in [
             ("ingresses", "networking.k8s.io/v1", "metadata.name"),
             ("services", "v1", "metadata.name"),
-            ("endpointslices", "discovery.k8s.io/v1", "metadata.labels['kubernetes.io/service-name']"),
+            (
+                "endpointslices",
+                "discovery.k8s.io/v1",
+                "metadata.labels['kubernetes.io/service-name']",
+            ),
             ("secrets", "v1", "metadata.name"),
         ] {
             if watched[name].is_null() {
@@ -110,14 +114,19 @@ mod tests {
 
     #[test]
     fn renames_namespaces_and_keeps_other_names() {
-        let relocation = Relocation { system: "a".to_owned(), shop: "a-shop".to_owned() };
+        let relocation = Relocation {
+            system: "a".to_owned(),
+            shop: "a-shop".to_owned(),
+        };
         let moved = |mut object: Value| {
             relocation.apply(&mut object);
             object
         };
         assert_eq!(
-            moved(json!({ "kind": "Ingress", "metadata": { "name": "shop", "namespace": "shop" },
-                          "spec": { "ingressClassName": "haptic" } })),
+            moved(
+                json!({ "kind": "Ingress", "metadata": { "name": "shop", "namespace": "shop" },
+                          "spec": { "ingressClassName": "haptic" } })
+            ),
             json!({ "kind": "Ingress", "metadata": { "name": "shop", "namespace": "a-shop" },
                     "spec": { "ingressClassName": "a" } })
         );
@@ -130,7 +139,10 @@ mod tests {
                     "subjects": [{ "name": "haptic", "namespace": "a" }] })
         );
         let config = moved(json!({ "kind": "HAProxyTemplateConfig", "metadata": { "name": "shop" }, "spec": {} }));
-        assert_eq!(config["spec"]["watchedResources"]["secrets"]["namespaces"], json!(["a-shop", "shop"]));
+        assert_eq!(
+            config["spec"]["watchedResources"]["secrets"]["namespaces"],
+            json!(["a-shop", "shop"])
+        );
         assert_eq!(config["spec"]["extraContext"]["ingress_controller"], "haptic.rs/a");
     }
 }

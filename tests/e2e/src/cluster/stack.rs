@@ -86,7 +86,12 @@ impl Stack {
             // Permissions are generated from the unmodified example. A test that needs more must grant them itself.
             configuration.extend(env.example(part)?);
         }
-        Ok(Self { env, credentials, certificate, configuration })
+        Ok(Self {
+            env,
+            credentials,
+            certificate,
+            configuration,
+        })
     }
 
     /// Applies the rest of the example after [`Self::prepare`], with the controllers last.
@@ -109,7 +114,8 @@ impl Stack {
         for (name, host) in [("api-tls", HOSTS[1].0), ("default-tls", "default.shop.localhost")] {
             env.apply_text(&Certificate::issue(host)?.manifest(name)).await?;
         }
-        env.apply(&without_unused_libraries(changed(self.configuration.clone()))).await?;
+        env.apply(&without_unused_libraries(changed(self.configuration.clone())))
+            .await?;
         permit(env, &self.configuration).await?;
         for part in [
             "common/services.yaml",
@@ -118,7 +124,9 @@ impl Stack {
             "cluster/haproxy.yaml",
             "cluster/controller.yaml",
         ] {
-            env.apply(&changed(env.example(part)?)).await.with_context(|| format!("apply {part}"))?;
+            env.apply(&changed(env.example(part)?))
+                .await
+                .with_context(|| format!("apply {part}"))?;
         }
         Ok(())
     }
@@ -127,19 +135,30 @@ impl Stack {
     pub async fn ready(&self) -> Result<()> {
         for (name, labels) in [("haptic", HAPTIC), ("haproxy", HAPROXY)] {
             let deployment = self.env.objects.get(DEPLOYMENT, self.env.system(), name).await?;
-            self.env.ready_pods(labels, usize::deserialize(&deployment["spec"]["replicas"])?).await?;
+            self.env
+                .ready_pods(labels, usize::deserialize(&deployment["spec"]["replicas"])?)
+                .await?;
         }
         Ok(())
     }
 
     pub fn targets() -> [Target; 2] {
-        HOSTS.map(|(host, served_by)| Target { host: host.to_owned(), served_by: served_by.to_owned() })
+        HOSTS.map(|(host, served_by)| Target {
+            host: host.to_owned(),
+            served_by: served_by.to_owned(),
+        })
     }
 
     /// Opens a tunnel to `port` of each ready HAProxy pod, sorted by pod name.
     pub async fn tunnels(&self, port: u16) -> Result<Vec<(PodState, Tunnel)>> {
         let mut tunnels = Vec::new();
-        for pod in self.env.pods(HAPROXY).await?.into_iter().filter(|pod| pod.ready && !pod.terminating) {
+        for pod in self
+            .env
+            .pods(HAPROXY)
+            .await?
+            .into_iter()
+            .filter(|pod| pod.ready && !pod.terminating)
+        {
             let tunnel = self.env.tunnel(&pod, port).await?;
             tunnels.push((pod, tunnel));
         }
@@ -163,15 +182,24 @@ impl Stack {
         self.env.apply_text(&ingress(name, host, "/", &[], "web")).await?;
         for (pod, tunnel) in self.tunnels(HTTP).await? {
             let description = format!("{host} through {}", pod.name);
-            eventually(&description, async || get(tunnel.address(), host, "/").await.ok()?.pod()).await;
+            eventually(&description, async || {
+                get(tunnel.address(), host, "/").await.ok()?.pod()
+            })
+            .await;
         }
         Ok(())
     }
 
     /// Applies a merge patch to the configuration and returns its new generation.
     pub async fn configure(&self, patch: &Value) -> Result<i64> {
-        let changed = self.env.objects.merge(TEMPLATE_CONFIG, self.env.system(), "shop", patch).await?;
-        changed["metadata"]["generation"].as_i64().context("the configuration has no generation")
+        let changed = self
+            .env
+            .objects
+            .merge(TEMPLATE_CONFIG, self.env.system(), "shop", patch)
+            .await?;
+        changed["metadata"]["generation"]
+            .as_i64()
+            .context("the configuration has no generation")
     }
 
     /// Grants the controllers the additional permissions that these objects need, as a user would before applying them.
@@ -201,19 +229,28 @@ impl Stack {
             let observed = accepted["observedGeneration"].as_i64()?;
             (observed == generation && accepted["status"] != "Unknown").then(|| condition_summary(config, "Accepted"))
         };
-        self.env.objects.until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, verdict).await
+        self.env
+            .objects
+            .until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, verdict)
+            .await
     }
 
     /// Waits until this generation of the configuration is accepted and runs in every HAProxy pod.
     pub async fn wait_until_deployed(&self, generation: i64) -> Result<()> {
         let verdict = self.wait_for_verdict(generation).await?;
-        ensure!(verdict.starts_with("True "), "generation {generation} was rejected: {verdict}");
+        ensure!(
+            verdict.starts_with("True "),
+            "generation {generation} was rejected: {verdict}"
+        );
         let is_deployed = |config: &Value| {
             let deployed = condition(config, "Deployed")?;
             (deployed["observedGeneration"] == generation && deployed["status"] == "True").then_some(())
         };
         let description = format!("generation {generation} of the configuration to be deployed");
-        self.env.objects.until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, is_deployed).await
+        self.env
+            .objects
+            .until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, is_deployed)
+            .await
     }
 
     /// Checks that every HAProxy pod serves the first host.
@@ -244,10 +281,17 @@ impl Stack {
 
     /// Waits until a condition of the configuration contains all the given strings.
     pub async fn wait_for_condition(&self, kind: &str, needles: &[&str]) -> Result<()> {
-        let has_all =
-            |config: &Value| needles.iter().all(|word| condition_summary(config, kind).contains(word)).then_some(());
+        let has_all = |config: &Value| {
+            needles
+                .iter()
+                .all(|word| condition_summary(config, kind).contains(word))
+                .then_some(())
+        };
         let description = format!("{kind} to contain {needles:?}");
-        self.env.objects.until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, has_all).await
+        self.env
+            .objects
+            .until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, has_all)
+            .await
     }
 
     /// Waits until every HAProxy pod responds with this header.
@@ -279,7 +323,10 @@ pub fn one_controller(object: &mut Value) {
 
 /// Removes the libraries that the configuration does not refer to. Storing and watching them is a test's largest cost.
 fn without_unused_libraries(mut objects: Vec<Value>) -> Vec<Value> {
-    let references = objects.iter().filter_map(|object| object["spec"]["libraryRefs"].as_array()).flatten();
+    let references = objects
+        .iter()
+        .filter_map(|object| object["spec"]["libraryRefs"].as_array())
+        .flatten();
     let used: Vec<Value> = references.map(|reference| reference["name"].clone()).collect();
     objects.retain(|object| object["kind"] != "HAProxyTemplateLibrary" || used.contains(&object["metadata"]["name"]));
     objects
@@ -297,9 +344,16 @@ async fn allow(env: &TestEnv, configuration: &[Value], options: &[String]) -> Re
         fs::write(directory.path().join(format!("{number}.yaml")), object.to_string()).context("write a manifest")?;
     }
     let mut command = Command::new(binary());
-    command.args(["rbac", "--namespace", env.system(), "--config-dir"]).arg(directory.path()).args(options);
+    command
+        .args(["rbac", "--namespace", env.system(), "--config-dir"])
+        .arg(directory.path())
+        .args(options);
     let output = command.output().context("run haptic rbac")?;
-    ensure!(output.status.success(), "haptic rbac: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "haptic rbac: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     for document in serde_norway::Deserializer::from_slice(&output.stdout) {
         let object = Value::deserialize(document).context("parse the output of haptic rbac")?;
         if !object.is_null() {

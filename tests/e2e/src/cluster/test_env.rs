@@ -76,8 +76,9 @@ impl TestEnv {
 
     /// Like [`Self::open_isolated_bare`], with further entries for the image table.
     pub async fn open_with_images(name: &str, images: serde_json::Map<String, Value>) -> Result<Self> {
-        let cluster =
-            spawn_blocking(|| Cluster::start_with_images(images)).await.context("start the test cluster")??;
+        let cluster = spawn_blocking(|| Cluster::start_with_images(images))
+            .await
+            .context("start the test cluster")??;
         Self::open_in(Arc::new(cluster), name).await
     }
 
@@ -90,8 +91,16 @@ impl TestEnv {
         let _guard = SHARED_NAMESPACE.lock().await;
         let objects = Objects::new(cluster.client().await?);
         let system = format!("{name}-{}", NEXT_ID.fetch_add(1, Ordering::Relaxed));
-        let relocation = Relocation { shop: format!("{system}-shop"), system };
-        let env = Self { objects, cluster, relocation, passed: false };
+        let relocation = Relocation {
+            shop: format!("{system}-shop"),
+            system,
+        };
+        let env = Self {
+            objects,
+            cluster,
+            relocation,
+            passed: false,
+        };
         // The libraries' validation tests have fixtures in `shop`. Every controller watches that namespace, and it
         // stays empty.
         for namespace in [env.system(), env.shop(), "shop"] {
@@ -114,7 +123,13 @@ impl TestEnv {
             self.objects.delete(NAMESPACE, "", namespace).await?;
             for pod in pods {
                 let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-                for pid in self.cluster.processes(namespace, name).await.unwrap_or_default().into_values() {
+                for pid in self
+                    .cluster
+                    .processes(namespace, name)
+                    .await
+                    .unwrap_or_default()
+                    .into_values()
+                {
                     // Deleting the namespace may have stopped the process already.
                     signal(pid, Signal::KILL).or_else(|error| if is_alive(pid) { Err(error) } else { Ok(()) })?;
                 }
@@ -211,12 +226,17 @@ impl TestEnv {
             let all = pods.len() == count && pods.iter().all(|pod| pod.ready && !pod.terminating && pod.ip.is_some());
             all.then_some(pods)
         };
-        self.objects.until_all((POD, self.system(), labels), &description, all_ready).await
+        self.objects
+            .until_all((POD, self.system(), labels), &description, all_ready)
+            .await
     }
 
     pub async fn scale(&self, deployment: &str, replicas: u32) -> Result<()> {
         let patch = json!({ "spec": { "replicas": replicas } });
-        self.objects.merge(DEPLOYMENT, self.system(), deployment, &patch).await.map(|_| ())
+        self.objects
+            .merge(DEPLOYMENT, self.system(), deployment, &patch)
+            .await
+            .map(|_| ())
     }
 
     /// Sends a signal to the process of a container in the controller's namespace.
@@ -226,26 +246,40 @@ impl TestEnv {
 
     pub async fn signal_in(&self, namespace: &str, pod: &str, container: &str, sig: Signal) -> Result<()> {
         let processes = self.cluster.processes(namespace, pod).await?;
-        let pid =
-            processes.get(container).with_context(|| format!("container `{container}` of pod {pod} is not running"))?;
+        let pid = processes
+            .get(container)
+            .with_context(|| format!("container `{container}` of pod {pod} is not running"))?;
         signal(*pid, sig)
     }
 
     /// Runs nftables commands in the network namespace of a pod, and returns their output.
     pub async fn nft(&self, namespace: &str, pod: &str, commands: &str) -> Result<String> {
-        let (_, pid) = self.cluster.processes(namespace, pod).await?.pop_first().context("the pod is not running")?;
+        let (_, pid) = self
+            .cluster
+            .processes(namespace, pod)
+            .await?
+            .pop_first()
+            .context("the pod is not running")?;
         let output = std::process::Command::new("nsenter")
             .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
             .args([&format!("--net=/proc/{pid}/ns/net"), "nft", commands])
             .output()
             .context("run nsenter")?;
-        anyhow::ensure!(output.status.success(), "nft: {}", String::from_utf8_lossy(&output.stderr));
+        anyhow::ensure!(
+            output.status.success(),
+            "nft: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(String::from_utf8(output.stdout)?)
     }
 
     /// Returns the log of a container's latest run.
     pub fn log(&self, pod: &str, container: &str) -> String {
-        let directory = self.cluster.directory().join("pods").join(format!("{}_{pod}", self.system()));
+        let directory = self
+            .cluster
+            .directory()
+            .join("pods")
+            .join(format!("{}_{pod}", self.system()));
         fs::read_to_string(directory.join(format!("{container}.log"))).unwrap_or_default()
     }
 
@@ -300,10 +334,16 @@ impl TestEnv {
             self.objects.apply(&definition).await?;
             let name = definition["metadata"]["name"].as_str().unwrap_or_default();
             let established = |found: &Value| {
-                condition(found, "Established").is_some_and(|established| established["status"] == "True").then_some(())
+                condition(found, "Established")
+                    .is_some_and(|established| established["status"] == "True")
+                    .then_some(())
             };
             self.objects
-                .until((CUSTOM_RESOURCE_DEFINITION, "", name), "the CRD to be established", established)
+                .until(
+                    (CUSTOM_RESOURCE_DEFINITION, "", name),
+                    "the CRD to be established",
+                    established,
+                )
                 .await?;
         }
         Ok(())
@@ -314,10 +354,16 @@ impl TestEnv {
         let _ = fs::remove_dir_all(&destination);
         fs::create_dir_all(&destination)?;
         copy(&self.cluster.directory().join("logs"), &destination.join("logs"))?;
-        fs::copy(self.cluster.directory().with_file_name("stderr.log"), destination.join("logs/cluster.log"))?;
+        fs::copy(
+            self.cluster.directory().with_file_name("stderr.log"),
+            destination.join("logs/cluster.log"),
+        )?;
         for pod in fs::read_dir(self.cluster.directory().join("pods"))?.flatten() {
             let name = pod.file_name().to_string_lossy().into_owned();
-            if [self.system(), self.shop()].iter().any(|namespace| name.starts_with(&format!("{namespace}_"))) {
+            if [self.system(), self.shop()]
+                .iter()
+                .any(|namespace| name.starts_with(&format!("{namespace}_")))
+            {
                 copy(&pod.path(), &destination.join(name))?;
             }
         }
@@ -330,7 +376,10 @@ impl Drop for TestEnv {
         if self.passed {
             return;
         }
-        #[allow(clippy::print_stderr, reason = "the log location belongs in the output of the failed test")]
+        #[allow(
+            clippy::print_stderr,
+            reason = "the log location belongs in the output of the failed test"
+        )]
         match self.save_logs() {
             Ok(directory) => eprintln!("the logs of the failed test are in {}", directory.display()),
             Err(error) => eprintln!("cannot save the logs of the failed test: {error}"),
@@ -353,20 +402,30 @@ impl PodState {
 
 /// Returns the condition of this type from an object's status.
 pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
+    object["status"]["conditions"]
+        .as_array()?
+        .iter()
+        .find(|condition| condition["type"] == kind)
 }
 
 /// Formats a condition's status, reason and message as one line. Returns an empty string if the condition is missing.
 pub fn condition_summary(object: &Value, kind: &str) -> String {
     let text = |condition: &Value, field: &str| condition[field].as_str().unwrap_or_default().to_owned();
     condition(object, kind).map_or_else(String::new, |found| {
-        format!("{} {}: {}", text(found, "status"), text(found, "reason"), text(found, "message"))
+        format!(
+            "{} {}: {}",
+            text(found, "status"),
+            text(found, "reason"),
+            text(found, "message")
+        )
     })
 }
 
 /// Signals a container process. Rejects PIDs below 2, which could address the test's own process group.
 fn signal(pid: i32, signal: Signal) -> Result<()> {
-    let pid = Pid::from_raw(pid).filter(|pid| pid.as_raw_pid() > 1).context("invalid container PID")?;
+    let pid = Pid::from_raw(pid)
+        .filter(|pid| pid.as_raw_pid() > 1)
+        .context("invalid container PID")?;
     kill_process(pid, signal).with_context(|| format!("signal process {pid:?}"))
 }
 

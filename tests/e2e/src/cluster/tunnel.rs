@@ -23,7 +23,9 @@ const HEAD_LIMIT: usize = 4096;
 
 impl Tunnel {
     pub(super) async fn open(proxy: &str, target: &str) -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.context("open a tunnel into the cluster")?;
+        let listener = TcpListener::bind("127.0.0.1:0")
+            .await
+            .context("open a tunnel into the cluster")?;
         let address = listener.local_addr().context("read the tunnel's address")?;
         let proxy: Arc<str> = proxy.into();
         let target: Arc<str> = target.into();
@@ -63,10 +65,15 @@ async fn relay(mut client: TcpStream, proxy: Arc<str>, target: Arc<str>) {
 }
 
 async fn connect(proxy: &str, target: &str) -> Result<TcpStream> {
-    let mut stream = TcpStream::connect(proxy).await.context("connect to the cluster's proxy")?;
+    let mut stream = TcpStream::connect(proxy)
+        .await
+        .context("connect to the cluster's proxy")?;
     stream.set_nodelay(true).context("set TCP_NODELAY")?;
     let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.context("send CONNECT to the cluster's proxy")?;
+    stream
+        .write_all(request.as_bytes())
+        .await
+        .context("send CONNECT to the cluster's proxy")?;
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         ensure!(head.len() < HEAD_LIMIT, "the proxy's response head is too long");

@@ -42,15 +42,30 @@ pub fn enable_webhook(object: &mut Value) {
         let token = Value::from(format!("--webhook-token-for=haptic-{namespace}"));
         let pod = &mut object["spec"]["template"]["spec"];
         let container = &mut pod["containers"][0];
-        push(&mut container["args"], ["--webhook-listen=0.0.0.0:9443", "--webhook-tls=/webhook"].map(Value::from));
+        push(
+            &mut container["args"],
+            ["--webhook-listen=0.0.0.0:9443", "--webhook-tls=/webhook"].map(Value::from),
+        );
         push(&mut container["args"], [token]);
         let metrics = Value::from("--metrics-listen=0.0.0.0:9090");
-        if container["args"].as_array().is_some_and(|args| !args.contains(&metrics)) {
+        if container["args"]
+            .as_array()
+            .is_some_and(|args| !args.contains(&metrics))
+        {
             push(&mut container["args"], [metrics]);
         }
-        push(&mut container["volumeMounts"], [json!({ "name": "webhook", "mountPath": MOUNT_PATH })]);
-        push(&mut container["ports"], [json!({ "name": "webhook", "containerPort": 9443 })]);
-        push(&mut pod["volumes"], [json!({ "name": "webhook", "secret": { "secretName": SECRET_NAME } })]);
+        push(
+            &mut container["volumeMounts"],
+            [json!({ "name": "webhook", "mountPath": MOUNT_PATH })],
+        );
+        push(
+            &mut container["ports"],
+            [json!({ "name": "webhook", "containerPort": 9443 })],
+        );
+        push(
+            &mut pod["volumes"],
+            [json!({ "name": "webhook", "secret": { "secretName": SECRET_NAME } })],
+        );
     }
 }
 
@@ -72,7 +87,10 @@ impl<'a> Webhook<'a> {
         });
         stack.env.objects.apply(&service).await?;
         stack.env.objects.apply(&secret).await?;
-        let webhook = Self { stack, name: format!("haptic-{system}") };
+        let webhook = Self {
+            stack,
+            name: format!("haptic-{system}"),
+        };
         webhook.permit().await?;
         Ok(webhook)
     }
@@ -109,9 +127,19 @@ impl<'a> Webhook<'a> {
             usages: Subject::agent().usages,
             validity: Validity::Valid,
         };
-        let pair = self.stack.credentials.authority.issue(&subject).context("issue the webhook certificate")?;
+        let pair = self
+            .stack
+            .credentials
+            .authority
+            .issue(&subject)
+            .context("issue the webhook certificate")?;
         let entries = json!({ "stringData": { "tls.crt": pair.certificate, "tls.key": pair.key } });
-        self.stack.env.objects.merge(SECRET, system, SECRET_NAME, &entries).await.map(|_| ())
+        self.stack
+            .env
+            .objects
+            .merge(SECRET, system, SECRET_NAME, &entries)
+            .await
+            .map(|_| ())
     }
 
     /// Registers the webhook by applying the output of `haptic webhook-configuration` for `config`.
@@ -122,17 +150,27 @@ impl<'a> Webhook<'a> {
         fs::write(&ca, self.stack.credentials.authority.pem()).context("write the CA")?;
         fs::write(&file, config.to_string()).context("write the configuration")?;
         let mut command = Command::new(binary());
-        command.args(["webhook-configuration", "--failure-policy", failure_policy, "--ca-file"]).arg(&ca);
+        command
+            .args(["webhook-configuration", "--failure-policy", failure_policy, "--ca-file"])
+            .arg(&ca);
         command.arg("--config-file").arg(&file);
         for library in self.libraries(directory.path())? {
             command.arg("--config-file").arg(library);
         }
         let output = command.output().context("run haptic webhook-configuration")?;
-        ensure!(output.status.success(), "haptic: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "haptic: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let documents = serde_norway::Deserializer::from_slice(&output.stdout).map(Value::deserialize);
-        let manifests: Vec<Value> =
-            documents.collect::<Result<_, _>>().context("parse the output of haptic webhook-configuration")?;
-        ensure!(manifests.len() == 2 && manifests[0]["metadata"]["name"] == *self.name, "{manifests:?}");
+        let manifests: Vec<Value> = documents
+            .collect::<Result<_, _>>()
+            .context("parse the output of haptic webhook-configuration")?;
+        ensure!(
+            manifests.len() == 2 && manifests[0]["metadata"]["name"] == *self.name,
+            "{manifests:?}"
+        );
         for manifest in manifests.iter().rev() {
             self.objects().apply(manifest).await?;
         }
@@ -152,8 +190,12 @@ impl<'a> Webhook<'a> {
 
     /// Deletes the ValidatingWebhookConfiguration and its copy.
     pub async fn unregister(&self) -> Result<()> {
-        self.objects().delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.name).await?;
-        self.objects().delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.copy_name()).await
+        self.objects()
+            .delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.name)
+            .await?;
+        self.objects()
+            .delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.copy_name())
+            .await
     }
 
     /// Runs kubectl on `objects` with arguments such as `["create"]` or `["delete"]`.
@@ -167,7 +209,10 @@ impl<'a> Webhook<'a> {
         command.args(args).arg("-f").arg(&file).kill_on_drop(true);
         let output = command.output().await.context("run kubectl")?;
         let text = [&output.stdout[..], &output.stderr[..]].concat();
-        Ok(WriteResult { accepted: output.status.success(), text: String::from_utf8_lossy(&text).into_owned() })
+        Ok(WriteResult {
+            accepted: output.status.success(),
+            text: String::from_utf8_lossy(&text).into_owned(),
+        })
     }
 
     fn objects(&self) -> &Objects {

@@ -16,13 +16,22 @@ use crate::{
 type Grant = [String; 5];
 
 fn strings(value: &Value) -> Vec<String> {
-    value.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    value
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Expands all roles into individual grants. Drops a grant for a named object if another one covers all objects.
 fn grants(objects: &[Value]) -> BTreeSet<Grant> {
     let mut grants = BTreeSet::new();
-    for object in objects.iter().filter(|object| ["Role", "ClusterRole"].iter().any(|kind| object["kind"] == *kind)) {
+    for object in objects
+        .iter()
+        .filter(|object| ["Role", "ClusterRole"].iter().any(|kind| object["kind"] == *kind))
+    {
         let scope = object["metadata"]["namespace"].as_str().unwrap_or_default().to_owned();
         for rule in object["rules"].as_array().into_iter().flatten() {
             let mut names = strings(&rule["resourceNames"]);
@@ -41,16 +50,37 @@ fn grants(objects: &[Value]) -> BTreeSet<Grant> {
         }
     }
     let for_all_objects = |[scope, group, resource, _, verb]: &Grant| {
-        [scope.clone(), group.clone(), resource.clone(), String::new(), verb.clone()]
+        [
+            scope.clone(),
+            group.clone(),
+            resource.clone(),
+            String::new(),
+            verb.clone(),
+        ]
     };
-    grants.iter().filter(|grant| grant[3].is_empty() || !grants.contains(&for_all_objects(grant))).cloned().collect()
+    grants
+        .iter()
+        .filter(|grant| grant[3].is_empty() || !grants.contains(&for_all_objects(grant)))
+        .cloned()
+        .collect()
 }
 
 /// Describes each binding by the kind, namespace and name of its role and its subject.
 fn bindings(objects: &[Value]) -> BTreeSet<String> {
     let bound = |object: &Value| {
-        let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let role = format!("{} {}/{}", text("/roleRef/kind"), text("/metadata/namespace"), text("/roleRef/name"));
+        let text = |pointer: &str| {
+            object
+                .pointer(pointer)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned()
+        };
+        let role = format!(
+            "{} {}/{}",
+            text("/roleRef/kind"),
+            text("/metadata/namespace"),
+            text("/roleRef/name")
+        );
         let subject = ["kind", "namespace", "name"].map(|field| text(&format!("/subjects/0/{field}")));
         format!("{role} to {}", subject.join(" "))
     };
@@ -80,15 +110,28 @@ fn certificate_arguments(rendered: &[Value]) -> Result<Vec<String>> {
 
 /// Runs `haptic rbac` with the names that the chart generated.
 fn rbac(rendered: &[Value], binding: &Value) -> Result<Vec<Value>> {
-    let text = |pointer: &str| binding.pointer(pointer).and_then(Value::as_str).context("the binding has no such name");
+    let text = |pointer: &str| {
+        binding
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .context("the binding has no such name")
+    };
     let directory = tempfile::tempdir().context("create a temporary directory")?;
     write_configuration(rendered, directory.path())?;
     let mut command = Command::new(binary());
     command.args(["rbac", "--namespace", NAMESPACE, "--name", text("/roleRef/name")?]);
     command.args(["--service-account", text("/subjects/0/name")?]);
     command.args(certificate_arguments(rendered)?);
-    let output = command.arg("--config-dir").arg(directory.path()).output().context("run haptic rbac")?;
-    ensure!(output.status.success(), "haptic rbac: {}", String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .arg("--config-dir")
+        .arg(directory.path())
+        .output()
+        .context("run haptic rbac")?;
+    ensure!(
+        output.status.success(),
+        "haptic rbac: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     documents(&String::from_utf8(output.stdout).context("decode stdout")?)
 }
 
@@ -106,11 +149,19 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
         let needed = rbac(&rendered, binding)?;
         // The aggregated roles are for users.
         let is_aggregated = |object: &Value| object["metadata"]["labels"].to_string().contains("/aggregate-to-");
-        let controller_objects: Vec<_> = rendered.iter().filter(|object| !is_aggregated(object)).cloned().collect();
+        let controller_objects: Vec<_> = rendered
+            .iter()
+            .filter(|object| !is_aggregated(object))
+            .cloned()
+            .collect();
         let found = grants(&controller_objects);
         assert_eq!(found, grants(&needed), "{}", case.name);
         assert_eq!(bindings(&rendered), bindings(&needed), "{}", case.name);
-        assert!(found.iter().all(|grant| grant.iter().all(|part| part != "*")), "{}: {found:?}", case.name);
+        assert!(
+            found.iter().all(|grant| grant.iter().all(|part| part != "*")),
+            "{}: {found:?}",
+            case.name
+        );
     }
     Ok(())
 }
@@ -120,7 +171,11 @@ fn webhook_rules(configuration: &Value) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for webhook in configuration["webhooks"].as_array().into_iter().flatten() {
         let mut conditions: Vec<String> = Vec::new();
-        for condition in webhook["namespaceSelector"]["matchExpressions"].as_array().into_iter().flatten() {
+        for condition in webhook["namespaceSelector"]["matchExpressions"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
             let values: BTreeSet<_> = strings(&condition["values"]).into_iter().collect();
             conditions.push(format!("{} {} {values:?}", condition["key"], condition["operator"]));
         }
@@ -130,10 +185,18 @@ fn webhook_rules(configuration: &Value) -> BTreeSet<String> {
         }
         for rule in webhook["rules"].as_array().into_iter().flatten() {
             // Ignore the order of the fields.
-            let rest: BTreeSet<_> =
-                rest.as_object().into_iter().flatten().map(|(name, value)| (name, canonical(value))).collect();
-            let rule: BTreeSet<_> =
-                rule.as_object().into_iter().flatten().map(|(name, value)| (name, canonical(value))).collect();
+            let rest: BTreeSet<_> = rest
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (name, canonical(value)))
+                .collect();
+            let rule: BTreeSet<_> = rule
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (name, canonical(value)))
+                .collect();
             found.insert(format!("{rule:?} {conditions:?} {rest:?}"));
         }
     }
@@ -144,8 +207,10 @@ fn webhook_rules(configuration: &Value) -> BTreeSet<String> {
 fn canonical(value: &Value) -> String {
     match value {
         Value::Object(fields) => {
-            let fields: BTreeSet<_> =
-                fields.iter().map(|(name, value)| format!("{name}: {}", canonical(value))).collect();
+            let fields: BTreeSet<_> = fields
+                .iter()
+                .map(|(name, value)| format!("{name}: {}", canonical(value)))
+                .collect();
             format!("{fields:?}")
         }
         Value::Array(items) => format!("{:?}", items.iter().map(canonical).collect::<Vec<_>>()),
@@ -165,18 +230,28 @@ fn webhook_rules_match_haptic_webhook_configuration() -> Result<()> {
         }
         // The command knows nothing about Ingress classes.
         let rendered = helm.render_with(&case.values(), &["--set=webhook.matchIngressClass=false"])?;
-        let Some(configuration) = rendered.iter().find(|object| object["kind"] == "ValidatingWebhookConfiguration")
+        let Some(configuration) = rendered
+            .iter()
+            .find(|object| object["kind"] == "ValidatingWebhookConfiguration")
         else {
             continue;
         };
-        let name = configuration["metadata"]["name"].as_str().context("the webhook configuration has no name")?;
-        let service = configuration.pointer("/webhooks/0/clientConfig/service/name").and_then(Value::as_str);
+        let name = configuration["metadata"]["name"]
+            .as_str()
+            .context("the webhook configuration has no name")?;
+        let service = configuration
+            .pointer("/webhooks/0/clientConfig/service/name")
+            .and_then(Value::as_str);
         let directory = tempfile::tempdir().context("create a temporary directory")?;
         write_configuration(&rendered, directory.path())?;
         let mut command = Command::new(binary());
         command.args(["webhook-configuration", "--namespace", NAMESPACE, "--name", name]);
         command
-            .args(["--service", service.context("the webhook has no Service")?, "--config-dir"])
+            .args([
+                "--service",
+                service.context("the webhook has no Service")?,
+                "--config-dir",
+            ])
             .arg(directory.path());
         let output = command.output().context("run haptic webhook-configuration")?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -24,25 +24,81 @@ const LEASE_NAME: &str = "haptic-leader";
 
 /// Permissions that this test does not exercise: the verb, the resource, and why the permission is still needed.
 const EXEMPTIONS: [(&str, &str, &str); 15] = [
-    ("delete", "secrets", "only for retained Secrets from a backup, which `verdicts` tests"),
-    ("get", "haproxytemplatelibraries", "only for a library of the user, which `verdicts` tests"),
-    ("patch", "haproxytemplatelibraries/status", "only for a library of the user, which `verdicts` tests"),
-    ("patch", "pods/status", "only for a pod that misses changes, which `lost_node` tests"),
+    (
+        "delete",
+        "secrets",
+        "only for retained Secrets from a backup, which `verdicts` tests",
+    ),
+    (
+        "get",
+        "haproxytemplatelibraries",
+        "only for a library of the user, which `verdicts` tests",
+    ),
+    (
+        "patch",
+        "haproxytemplatelibraries/status",
+        "only for a library of the user, which `verdicts` tests",
+    ),
+    (
+        "patch",
+        "pods/status",
+        "only for a pod that misses changes, which `lost_node` tests",
+    ),
     (
         "update",
         "haproxytemplateconfigs/finalizers",
         "the API server checks it internally when an owner reference blocks deletion",
     ),
-    ("create", "haproxycfgs", "checked as part of the patch that creates the object"),
-    ("create", "haproxymapfiles", "checked as part of the patch that creates the object"),
-    ("create", "haproxygeneralfiles", "checked as part of the patch that creates the object"),
-    ("create", "haproxycrtlistfiles", "checked as part of the patch that creates the object"),
-    ("create", "secrets", "checked as part of the patch that creates the Secret"),
-    ("get", "secrets", "later parts of the retained configuration, which only a large configuration needs"),
-    ("patch", "secrets", "those parts, and a deleted certificate Secret, which `verdicts` tests"),
-    ("patch", "events", "updates the count of an Event that recurs after more than a minute"),
-    ("create", "events", "in the `default` namespace: this test has no invalid IngressClass"),
-    ("list", "", "watched resources: this API server streams lists through a watch, but older ones do not"),
+    (
+        "create",
+        "haproxycfgs",
+        "checked as part of the patch that creates the object",
+    ),
+    (
+        "create",
+        "haproxymapfiles",
+        "checked as part of the patch that creates the object",
+    ),
+    (
+        "create",
+        "haproxygeneralfiles",
+        "checked as part of the patch that creates the object",
+    ),
+    (
+        "create",
+        "haproxycrtlistfiles",
+        "checked as part of the patch that creates the object",
+    ),
+    (
+        "create",
+        "secrets",
+        "checked as part of the patch that creates the Secret",
+    ),
+    (
+        "get",
+        "secrets",
+        "later parts of the retained configuration, which only a large configuration needs",
+    ),
+    (
+        "patch",
+        "secrets",
+        "those parts, and a deleted certificate Secret, which `verdicts` tests",
+    ),
+    (
+        "patch",
+        "events",
+        "updates the count of an Event that recurs after more than a minute",
+    ),
+    (
+        "create",
+        "events",
+        "in the `default` namespace: this test has no invalid IngressClass",
+    ),
+    (
+        "list",
+        "",
+        "watched resources: this API server streams lists through a watch, but older ones do not",
+    ),
 ];
 
 /// Returns values that exercise many permissions. All watches are limited to the shop's namespace, so the chart creates
@@ -52,7 +108,9 @@ fn values(release: &Release) -> Value {
     let watched = |resource: &str, version: &str, second: &str, more: Value| {
         let mut spec = json!({ "apiVersion": version, "resources": resource, "namespaces": [release.env.shop()],
                                "indexBy": ["metadata.namespace", second] });
-        spec.as_object_mut().expect("the spec is an object").extend(more.as_object().cloned().unwrap_or_default());
+        spec.as_object_mut()
+            .expect("the spec is an object")
+            .extend(more.as_object().cloned().unwrap_or_default());
         spec
     };
     let validated = json!({ "enableValidationWebhook": true });
@@ -93,7 +151,10 @@ fn values(release: &Release) -> Value {
 }
 
 fn error_page(text: &str) -> String {
-    format!("HTTP/1.1 503 Service Unavailable\r\nContent-Length: {}\r\n\r\n{text}\n", text.len() + 1)
+    format!(
+        "HTTP/1.1 503 Service Unavailable\r\nContent-Length: {}\r\n\r\n{text}\n",
+        text.len() + 1
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,7 +168,9 @@ async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> 
     for name in ["registry", "modules"] {
         let kind = if name == "modules" { "ConfigMap" } else { "Secret" };
         let metadata = json!({ "name": name, "namespace": env.system() });
-        env.objects.apply(&json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata })).await?;
+        env.objects
+            .apply(&json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata }))
+            .await?;
     }
     release.deploy(&chart("haptic"), &json!({}))?;
     release.all_ready().await?;
@@ -123,10 +186,15 @@ async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> 
     // Low-priority writes happen in the background, so they can take a while.
     let all = within(Duration::from_mins(2), "every permission to be used", async || {
         requested = env.cluster().requests_by(env.system(), "haptic").ok()?;
-        unused_permissions(&permissions, &requested).next().is_none().then_some(())
+        unused_permissions(&permissions, &requested)
+            .next()
+            .is_none()
+            .then_some(())
     });
     let waited = tokio::time::timeout(Duration::from_mins(1), all).await;
-    let unused: Vec<_> = unused_permissions(&permissions, &requested).map(ToString::to_string).collect();
+    let unused: Vec<_> = unused_permissions(&permissions, &requested)
+        .map(ToString::to_string)
+        .collect();
     assert!(waited.is_ok() && unused.is_empty(), "unused permissions: {unused:#?}");
     check_exemptions(&permissions, &requested);
     let denied: Vec<_> = requested
@@ -136,11 +204,20 @@ async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> 
         .collect();
     assert!(denied.is_empty(), "denied requests: {denied:#?}");
     // This release's own rules must cover each request. Non-resource URLs are open to all clients.
-    let resource_requests = requested.iter().filter(|requested| !requested.permission.resource.starts_with('/'));
+    let resource_requests = requested
+        .iter()
+        .filter(|requested| !requested.permission.resource.starts_with('/'));
     let uncovered: Vec<_> = resource_requests
-        .filter(|requested| !permissions.iter().any(|permission| permission.covers(&requested.permission)))
+        .filter(|requested| {
+            !permissions
+                .iter()
+                .any(|permission| permission.covers(&requested.permission))
+        })
         .collect();
-    assert!(uncovered.is_empty(), "requests that no rule of the release allows: {uncovered:#?}");
+    assert!(
+        uncovered.is_empty(),
+        "requests that no rule of the release allows: {uncovered:#?}"
+    );
 
     let agents = env.cluster().requests_by(env.system(), "haptic-haproxy")?;
     assert!(agents.is_empty(), "agents must not call the API server: {agents:?}");
@@ -150,7 +227,9 @@ async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> 
 }
 
 fn is_used(permission: &Permission, requested: &BTreeSet<AuditedRequest>) -> bool {
-    requested.iter().any(|requested| requested.allowed && permission.covers(&requested.permission))
+    requested
+        .iter()
+        .any(|requested| requested.allowed && permission.covers(&requested.permission))
 }
 
 /// Returns the unused permissions that have no exemption.
@@ -168,7 +247,15 @@ fn exempts(
     permission: &Permission,
     requested: &BTreeSet<AuditedRequest>,
 ) -> bool {
-    let watched = || is_used(&Permission { verb: "watch".to_owned(), ..permission.clone() }, requested);
+    let watched = || {
+        is_used(
+            &Permission {
+                verb: "watch".to_owned(),
+                ..permission.clone()
+            },
+            requested,
+        )
+    };
     permission.verb == verb
         && match (verb, resource) {
             ("list", _) => watched(),
@@ -190,7 +277,10 @@ fn check_exemptions(permissions: &BTreeSet<Permission>, requested: &BTreeSet<Aud
         let unused = permissions
             .iter()
             .any(|permission| !is_used(permission, requested) && exempts(entry, permission, requested));
-        assert!(unused, "the exemption for {verb} {resource} is no longer needed: {reason}");
+        assert!(
+            unused,
+            "the exemption for {verb} {resource} is no longer needed: {reason}"
+        );
     }
 }
 
@@ -200,24 +290,39 @@ async fn exercise_webhook(release: &Release) -> Result<()> {
     let env = &release.env;
     let build_ingress = |name: &str, balance: &str, service: &str| -> Result<Value> {
         let balance = [("haptic.rs/load-balance", balance)];
-        Ok(env.manifest(&ingress(name, &format!("{name}.localhost"), "/", &balance, service))?.remove(0))
+        Ok(env
+            .manifest(&ingress(name, &format!("{name}.localhost"), "/", &balance, service))?
+            .remove(0))
     };
     let gadget = json!({
         "apiVersion": "asked.example.com/v1beta1", "kind": "Gadget", "spec": { "color": "none" },
         "metadata": { "name": "bad", "namespace": env.shop() },
     });
-    for (bad, expected) in [(build_ingress("bad", "heavy", "web")?, "load-balance"), (gadget, "a gadget needs a color")]
-    {
+    for (bad, expected) in [
+        (build_ingress("bad", "heavy", "web")?, "load-balance"),
+        (gadget, "a gadget needs a color"),
+    ] {
         let file = tempfile::NamedTempFile::new().context("create a temporary file")?;
         fs::write(file.path(), bad.to_string()).context("write a manifest")?;
         let path = file.path().to_str().context("the path is not UTF-8")?;
-        within(Duration::from_mins(2), "the webhook to deny the invalid object", async || {
-            let denied = env.cluster().kubectl(&["create", "--dry-run=server", "--filename", path]).await.err()?;
-            format!("{denied:#}").contains(expected).then_some(())
-        })
+        within(
+            Duration::from_mins(2),
+            "the webhook to deny the invalid object",
+            async || {
+                let denied = env
+                    .cluster()
+                    .kubectl(&["create", "--dry-run=server", "--filename", path])
+                    .await
+                    .err()?;
+                format!("{denied:#}").contains(expected).then_some(())
+            },
+        )
         .await;
     }
-    env.objects.dry_run(&build_ingress("early", "leastconn", "nowhere")?).await.map(|_| ())
+    env.objects
+        .dry_run(&build_ingress("early", "leastconn", "nowhere")?)
+        .await
+        .map(|_| ())
 }
 
 /// Waits for the statuses of an Ingress and a RoutePolicy, then corrupts a TLS Secret and waits for an Event on its
@@ -225,14 +330,18 @@ async fn exercise_webhook(release: &Release) -> Result<()> {
 async fn exercise_statuses_and_events(release: &Release) -> Result<()> {
     let env = &release.env;
     let addressed = |ingress: &Value| ingress.pointer("/status/loadBalancer/ingress/0").map(|_| ());
-    env.objects.until((INGRESS, env.shop(), "web"), "an address in the status", addressed).await?;
+    env.objects
+        .until((INGRESS, env.shop(), "web"), "an address in the status", addressed)
+        .await?;
     let policy = json!({
         "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": { "name": "web", "namespace": env.shop() },
         "spec": { "targetRefs": [{ "group": "networking.k8s.io", "kind": "Ingress", "name": "web" }], "maxBodySize": "1m" },
     });
     env.objects.apply(&policy).await?;
     let reported = |policy: &Value| policy.pointer("/status/ancestors/0").map(|_| ());
-    env.objects.until((ROUTE_POLICY, env.shop(), "web"), "an ancestor in the status", reported).await?;
+    env.objects
+        .until((ROUTE_POLICY, env.shop(), "web"), "an ancestor in the status", reported)
+        .await?;
     let broken = json!({ "data": { "tls.crt": "bm8gY2VydGlmaWNhdGU=" } });
     env.objects.merge(SECRET, env.shop(), "api-tls", &broken).await?;
     eventually("an Event for the Ingress", async || {
@@ -240,7 +349,8 @@ async fn exercise_statuses_and_events(release: &Release) -> Result<()> {
         events.into_iter().find(|text| text.contains("api-tls"))
     })
     .await;
-    env.apply_text(&Certificate::issue("api.shop.localhost")?.manifest("api-tls")).await
+    env.apply_text(&Certificate::issue("api.shop.localhost")?.manifest("api-tls"))
+        .await
 }
 
 /// Supersedes the published configuration, a map, a crt-list and a file, then makes a change that is rejected.
@@ -253,18 +363,31 @@ async fn exercise_publisher(release: &Release) -> Result<()> {
         (!names.trim().is_empty()).then_some(())
     })
     .await;
-    env.apply_text(&Certificate::issue("more.localhost")?.manifest("more-tls")).await?;
-    let mut more = env.manifest(&ingress("more", "more.localhost", "/", &[], "web"))?.remove(0);
+    env.apply_text(&Certificate::issue("more.localhost")?.manifest("more-tls"))
+        .await?;
+    let mut more = env
+        .manifest(&ingress("more", "more.localhost", "/", &[], "web"))?
+        .remove(0);
     more["spec"]["tls"] = json!([{ "hosts": ["more.localhost"], "secretName": "more-tls" }]);
     env.objects.apply(&more).await?;
     let page = json!({ "spec": { "files": { "503.http": { "template": error_page("closed for a moment") } } } });
-    env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", &page).await?;
+    env.objects
+        .merge(TEMPLATE_CONFIG, env.system(), "haptic", &page)
+        .await?;
     let config = (TEMPLATE_CONFIG, env.system(), "haptic");
-    env.objects.until(config, "the new page to be accepted", |config| validated(config, "True")).await?;
+    env.objects
+        .until(config, "the new page to be accepted", |config| {
+            validated(config, "True")
+        })
+        .await?;
     for (snippet, verdict) in [(json!({ "template": "{{ broken" }), "False"), (Value::Null, "True")] {
         let patch = json!({ "spec": { "templateSnippets": { "frontend/90-asked": snippet } } });
-        env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", &patch).await?;
-        env.objects.until(config, "the Accepted condition", |config| validated(config, verdict)).await?;
+        env.objects
+            .merge(TEMPLATE_CONFIG, env.system(), "haptic", &patch)
+            .await?;
+        env.objects
+            .until(config, "the Accepted condition", |config| validated(config, verdict))
+            .await?;
     }
     Ok(())
 }
@@ -280,12 +403,18 @@ fn validated(config: &Value, status: &str) -> Option<()> {
 async fn exercise_failover(release: &Release) -> Result<()> {
     let env = &release.env;
     let lease = env.watch_lease(LEASE_NAME);
-    lease.until("a leader", |state| state.holder.is_some().then_some(())).await?;
+    lease
+        .until("a leader", |state| state.holder.is_some().then_some(()))
+        .await?;
     let seen = lease.states().len();
     env.objects.delete(LEASE, env.system(), LEASE_NAME).await?;
     // The watch reports the old Lease until the deletion arrives, so wait for a vacancy and then for a holder.
     let term = eventually("the Lease to be created again", async || {
-        let since_deletion = lease.states().into_iter().skip(seen).skip_while(|state| state.holder.is_some());
+        let since_deletion = lease
+            .states()
+            .into_iter()
+            .skip(seen)
+            .skip_while(|state| state.holder.is_some());
         since_deletion.last().filter(|state| state.holder.is_some())
     })
     .await;

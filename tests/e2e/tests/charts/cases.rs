@@ -27,13 +27,20 @@ pub(crate) struct Case {
 impl Case {
     pub(crate) fn named(name: &str) -> Self {
         let directory = repository_path("tests/e2e/tests/charts/cases").join(name);
-        Self { name: name.to_owned(), directory }
+        Self {
+            name: name.to_owned(),
+            directory,
+        }
     }
 
     /// Returns all cases, with `defaults` first.
     pub(crate) fn all() -> Result<Vec<Self>> {
         let defaults = Self::named("defaults");
-        let directory = defaults.directory.parent().context("the case directory has no parent")?.to_owned();
+        let directory = defaults
+            .directory
+            .parent()
+            .context("the case directory has no parent")?
+            .to_owned();
         let mut cases = Vec::new();
         for entry in fs::read_dir(&directory).with_context(|| format!("list {}", directory.display()))? {
             let name = entry.context("list cases")?.file_name().to_string_lossy().into_owned();
@@ -79,7 +86,10 @@ fn without_files(objects: Vec<Value>) -> Vec<Value> {
 fn yaml(objects: &[Value]) -> Result<String> {
     let mut text = String::new();
     for object in objects {
-        text += &format!("---\n{}", serde_norway::to_string(object).context("serialize an object")?);
+        text += &format!(
+            "---\n{}",
+            serde_norway::to_string(object).context("serialize an object")?
+        );
     }
     Ok(text)
 }
@@ -91,13 +101,21 @@ fn both_helm_versions_render_the_golden_files() -> Result<()> {
     let mut defaults: Vec<Value> = Vec::new();
     for case in Case::all()? {
         let rendered = three.render(&case.values())?;
-        assert_eq!(rendered, four.render(&case.values())?, "{}: Helm 3 and Helm 4 render different objects", case.name);
+        assert_eq!(
+            rendered,
+            four.render(&case.values())?,
+            "{}: Helm 3 and Helm 4 render different objects",
+            case.name
+        );
         let rendered = without_files(rendered);
         if case.name == "defaults" {
             expect(&case.directory.join("rendered.yaml"), &yaml(&rendered)?)?;
             defaults = rendered;
         } else {
-            expect(&case.directory.join("rendered.diff"), &differences(&defaults, &rendered)?)?;
+            expect(
+                &case.directory.join("rendered.diff"),
+                &differences(&defaults, &rendered)?,
+            )?;
         }
     }
     Ok(())
@@ -111,12 +129,19 @@ fn differences(defaults: &[Value], rendered: &[Value]) -> Result<String> {
         let before = default.map(serde_norway::to_string).transpose()?.unwrap_or_default();
         let after = serde_norway::to_string(object)?;
         text += &format!("=== {}\n", identity(object).join(" "));
-        for hunk in TextDiff::from_lines(&before, &after).unified_diff().context_radius(2).iter_hunks() {
+        for hunk in TextDiff::from_lines(&before, &after)
+            .unified_diff()
+            .context_radius(2)
+            .iter_hunks()
+        {
             text += "@@\n";
             text.extend(hunk.iter_changes().map(|change| format!("{}{change}", change.tag())));
         }
     }
-    for object in defaults.iter().filter(|object| !rendered.iter().any(|found| identity(found) == identity(object))) {
+    for object in defaults
+        .iter()
+        .filter(|object| !rendered.iter().any(|found| identity(found) == identity(object)))
+    {
         text += &format!("=== not rendered: {}\n", identity(object).join(" "));
     }
     Ok(text)
@@ -132,11 +157,20 @@ fn rendered_configuration_is_valid_on_each_haproxy_that_the_libraries_support() 
         let is_repeated = case.name == "defaults" || haptic_e2e::is_long_run();
         for haproxy in builds(if is_repeated { &["3.2", "3.4"] } else { &["3.4"] }) {
             let mut command = Command::new(binary());
-            command.args(["validate", "--standalone"]).arg(directory.path()).arg("--haproxy").arg(&haproxy.path);
+            command
+                .args(["validate", "--standalone"])
+                .arg(directory.path())
+                .arg("--haproxy")
+                .arg(&haproxy.path);
             let output = command.output().context("run haptic validate")?;
             let printed = [output.stdout, output.stderr].concat();
             let printed = String::from_utf8_lossy(&printed);
-            assert!(output.status.success(), "{} on HAProxy {}: {printed}", case.name, haproxy.version);
+            assert!(
+                output.status.success(),
+                "{} on HAProxy {}: {printed}",
+                case.name,
+                haproxy.version
+            );
         }
     }
     Ok(())
@@ -147,11 +181,25 @@ fn rendered_configuration_is_valid_on_each_haproxy_that_the_libraries_support() 
 fn output_of_helm_template_can_be_piped_into_validate() -> Result<()> {
     let text = Helm::four()?.run(&["template", "haptic", &chart("haptic")])?;
     let mut command = Command::new(binary());
-    command.args(["validate", "--standalone", "-", "--haproxy"]).arg(builds(&["3.4"]).remove(0).path);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    child.stdin.take().context("no standard input")?.write_all(text.as_bytes())?;
+    command
+        .args(["validate", "--standalone", "-", "--haproxy"])
+        .arg(builds(&["3.4"]).remove(0).path);
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    child
+        .stdin
+        .take()
+        .context("no standard input")?
+        .write_all(text.as_bytes())?;
     let output = child.wait_with_output()?;
-    assert!(output.status.success() && output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success() && output.stderr.is_empty(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(())
 }
 
@@ -160,14 +208,25 @@ fn output_of_helm_template_can_be_piped_into_validate() -> Result<()> {
 fn alerts_fire_as_their_cases_expect() -> Result<()> {
     let flags = ["--set=metrics.prometheusRule.enabled=true"];
     let rendered = Helm::four()?.render_with(&Case::named("defaults").values(), &flags)?;
-    let rule = rendered.iter().find(|object| object["kind"] == "PrometheusRule").context("no rule was rendered")?;
+    let rule = rendered
+        .iter()
+        .find(|object| object["kind"] == "PrometheusRule")
+        .context("no rule was rendered")?;
     let directory = tempfile::tempdir().context("create a temporary directory")?;
     fs::write(directory.path().join("rules.yaml"), rule["spec"].to_string()).context("write the rules")?;
     let cases = directory.path().join("alerts.yaml");
     fs::copy(root().join("tests/e2e/tests/charts/queries/alerts.yaml"), &cases).context("copy the cases")?;
     let promtool = tools::program("promtool", "promtool");
-    let output = Command::new(promtool).args(["test", "rules"]).arg(cases).output().context("run promtool")?;
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    let output = Command::new(promtool)
+        .args(["test", "rules"])
+        .arg(cases)
+        .output()
+        .context("run promtool")?;
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
     Ok(())
 }
 
@@ -188,8 +247,15 @@ fn an_upgrade_gets_the_settings_of_a_new_release() -> Result<()> {
 #[ignore = "make test-cluster"]
 fn an_own_configuration_may_use_haproxy_3_0() -> Result<()> {
     let values = "haproxy.version=3.0,libraries={service-servers},config.haproxyConfig.template=global";
-    let flags = ["--set", values, "--set", "metrics.haproxy.enabled=false,webhook.enabled=false"];
-    Helm::four()?.render_with(&Case::named("defaults").values(), &flags).map(drop)
+    let flags = [
+        "--set",
+        values,
+        "--set",
+        "metrics.haproxy.enabled=false,webhook.enabled=false",
+    ];
+    Helm::four()?
+        .render_with(&Case::named("defaults").values(), &flags)
+        .map(drop)
 }
 
 #[test]
@@ -212,14 +278,26 @@ fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
     for (values, libraries, plugins) in [
         ("nativeAnnotations=false", "base ssl ingress", "error-file"),
         ("config.haproxyConfig.template=global", "base ssl ingress", "error-file"),
-        ("config.libraryRefs[0].name=annotations", "base ssl ingress annotations", "error-file"),
+        (
+            "config.libraryRefs[0].name=annotations",
+            "base ssl ingress annotations",
+            "error-file",
+        ),
         (
             "config.haproxyConfig.template=global,nativeAnnotations=true",
             &format!("base ssl ingress {native}"),
             "error-file",
         ),
-        ("libraries={routing,base,ingress}", &format!("base ingress {native}"), "error-file"),
-        ("libraries={ingress-nginx,base,ingress},plugins.nginx.enabled=false", &nginx, "error-file"),
+        (
+            "libraries={routing,base,ingress}",
+            &format!("base ingress {native}"),
+            "error-file",
+        ),
+        (
+            "libraries={ingress-nginx,base,ingress},plugins.nginx.enabled=false",
+            &nginx,
+            "error-file",
+        ),
         ("libraries={base,ingress,ingress-nginx},plugins=null", &nginx, "nginx"),
     ] {
         let flags = ["--set", "metrics.haproxy.enabled=false", "--set", values];
@@ -244,7 +322,10 @@ fn chart_uses_the_libraries_of_the_controller() -> Result<()> {
     let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
     let references = &config.context("no HAProxyTemplateConfig was rendered")?["spec"]["libraryRefs"];
     for reference in references.as_array().context("the configuration has no libraries")? {
-        assert_eq!(*reference, serde_json::json!({ "name": reference["name"], "bundled": true }));
+        assert_eq!(
+            *reference,
+            serde_json::json!({ "name": reference["name"], "bundled": true })
+        );
     }
     Ok(())
 }
@@ -272,7 +353,10 @@ fn normalize_numbers(value: Value) -> Value {
     match value {
         Value::Number(number) => number.as_f64().into(),
         Value::Array(items) => items.into_iter().map(normalize_numbers).collect(),
-        Value::Object(fields) => fields.into_iter().map(|(name, value)| (name, normalize_numbers(value))).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(name, value)| (name, normalize_numbers(value)))
+            .collect(),
         other => other,
     }
 }
@@ -293,7 +377,10 @@ fn crd_chart_contains_the_current_crds() -> Result<()> {
         for crd in &mut crds {
             let metadata = crd["metadata"].as_object_mut().context("metadata")?;
             let keep = metadata.remove("annotations").context("annotations")?;
-            assert_eq!(keep["helm.sh/resource-policy"], "keep", "uninstalling must not delete the CRDs");
+            assert_eq!(
+                keep["helm.sh/resource-policy"], "keep",
+                "uninstalling must not delete the CRDs"
+            );
             let mut labels = metadata.remove("labels").context("labels")?;
             let own = labels.as_object_mut().context("labels")?;
             own.retain(|name, _| !name.starts_with("app.kubernetes.io/") && name != "helm.sh/chart");

@@ -17,7 +17,12 @@ use crate::{
 };
 
 /// In the order of their renewal. After the second, only the controller's Secret has the renewed CA certificate.
-const SECRETS: [&str; 4] = ["haptic-authority", "haptic-controller", "haptic-agent", "haptic-webhook"];
+const SECRETS: [&str; 4] = [
+    "haptic-authority",
+    "haptic-controller",
+    "haptic-agent",
+    "haptic-webhook",
+];
 
 /// Returns the entry for the cluster's image table.
 pub(crate) fn image() -> Value {
@@ -29,11 +34,22 @@ pub(crate) fn image() -> Value {
 #[ignore = "make test-recipes"]
 async fn issues_and_renews_the_certificates_of_the_chart() -> Result<()> {
     let env = TestEnv::open_with_images("issued", Map::from_iter([("cert-manager".to_owned(), image())])).await?;
-    for (directory, name) in
-        [("gateway-conformance", "crds"), ("cert-manager", "crds"), ("cert-manager", "deploy.yaml")]
-    {
-        env.cluster().kubectl(&["apply", "--server-side", "-f", &tool(directory).join(name).to_string_lossy()]).await?;
-        env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    for (directory, name) in [
+        ("gateway-conformance", "crds"),
+        ("cert-manager", "crds"),
+        ("cert-manager", "deploy.yaml"),
+    ] {
+        env.cluster()
+            .kubectl(&[
+                "apply",
+                "--server-side",
+                "-f",
+                &tool(directory).join(name).to_string_lossy(),
+            ])
+            .await?;
+        env.cluster()
+            .kubectl(&["wait", "--for=condition=Established", "crd", "--all"])
+            .await?;
     }
     let mut release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;
     release.set(&json!({ "certificates": { "mode": "cert-manager" } }));
@@ -50,8 +66,18 @@ async fn issues_and_renews_the_certificates_of_the_chart() -> Result<()> {
         let issuing = json!([{
             "op": "add", "path": "/status/conditions/-", "value": { "type": "Issuing", "status": "True" },
         }]);
-        let patch = ["patch", "certificate", name, "--namespace", env.system(), "--subresource=status", "--type=json"];
-        env.cluster().kubectl(&[&patch[..], &["--patch", &issuing.to_string()]].concat()).await?;
+        let patch = [
+            "patch",
+            "certificate",
+            name,
+            "--namespace",
+            env.system(),
+            "--subresource=status",
+            "--type=json",
+        ];
+        env.cluster()
+            .kubectl(&[&patch[..], &["--patch", &issuing.to_string()]].concat())
+            .await?;
         let is_renewed = async || certificate().await.filter(|new| Some(new) != old.as_ref());
         within(Duration::from_mins(2), "a renewed certificate", is_renewed).await;
         let snippet = json!({ "template": format!("http-response set-header X-Renewed {name}\n") });

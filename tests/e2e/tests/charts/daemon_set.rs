@@ -35,7 +35,11 @@ async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
 
     // That standard forbids host ports. A node serves the port only after its pod has been replaced.
     let label = json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "privileged" } } });
-    release.env.objects.merge(NAMESPACE, "", release.env.system(), &label).await?;
+    release
+        .env
+        .objects
+        .merge(NAMESPACE, "", release.env.system(), &label)
+        .await?;
     let host_ports = json!({ "hostPorts": { "http": HOST_PORT }, "service": { "enabled": false } });
     release.deploy(&chart("haptic"), &json!({ "haproxy": host_ports }))?;
     release.env.ready_pods(HAPROXIES, 2).await?;
@@ -47,18 +51,35 @@ async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
     release
         .env
         .objects
-        .until_all((INGRESS, release.env.shop(), ""), "the addresses of the nodes", has_addresses)
+        .until_all(
+            (INGRESS, release.env.shop(), ""),
+            "the addresses of the nodes",
+            has_addresses,
+        )
         .await?;
-    let budgets = release.env.cluster().kubectl(&["get", "pdb", "--namespace", release.env.system()]).await?;
-    assert!(!budgets.contains("haproxy"), "a budget would block every eviction: {budgets}");
+    let budgets = release
+        .env
+        .cluster()
+        .kubectl(&["get", "pdb", "--namespace", release.env.system()])
+        .await?;
+    assert!(
+        !budgets.contains("haproxy"),
+        "a budget would block every eviction: {budgets}"
+    );
 
     // All nodes of the test cluster share one network, so only one of them can run a pod that binds all addresses.
     let node = release.env.objects.list(NODE, "", "").await?.remove(0);
     let only = json!({ "kubernetes.io/hostname": node["metadata"]["labels"]["kubernetes.io/hostname"] });
-    release.deploy(&chart("haptic"), &json!({ "haproxy": { "hostNetwork": true, "nodeSelector": only } }))?;
+    release.deploy(
+        &chart("haptic"),
+        &json!({ "haproxy": { "hostNetwork": true, "nodeSelector": only } }),
+    )?;
     let pod = release.env.ready_pods(HAPROXIES, 1).await?.remove(0);
     let address = pod.ip.context("the ready pod has no IP address")?.to_string();
-    assert!(nodes.contains(&address), "the pod must have its node's address: {address}");
+    assert!(
+        nodes.contains(&address),
+        "the pod must have its node's address: {address}"
+    );
     wait_for_routes(&release, &format!("{address}:{HTTP}")).await?;
 
     // Ports below 1024 are privileged in the host network.
@@ -91,14 +112,19 @@ async fn node_addresses(release: &Release) -> Result<BTreeSet<String>> {
         let address = node_addresses.iter().find(|address| address["type"] == "InternalIP")?;
         address["address"].as_str().map(str::to_owned)
     };
-    nodes.iter().map(|node| internal(node).context("a node has no internal address")).collect()
+    nodes
+        .iter()
+        .map(|node| internal(node).context("a node has no internal address"))
+        .collect()
 }
 
 /// Returns the addresses of the nodes that run an HAProxy pod, and checks that no node runs two.
 async fn hosts(release: &Release) -> Result<BTreeSet<String>> {
     let pods = release.env.objects.list(POD, release.env.system(), HAPROXIES).await?;
-    let hosts: BTreeSet<_> =
-        pods.iter().filter_map(|pod| pod["status"]["hostIP"].as_str().map(str::to_owned)).collect();
+    let hosts: BTreeSet<_> = pods
+        .iter()
+        .filter_map(|pod| pod["status"]["hostIP"].as_str().map(str::to_owned))
+        .collect();
     assert_eq!(hosts.len(), pods.len(), "{hosts:?}");
     Ok(hosts)
 }

@@ -13,11 +13,27 @@ use crate::{
 
 /// Third-party kinds that the test cluster lacks, with the fields that each object must have.
 const THIRD_PARTY_KINDS: [(&str, &str, &[&str]); 5] = [
-    ("monitoring.coreos.com/v1", "ServiceMonitor", &["/spec/selector/matchLabels", "/spec/endpoints/0/port"]),
-    ("monitoring.coreos.com/v1", "PodMonitor", &["/spec/selector/matchLabels", "/spec/podMetricsEndpoints/0/port"]),
-    ("monitoring.coreos.com/v1", "PrometheusRule", &["/spec/groups/0/name", "/spec/groups/0/rules/0"]),
+    (
+        "monitoring.coreos.com/v1",
+        "ServiceMonitor",
+        &["/spec/selector/matchLabels", "/spec/endpoints/0/port"],
+    ),
+    (
+        "monitoring.coreos.com/v1",
+        "PodMonitor",
+        &["/spec/selector/matchLabels", "/spec/podMetricsEndpoints/0/port"],
+    ),
+    (
+        "monitoring.coreos.com/v1",
+        "PrometheusRule",
+        &["/spec/groups/0/name", "/spec/groups/0/rules/0"],
+    ),
     ("cert-manager.io/v1", "Issuer", &["/spec"]),
-    ("cert-manager.io/v1", "Certificate", &["/spec/secretName", "/spec/issuerRef/name"]),
+    (
+        "cert-manager.io/v1",
+        "Certificate",
+        &["/spec/secretName", "/spec/issuerRef/name"],
+    ),
 ];
 
 /// The cases whose pods need a privileged namespace, with the workload and the field that requires it.
@@ -40,7 +56,13 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
     }
     // The API server rejects pods until the default ServiceAccount exists.
     let exists = |account: &Value| account.is_object().then_some(());
-    env.objects.until((SERVICE_ACCOUNT, NAMESPACE, "default"), "the default ServiceAccount", exists).await?;
+    env.objects
+        .until(
+            (SERVICE_ACCOUNT, NAMESPACE, "default"),
+            "the default ServiceAccount",
+            exists,
+        )
+        .await?;
     for case in Case::all()? {
         let mut submitted = 0;
         for object in helm.render(&case.values())? {
@@ -58,13 +80,19 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
                 }
                 continue;
             }
-            env.objects.dry_run(&object).await.with_context(|| format!("case {}", case.name))?;
+            env.objects
+                .dry_run(&object)
+                .await
+                .with_context(|| format!("case {}", case.name))?;
             submitted += 1;
             let Some(pod) = pod_template(&object) else { continue };
             let result = env.objects.dry_run(&pod).await;
             let privileged = PRIVILEGED.iter().find(|(name, ..)| case.name == *name);
             if let Some((.., field)) = privileged.filter(|(_, workload, _)| object["metadata"]["name"] == *workload) {
-                let error = format!("{:#}", result.err().context("a restricted namespace must reject the pod")?);
+                let error = format!(
+                    "{:#}",
+                    result.err().context("a restricted namespace must reject the pod")?
+                );
                 ensure!(error.contains(field), "{error}");
             } else {
                 result.with_context(|| format!("case {}: the pods of {:?}", case.name, identity(&object)))?;
@@ -77,7 +105,9 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
 
 /// Builds the pod that a workload would create. For workloads themselves, Pod Security only warns.
 fn pod_template(object: &Value) -> Option<Value> {
-    let template = object.pointer("/spec/template").filter(|template| template["spec"]["containers"].is_array())?;
+    let template = object
+        .pointer("/spec/template")
+        .filter(|template| template["spec"]["containers"].is_array())?;
     let mut pod =
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": template["metadata"], "spec": template["spec"] });
     pod["metadata"]["name"] = object["metadata"]["name"].clone();

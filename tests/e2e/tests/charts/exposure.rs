@@ -22,12 +22,36 @@ fn gateways_inherit_only_what_restricts_the_ingresses() -> Result<()> {
     let by_default = json!({ format!("{AWS}-type"): "external" });
     // The values `haproxy` and `gateway.service`, and the setting `gateway_services.inherited`.
     let cases = [
-        (json!({ "service": { "type": "NodePort" } }), json!({}), json!({ "type": "NodePort" })),
-        (json!({ "service": { "enabled": false } }), json!({}), json!({ "type": "ClusterIP" })),
-        (json!({ "hostNetwork": true }), json!({}), json!({ "type": "ClusterIP" })),
-        (annotated(json!({ "cloud.example/private-address": "10.0.0.1" })), json!({}), json!({ "type": "ClusterIP" })),
-        (annotated(by_default.clone()), json!({}), json!({ "annotations": by_default })),
-        (annotated(internal.clone()), json!({ "type": "LoadBalancer" }), json!({ "annotations": internal })),
+        (
+            json!({ "service": { "type": "NodePort" } }),
+            json!({}),
+            json!({ "type": "NodePort" }),
+        ),
+        (
+            json!({ "service": { "enabled": false } }),
+            json!({}),
+            json!({ "type": "ClusterIP" }),
+        ),
+        (
+            json!({ "hostNetwork": true }),
+            json!({}),
+            json!({ "type": "ClusterIP" }),
+        ),
+        (
+            annotated(json!({ "cloud.example/private-address": "10.0.0.1" })),
+            json!({}),
+            json!({ "type": "ClusterIP" }),
+        ),
+        (
+            annotated(by_default.clone()),
+            json!({}),
+            json!({ "annotations": by_default }),
+        ),
+        (
+            annotated(internal.clone()),
+            json!({ "type": "LoadBalancer" }),
+            json!({ "annotations": internal }),
+        ),
         (annotated(internal.clone()), json!({ "inherit": false }), none.clone()),
         (annotated(public), json!({}), none.clone()),
         (cluster_ip.clone(), json!({ "type": "LoadBalancer" }), none.clone()),
@@ -41,8 +65,14 @@ fn gateways_inherit_only_what_restricts_the_ingresses() -> Result<()> {
         let rendered = helm.render_with(&Case::named("defaults").values(), &flags)?;
         let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
         let settings = &config.context("no HAProxyTemplateConfig was rendered")?["spec"]["extraContext"];
-        assert_eq!(settings["gateway_services"]["inherited"], expected, "{haproxy} {gateway}");
-        assert_eq!(settings["gateway_services"]["type"], "LoadBalancer", "existing load balancers must stay");
+        assert_eq!(
+            settings["gateway_services"]["inherited"], expected,
+            "{haproxy} {gateway}"
+        );
+        assert_eq!(
+            settings["gateway_services"]["type"], "LoadBalancer",
+            "existing load balancers must stay"
+        );
     }
     Ok(())
 }

@@ -15,8 +15,19 @@ struct Instruction {
 }
 
 /// The valid instructions. Any other name is an error.
-const KNOWN: [&str; 11] =
-    ["ARG", "COPY", "ENTRYPOINT", "CMD", "ENV", "EXPOSE", "FROM", "LABEL", "RUN", "USER", "WORKDIR"];
+const KNOWN: [&str; 11] = [
+    "ARG",
+    "COPY",
+    "ENTRYPOINT",
+    "CMD",
+    "ENV",
+    "EXPOSE",
+    "FROM",
+    "LABEL",
+    "RUN",
+    "USER",
+    "WORKDIR",
+];
 
 fn instructions(text: &str) -> Result<Vec<Instruction>> {
     let mut joined = String::new();
@@ -28,16 +39,24 @@ fn instructions(text: &str) -> Result<Vec<Instruction>> {
     }
     let mut found = Vec::new();
     for line in joined.lines().filter(|line| !line.trim().is_empty()) {
-        let (name, arguments) = line.trim().split_once(' ').with_context(|| format!("`{line}` has no arguments"))?;
+        let (name, arguments) = line
+            .trim()
+            .split_once(' ')
+            .with_context(|| format!("`{line}` has no arguments"))?;
         ensure!(KNOWN.contains(&name), "unknown instruction `{name}`: {line}");
-        found.push(Instruction { name: name.to_owned(), arguments: arguments.trim().to_owned() });
+        found.push(Instruction {
+            name: name.to_owned(),
+            arguments: arguments.trim().to_owned(),
+        });
     }
     Ok(found)
 }
 
 /// Returns the name of every `${NAME}` in `text`.
 fn variables(text: &str) -> impl Iterator<Item = &str> {
-    text.split("${").skip(1).filter_map(|rest| rest.split(['}', ':']).next())
+    text.split("${")
+        .skip(1)
+        .filter_map(|rest| rest.split(['}', ':']).next())
 }
 
 fn check(name: &str) -> Result<()> {
@@ -46,26 +65,42 @@ fn check(name: &str) -> Result<()> {
     let found = instructions(&text)?;
     let mut known = BTreeSet::new();
     let mut stages = BTreeSet::new();
-    for Instruction { name: instruction, arguments } in &found {
+    for Instruction {
+        name: instruction,
+        arguments,
+    } in &found
+    {
         match instruction.as_str() {
             "ARG" => {
                 known.insert(arguments.split('=').next().unwrap_or_default().to_owned());
             }
             "ENV" => known.extend(arguments.split('=').next().map(str::to_owned)),
             "FROM" => {
-                let image = arguments.split(' ').find(|word| !word.starts_with("--")).context("FROM has no image")?;
+                let image = arguments
+                    .split(' ')
+                    .find(|word| !word.starts_with("--"))
+                    .context("FROM has no image")?;
                 let pinned = image == "scratch" || image.contains(':');
-                ensure!(pinned || stages.contains(image), "{name}: `{image}` is not pinned to a version");
+                ensure!(
+                    pinned || stages.contains(image),
+                    "{name}: `{image}` is not pinned to a version"
+                );
                 stages.extend(arguments.split_once(" AS ").map(|(_, stage)| stage.to_owned()));
             }
             "COPY" => {
                 let from = arguments.split(' ').find_map(|word| word.strip_prefix("--from="));
-                ensure!(from.is_none_or(|stage| stages.contains(stage)), "{name}: no stage {from:?}");
+                ensure!(
+                    from.is_none_or(|stage| stages.contains(stage)),
+                    "{name}: no stage {from:?}"
+                );
             }
             _ => {}
         }
         for variable in variables(arguments) {
-            ensure!(known.contains(variable), "{name}: `{variable}` is not defined: {arguments}");
+            ensure!(
+                known.contains(variable),
+                "{name}: `{variable}` is not defined: {arguments}"
+            );
         }
     }
     let is_offline = found.iter().all(|instruction| {
@@ -81,9 +116,17 @@ fn check(name: &str) -> Result<()> {
             .map(|instruction| instruction.arguments.as_str())
     };
     let user = last("USER").context("the image sets no USER")?;
-    let number: u32 = user.split(':').next().unwrap_or_default().parse().with_context(|| format!("`{user}`"))?;
+    let number: u32 = user
+        .split(':')
+        .next()
+        .unwrap_or_default()
+        .parse()
+        .with_context(|| format!("`{user}`"))?;
     ensure!(number == 65532, "{name} runs as {user}, but the charts expect 65532");
-    ensure!(last("ENTRYPOINT") == Some("[\"/haptic\"]"), "{name}: the charts expect /haptic as the entrypoint");
+    ensure!(
+        last("ENTRYPOINT") == Some("[\"/haptic\"]"),
+        "{name}: the charts expect /haptic as the entrypoint"
+    );
     Ok(())
 }
 
@@ -97,10 +140,17 @@ fn images_are_non_root_and_need_no_base_image() -> Result<()> {
 /// Runs a program in a chroot of the image, as the image's user, and returns its stdout.
 fn run_in_image(image: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new("chroot");
-    command.args(["--userspec=65532:65532", "--groups="]).arg(image).args(arguments);
+    command
+        .args(["--userspec=65532:65532", "--groups="])
+        .arg(image)
+        .args(arguments);
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     let output = command.output().context("run chroot")?;
-    ensure!(output.status.success(), "{arguments:?} in the image: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "{arguments:?} in the image: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).context("decode stdout")
 }
 
@@ -108,15 +158,24 @@ fn run_in_image(image: &Path, arguments: &[&str]) -> Result<String> {
 #[ignore = "make test-cluster"]
 fn image_root_contains_all_runtime_dependencies() -> Result<()> {
     let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    let image =
-        tempfile::Builder::new().permissions(world_readable).tempdir().context("create a temporary directory")?;
+    let image = tempfile::Builder::new()
+        .permissions(world_readable)
+        .tempdir()
+        .context("create a temporary directory")?;
     let versions = ["3.0", "3.2", "3.4"];
     let newest = fs::canonicalize(&builds(&["3.4"])[0].path).context("find HAProxy")?;
-    let haproxies = newest.ancestors().nth(2).context("the HAProxy build is not in a version directory")?;
+    let haproxies = newest
+        .ancestors()
+        .nth(2)
+        .context("the HAProxy build is not in a version directory")?;
     let mut command = Command::new(root().join("charts/images/assemble.sh"));
     command.arg(image.path()).arg(binary()).arg(haproxies).args(versions);
     let output = command.output().context("run assemble.sh")?;
-    ensure!(output.status.success(), "assemble.sh: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "assemble.sh: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 
     assert!(run_in_image(image.path(), &["/haptic", "version"])?.starts_with("haptic "));
     let system_ca = "frontend a\n bind 127.0.0.1:80\n default_backend b\n\
@@ -133,7 +192,10 @@ fn image_root_contains_all_runtime_dependencies() -> Result<()> {
         assert!(stdout.starts_with(&format!("HAProxy version {version}.")), "{stdout}");
         // The annotation libraries need these for policies, password hashes and regular expressions.
         for feature in ["+LUA", "+LIBCRYPT", "+PCRE2"] {
-            assert!(stdout.split_whitespace().any(|word| word == feature), "HAProxy {version} lacks {feature}");
+            assert!(
+                stdout.split_whitespace().any(|word| word == feature),
+                "HAProxy {version} lacks {feature}"
+            );
         }
     }
     assert!(!image.path().join("bin").exists(), "the image must not contain a shell");

@@ -86,8 +86,14 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     let accepted =
         |config: &Value| Some(condition_summary(config, "Accepted")).filter(|summary| summary.starts_with("True "));
     let config = (TEMPLATE_CONFIG, env.system(), "haptic");
-    let summary = env.objects.until(config, "the configuration to be accepted", accepted).await?;
-    assert!(summary.starts_with("True Accepted:"), "the configuration must have no warning: {summary}");
+    let summary = env
+        .objects
+        .until(config, "the configuration to be accepted", accepted)
+        .await?;
+    assert!(
+        summary.starts_with("True Accepted:"),
+        "the configuration must have no warning: {summary}"
+    );
     traffic::check_protocols(&release).await?;
     check_logs_are_clean(&release).await?;
     check_metrics(&release).await?;
@@ -111,7 +117,9 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     second["networkPolicies"] = json!({ "enabled": true });
     release.deploy(&chart("haptic"), &second)?;
     release.all_ready().await?;
-    release.wait_for_header(MOVED_HTTP, "x-revision", Some("second")).await?;
+    release
+        .wait_for_header(MOVED_HTTP, "x-revision", Some("second"))
+        .await?;
     check_moved_ports(&release).await?;
     check_spread(env).await?;
     load.wait_for_requests(300).await;
@@ -120,7 +128,11 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     release.wait_for_header(HTTP, "x-revision", Some("first")).await?;
     load.wait_for_requests(300).await;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
     release.check_routes().await?;
 
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
@@ -136,13 +148,23 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
 
 /// Checks that the plugin `nginx` translates a snippet, and that every HAProxy pod applies it.
 async fn check_nginx_snippet(release: &Release) -> Result<()> {
-    let snippet = [("nginx.ingress.kubernetes.io/configuration-snippet", "more_set_headers \"X-Snippet: $host\";")];
-    release.env.apply_text(&ingress("snippet", "snippet.localhost", "/", &snippet, "web")).await?;
+    let snippet = [(
+        "nginx.ingress.kubernetes.io/configuration-snippet",
+        "more_set_headers \"X-Snippet: $host\";",
+    )];
+    release
+        .env
+        .apply_text(&ingress("snippet", "snippet.localhost", "/", &snippet, "web"))
+        .await?;
     for (pod, forward) in release.port_forwards(HTTP).await? {
-        within(Duration::from_mins(2), &format!("the snippet's header through {}", pod.name), async || {
-            let response = get(forward.address(), "snippet.localhost", "/").await.ok()?;
-            (response.pod().is_some() && response.header("x-snippet") == Some("snippet.localhost")).then_some(())
-        })
+        within(
+            Duration::from_mins(2),
+            &format!("the snippet's header through {}", pod.name),
+            async || {
+                let response = get(forward.address(), "snippet.localhost", "/").await.ok()?;
+                (response.pod().is_some() && response.header("x-snippet") == Some("snippet.localhost")).then_some(())
+            },
+        )
         .await;
     }
     release.env.objects.delete(INGRESS, release.env.shop(), "snippet").await
@@ -152,16 +174,21 @@ async fn check_nginx_snippet(release: &Release) -> Result<()> {
 async fn check_moved_ports(release: &Release) -> Result<()> {
     let path = "--output=jsonpath={.spec.ingress[*].ports[*].port}";
     for (policy, ports) in [
-        ("networkpolicy/haptic-haproxy", "9080 9443 8080 8443 5555 5557 9404 8404"),
+        (
+            "networkpolicy/haptic-haproxy",
+            "9080 9443 8080 8443 5555 5557 9404 8404",
+        ),
         ("networkpolicy/haptic-controller", "10250 9091 9090 8080"),
     ] {
         let arguments = ["get", policy, "--namespace", release.env.system(), path];
         assert_eq!(release.env.cluster().kubectl(&arguments).await?.trim(), ports);
     }
     for (pod, forward) in release.port_forwards(HTTP).await? {
-        within(Duration::from_mins(2), &format!("{} to close the old port", pod.name), async || {
-            get(forward.address(), "unrouted.localhost", "/").await.err()
-        })
+        within(
+            Duration::from_mins(2),
+            &format!("{} to close the old port", pod.name),
+            async || get(forward.address(), "unrouted.localhost", "/").await.err(),
+        )
         .await;
     }
     Ok(())
@@ -171,7 +198,10 @@ async fn check_moved_ports(release: &Release) -> Result<()> {
 async fn check_spread(env: &TestEnv) -> Result<()> {
     for labels in [CONTROLLERS, HAPROXIES] {
         for pod in env.objects.list(POD, env.system(), labels).await? {
-            for constraint in pod["spec"]["topologySpreadConstraints"].as_array().context("the pod is not spread")? {
+            for constraint in pod["spec"]["topologySpreadConstraints"]
+                .as_array()
+                .context("the pod is not spread")?
+            {
                 assert_eq!(constraint["matchLabelKeys"], json!(["pod-template-hash"]));
             }
         }
@@ -190,7 +220,16 @@ async fn check_deletions_are_reviewed(release: &Release) -> Result<()> {
         anyhow::Ok(all.sum("haptic_webhook_requests_total", &[("result", "allowed")]))
     };
     let before = allowed().await?;
-    env.cluster().kubectl(&["delete", "ingress", "chat", "--namespace", env.shop(), "--dry-run=server"]).await?;
+    env.cluster()
+        .kubectl(&[
+            "delete",
+            "ingress",
+            "chat",
+            "--namespace",
+            env.shop(),
+            "--dry-run=server",
+        ])
+        .await?;
     assert!(allowed().await? > before, "no controller reviewed the deletion");
     Ok(())
 }
@@ -203,9 +242,11 @@ async fn check_aggregated_roles(env: &TestEnv) -> Result<()> {
     };
     for (role, writes) in [("view", false), ("edit", true), ("admin", true)] {
         kubectl(format!("create rolebinding {role} --clusterrole={role} --user={role}")).await?;
-        within(Duration::from_mins(1), &format!("{role} to list RoutePolicies"), async || {
-            kubectl(format!("get routepolicies --as={role}")).await.ok()
-        })
+        within(
+            Duration::from_mins(1),
+            &format!("{role} to list RoutePolicies"),
+            async || kubectl(format!("get routepolicies --as={role}")).await.ok(),
+        )
         .await;
         let can_create = async |kind: &str| kubectl(format!("auth can-i create {kind} --as={role}")).await.is_ok();
         assert_eq!(can_create("routepolicies").await, writes, "{role}");
@@ -218,8 +259,17 @@ async fn check_aggregated_roles(env: &TestEnv) -> Result<()> {
 /// Checks that Helm's release Secret, which contains every library, leaves a quarter of its 1 MiB for further
 /// libraries and the user's values.
 async fn check_release_size(release: &Release) -> Result<()> {
-    let secret = release.env.objects.get(SECRET, release.env.system(), "sh.helm.release.v1.haptic.v1").await?;
-    let size = secret["data"]["release"].as_str().context("the Secret has no release")?.len() / 4 * 3;
+    let secret = release
+        .env
+        .objects
+        .get(SECRET, release.env.system(), "sh.helm.release.v1.haptic.v1")
+        .await?;
+    let size = secret["data"]["release"]
+        .as_str()
+        .context("the Secret has no release")?
+        .len()
+        / 4
+        * 3;
     assert!(size < 768 * 1024, "the release Secret has {size} bytes");
     Ok(())
 }
@@ -262,12 +312,19 @@ pub(crate) async fn check_admission(release: &Release) -> Result<()> {
         env.manifest(&ingress(name, &format!("{name}.localhost"), "/", &balance, "web"))
     };
     let bad = manifest("bad", "heavy")?.remove(0);
-    let denied = within(Duration::from_mins(2), "the webhook to deny an invalid Ingress", async || {
-        let error = format!("{:#}", env.objects.dry_run(&bad).await.err()?);
-        // The webhook call itself fails until the CA is in the webhook configuration.
-        (!error.contains("failed calling webhook")).then_some(error)
-    });
+    let denied = within(
+        Duration::from_mins(2),
+        "the webhook to deny an invalid Ingress",
+        async || {
+            let error = format!("{:#}", env.objects.dry_run(&bad).await.err()?);
+            // The webhook call itself fails until the CA is in the webhook configuration.
+            (!error.contains("failed calling webhook")).then_some(error)
+        },
+    );
     let (output, _) = denied.await;
     assert!(output.contains("bad") && output.contains("load-balance"), "{output}");
-    env.objects.dry_run(&manifest("good", "leastconn")?.remove(0)).await.map(|_| ())
+    env.objects
+        .dry_run(&manifest("good", "leastconn")?.remove(0))
+        .await
+        .map(|_| ())
 }

@@ -61,14 +61,25 @@ fn snippet(hook: &str, template: &str) -> Value {
 /// Patches the configuration and returns the resulting `Accepted` condition.
 async fn patch_config(release: &Release, patch: &Value) -> Result<String> {
     let env = &release.env;
-    let changed = env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", patch).await?;
-    let generation = changed["metadata"]["generation"].as_i64().context("the object has no generation")?;
+    let changed = env
+        .objects
+        .merge(TEMPLATE_CONFIG, env.system(), "haptic", patch)
+        .await?;
+    let generation = changed["metadata"]["generation"]
+        .as_i64()
+        .context("the object has no generation")?;
     let validated = |config: &Value| {
         let accepted = condition(config, "Accepted")?;
         let observed = accepted["observedGeneration"].as_i64()?;
         (observed == generation && accepted["status"] != "Unknown").then(|| condition_summary(config, "Accepted"))
     };
-    env.objects.until((TEMPLATE_CONFIG, env.system(), "haptic"), "the Accepted condition", validated).await
+    env.objects
+        .until(
+            (TEMPLATE_CONFIG, env.system(), "haptic"),
+            "the Accepted condition",
+            validated,
+        )
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -82,19 +93,32 @@ async fn checked_configuration_cannot_access_the_controller_pod() -> Result<()> 
     release.env.ready_pods(CONTROLLERS, 1).await?;
     release.check_routes().await?;
 
-    let mut lua = snippet("global", "tune.lua.bool-sample-conversion normal\nlua-load general/attack.lua\n");
+    let mut lua = snippet(
+        "global",
+        "tune.lua.bool-sample-conversion normal\nlua-load general/attack.lua\n",
+    );
     lua["spec"]["files"] = json!({ "attack.lua": { "template": ATTACK } });
     let verdict = patch_config(&release, &lua).await?;
-    assert!(verdict.starts_with("False ") && verdict.contains("own file read"), "the script must have run: {verdict}");
+    assert!(
+        verdict.starts_with("False ") && verdict.contains("own file read"),
+        "the script must have run: {verdict}"
+    );
     assert!(!verdict.contains("LEAK"), "{verdict}");
 
     // HAProxy would quote the first line of this file in its error.
     let clear =
         json!({ "spec": { "templateSnippets": { "global/95-attack": null }, "files": { "attack.lua": null } } });
-    release.env.objects.merge(TEMPLATE_CONFIG, release.env.system(), "haptic", &clear).await?;
+    release
+        .env
+        .objects
+        .merge(TEMPLATE_CONFIG, release.env.system(), "haptic", &clear)
+        .await?;
     let token = "/var/run/secrets/kubernetes.io/serviceaccount/token";
-    let verdict =
-        patch_config(&release, &snippet("frontend", &format!("http-request deny if {{ src -f {token} }}\n"))).await?;
+    let verdict = patch_config(
+        &release,
+        &snippet("frontend", &format!("http-request deny if {{ src -f {token} }}\n")),
+    )
+    .await?;
     assert!(verdict.starts_with("False "), "{verdict}");
     assert!(!verdict.contains("eyJ"), "the status leaks the token: {verdict}");
 

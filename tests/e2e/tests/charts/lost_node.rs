@@ -31,9 +31,16 @@ async fn an_unreachable_pod_delays_no_address_and_leaves_the_service() -> Result
     release.deploy(&chart("haptic"), &json!({ "controller": { "replicas": 1 } }))?;
     let env = &release.env;
     let pods = env.ready_pods(HAPROXIES, 2).await?;
-    env.nft(env.system(), &pods[0].name, &dropping("tcp dport 5555")).await?;
+    env.nft(env.system(), &pods[0].name, &dropping("tcp dport 5555"))
+        .await?;
     let only_the_other_is_ready = async || {
-        let ready: Vec<_> = env.pods(HAPROXIES).await.ok()?.into_iter().filter(|pod| pod.ready).collect();
+        let ready: Vec<_> = env
+            .pods(HAPROXIES)
+            .await
+            .ok()?
+            .into_iter()
+            .filter(|pod| pod.ready)
+            .collect();
         matches!(&ready[..], [only] if only.name == pods[1].name).then_some(())
     };
     // The second controller has never reached the pod.
@@ -41,7 +48,9 @@ async fn an_unreachable_pod_delays_no_address_and_leaves_the_service() -> Result
         let route = ingress(name, &format!("{name}.test"), "/", &[], "web");
         within(TIMEOUT, "the webhook", async || env.apply_text(&route).await.ok()).await;
         let address = |ingress: &Value| ingress.pointer("/status/loadBalancer/ingress/0").cloned();
-        env.objects.until((INGRESS, env.shop(), name), "an address", address).await?;
+        env.objects
+            .until((INGRESS, env.shop(), name), "an address", address)
+            .await?;
         within(TIMEOUT, "the pod to leave the Service", only_the_other_is_ready).await;
         release.wait_for_condition("Deployed", &[&pods[0].name]).await?;
         for replicas in [0_u8, 1] {
@@ -82,7 +91,10 @@ async fn kept_clients_survive_a_lost_backend_and_a_full_pod_reports() -> Result<
     }
 
     let exporter = env.tunnel(&pod, 8404).await?;
-    let series = haptic_e2e::Curl::new(exporter.address(), "http://any/metrics").send().await?.body;
+    let series = haptic_e2e::Curl::new(exporter.address(), "http://any/metrics")
+        .send()
+        .await?
+        .body;
     assert!(series.contains("haproxy_backend_active_servers") && !series.contains("haproxy_server_"));
     let waiting = try_join_all((0..40).map(|_| Connection::open(tunnel.address()))).await?;
     let agent = env.tunnel(&pod, 5557).await?;
@@ -116,16 +128,28 @@ async fn a_pod_that_is_lost_while_connected_holds_up_nobody_and_returns_without_
     // The first route opens the leader's connections.
     let route = ingress("first", "first.test", "/", &[], "web");
     within(TIMEOUT, "the webhook", async || env.apply_text(&route).await.ok()).await;
-    env.objects.until((INGRESS, env.shop(), "first"), "an address", address).await?;
+    env.objects
+        .until((INGRESS, env.shop(), "first"), "an address", address)
+        .await?;
 
-    env.nft(env.system(), &pods[0].name, &dropping("tcp dport 5555")).await?;
-    env.apply_text(&ingress("second", "second.test", "/", &[], "web")).await?;
-    env.objects.until((INGRESS, env.shop(), "second"), "an address", address).await?;
-    assert!(is_ready(true).await.is_some(), "the address has waited until the pod left the Service");
+    env.nft(env.system(), &pods[0].name, &dropping("tcp dport 5555"))
+        .await?;
+    env.apply_text(&ingress("second", "second.test", "/", &[], "web"))
+        .await?;
+    env.objects
+        .until((INGRESS, env.shop(), "second"), "an address", address)
+        .await?;
+    assert!(
+        is_ready(true).await.is_some(),
+        "the address has waited until the pod left the Service"
+    );
     within(TIMEOUT, "the pod to leave the Service", async || is_ready(false).await).await;
 
     env.scale("haptic-controller", 0).await?;
-    within(TIMEOUT, "the pod to return to the Service", async || is_ready(true).await).await;
+    within(TIMEOUT, "the pod to return to the Service", async || {
+        is_ready(true).await
+    })
+    .await;
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     release.env.close().await
 }

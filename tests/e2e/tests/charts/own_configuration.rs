@@ -27,7 +27,10 @@ fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
     let built = test_images(&fs::canonicalize(binary())?)?;
     let cluster = Cluster::start_with_load_balancers(Map::from_iter([
         (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
-        (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),
+        (
+            format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
+            built["haptic-haproxy:3.4"].clone(),
+        ),
     ]))?;
     let directory = tempfile::tempdir()?;
     let home = directory.path();
@@ -44,14 +47,20 @@ fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
         steps = steps.replace(&format!("Manual: {title}"), section(PAGE, title)?);
     }
     let result = Guide::parse(Path::new(STEPS), &steps)?.run(|shell| {
-        shell.current_dir(home).env_clear().env("HOME", home).env("REGISTRY", REGISTRY);
+        shell
+            .current_dir(home)
+            .env_clear()
+            .env("HOME", home)
+            .env("REGISTRY", REGISTRY);
         shell.env("PATH", format!("{}/bin:{}", home.display(), tools::search_path()));
         shell.env("KUBECONFIG", cluster.kubeconfig());
     });
     result.with_context(|| {
         let arguments = "logs --namespace haproxy --selector app.kubernetes.io/instance=haptic --prefix --tail 20";
         let output = cluster.kubectl_command().args(arguments.split(' ')).output();
-        output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+        output
+            .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+            .unwrap_or_default()
     })
 }
 
@@ -69,8 +78,14 @@ fn a_library_among_the_extra_objects_keeps_its_jinja() -> Result<()> {
         fs::write(&values, json!({ "extraObjects": [library] }).to_string())?;
         let path = values.path().to_string_lossy();
         let objects = documents(&Helm::four()?.run(&["template", "haptic", &chart("haptic"), "--values", &path])?)?;
-        let library = objects.iter().find(|object| object["metadata"]["name"] == "haptic-own").context("no library")?;
-        assert_eq!(library["spec"]["haproxyConfig"]["template"], format!("backend app\n  {call}\n"));
+        let library = objects
+            .iter()
+            .find(|object| object["metadata"]["name"] == "haptic-own")
+            .context("no library")?;
+        assert_eq!(
+            library["spec"]["haproxyConfig"]["template"],
+            format!("backend app\n  {call}\n")
+        );
     }
     Ok(())
 }

@@ -77,10 +77,19 @@ async fn previous_controllers_stay_until_a_private_override_is_removed() -> Resu
         let pod = pods.iter().find(|pod| Version::from_pod(pod) == Version::Current)?;
         pod["metadata"]["name"].as_str().map(str::to_owned)
     };
-    let new_controller = env.objects.until_all((POD, env.system(), CONTROLLERS), "a new controller", new_name).await?;
-    within(Duration::from_mins(2), "the new controller to report the override", async || {
-        env.log(&new_controller, "haptic").contains(PRIVATE_SNIPPET).then_some(())
-    })
+    let new_controller = env
+        .objects
+        .until_all((POD, env.system(), CONTROLLERS), "a new controller", new_name)
+        .await?;
+    within(
+        Duration::from_mins(2),
+        "the new controller to report the override",
+        async || {
+            env.log(&new_controller, "haptic")
+                .contains(PRIVATE_SNIPPET)
+                .then_some(())
+        },
+    )
     .await;
     Workload::Agents.wait_for(&release, Version::Current).await?;
     check_changes_are_applied(&release, "with-override").await?;
@@ -106,9 +115,18 @@ async fn retained_state_with_the_previous_library_objects_loads() -> Result<()> 
     let _guard = exclusive().await;
     let release = install_previous(Helm::three()?, &json!({})).await?;
     let env = &release.env;
-    ensure!(!env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(), "the release has no libraries");
+    ensure!(
+        !env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(),
+        "the release has no libraries"
+    );
     let has_data = |secret: &Value| secret["data"].is_object().then_some(());
-    env.objects.until((SECRET, env.system(), "haptic-retained"), "the retained state", has_data).await?;
+    env.objects
+        .until(
+            (SECRET, env.system(), "haptic-retained"),
+            "the retained state",
+            has_data,
+        )
+        .await?;
     env.scale("haptic-controller", 0).await?;
     env.ready_pods(CONTROLLERS, 0).await?;
 
@@ -118,10 +136,15 @@ async fn retained_state_with_the_previous_library_objects_loads() -> Result<()> 
     upgrade(&release, &json!({ "config": { "templateSnippets": snippets } })).await?;
     Workload::Controllers.wait_for(&release, Version::Current).await?;
 
-    release.wait_for_condition("Accepted", &["False ", "set-heder", "stays active"]).await?;
+    release
+        .wait_for_condition("Accepted", &["False ", "set-heder", "stays active"])
+        .await?;
     check_controller_logs(&release).await?;
     check_changes_are_applied(&release, FIRST_PROTECTED).await?;
-    ensure!(env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(), "Helm left a library behind");
+    ensure!(
+        env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(),
+        "Helm left a library behind"
+    );
     release.env.close().await
 }
 
@@ -132,9 +155,10 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
     let mut observer = Observer::start(&release).await?;
     observer.forbid_older_rules(&release);
 
-    for (version, replaced, name) in
-        [(Version::Current, Version::Previous, "upgrade"), (Version::Previous, Version::Current, "rollback")]
-    {
+    for (version, replaced, name) in [
+        (Version::Current, Version::Previous, "upgrade"),
+        (Version::Previous, Version::Current, "rollback"),
+    ] {
         second.set_paused(&release, true).await?;
         if version == Version::Current {
             upgrade(&release, &json!({})).await?;
@@ -159,7 +183,11 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
 /// Installs the previous release in a cluster of its own, because the CRDs are cluster-wide.
 async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
     let previous = previous_release();
-    ensure!(previous.join("haptic").exists(), "{} is missing: run `make previous-release`", previous.display());
+    ensure!(
+        previous.join("haptic").exists(),
+        "{} is missing: run `make previous-release`",
+        previous.display()
+    );
     let env = TestEnv::open_isolated_bare("upgrade").await?;
     let release = Release::prepare_in(env, helm, &previous_chart("haptic-crds")).await?;
 
@@ -174,14 +202,20 @@ async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
 }
 
 fn previous_chart(name: &str) -> String {
-    previous_release().join("charts").join(name).to_string_lossy().into_owned()
+    previous_release()
+        .join("charts")
+        .join(name)
+        .to_string_lossy()
+        .into_owned()
 }
 
 /// Returns the text that the previous release offers as the start of an override.
 fn previous_snippet() -> Result<String> {
     let mut command = Command::new(previous_release().join("haptic"));
     command.args(["library", "show", "base", "--snippet", PRIVATE_SNIPPET]);
-    let output = command.output().context("run the previous release, which `make previous-release` builds")?;
+    let output = command
+        .output()
+        .context("run the previous release, which `make previous-release` builds")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).context("decode the snippet")
 }
@@ -195,18 +229,30 @@ async fn upgrade(release: &Release, values: &Value) -> Result<()> {
 /// Checks that `validate` and `preflight` reject the current chart's output for these values.
 fn check_override_is_reported(release: &Release, values: &Value) -> Result<()> {
     let values = release.values_file(values)?;
-    let rendered =
-        release.helm(&["template", "haptic", &chart("haptic"), "--values", &values.path().to_string_lossy()])?;
+    let rendered = release.helm(&[
+        "template",
+        "haptic",
+        &chart("haptic"),
+        "--values",
+        &values.path().to_string_lossy(),
+    ])?;
     let directory = tempfile::tempdir().context("create a temporary directory")?;
     fs::write(directory.path().join("release.yaml"), rendered).context("write the manifests")?;
 
     let kubeconfig = release.env.cluster().kubeconfig().to_string_lossy();
     for arguments in [vec!["validate"], vec!["preflight", "--kubeconfig", &kubeconfig]] {
         let mut command = Command::new(binary());
-        command.args(&arguments).arg(directory.path()).arg("--haproxy").arg(builds(&["3.4"]).remove(0).path);
+        command
+            .args(&arguments)
+            .arg(directory.path())
+            .arg("--haproxy")
+            .arg(builds(&["3.4"]).remove(0).path);
         let output = block_in_place(|| command.output()).context("run haptic")?;
         let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.code() == Some(1) && errors.contains(PRIVATE_SNIPPET), "{arguments:?}: {errors}");
+        ensure!(
+            output.status.code() == Some(1) && errors.contains(PRIVATE_SNIPPET),
+            "{arguments:?}: {errors}"
+        );
     }
     Ok(())
 }
@@ -214,9 +260,23 @@ fn check_override_is_reported(release: &Release, values: &Value) -> Result<()> {
 /// Checks that the running controllers accept the configuration and deploy changes to the running pods.
 async fn check_stage(release: &Release, observer: &Observer, name: &str) -> Result<()> {
     check_changes_are_applied(release, name).await?;
-    let invalid = ingress("invalid", "invalid.localhost", "/", &[("haptic.rs/timeout-server", "soon")], "web");
-    let denial = release.env.objects.dry_run(&release.env.manifest(&invalid)?[0]).await.err();
-    ensure!(denial.is_some_and(|error| format!("{error:#}").contains("denied the request")), "{name}: no denial");
+    let invalid = ingress(
+        "invalid",
+        "invalid.localhost",
+        "/",
+        &[("haptic.rs/timeout-server", "soon")],
+        "web",
+    );
+    let denial = release
+        .env
+        .objects
+        .dry_run(&release.env.manifest(&invalid)?[0])
+        .await
+        .err();
+    ensure!(
+        denial.is_some_and(|error| format!("{error:#}").contains("denied the request")),
+        "{name}: no denial"
+    );
     wait_until_deployed(release).await?;
     observer.wait_for_requests().await;
     check_controller_logs(release).await
@@ -235,12 +295,26 @@ async fn check_controller_logs(release: &Release) -> Result<()> {
 /// reload. Then protects it, and checks the route that has been protected from the start.
 async fn check_changes_are_applied(release: &Release, name: &str) -> Result<()> {
     let host = format!("{name}.localhost");
-    let timeout = format!("{}s", 100 + release.env.objects.list(INGRESS, release.env.shop(), "").await?.len());
-    release.env.apply_text(&ingress(name, &host, "/", &[("haptic.rs/timeout-server", &timeout)], "web")).await?;
+    let timeout = format!(
+        "{}s",
+        100 + release.env.objects.list(INGRESS, release.env.shop(), "").await?.len()
+    );
+    release
+        .env
+        .apply_text(&ingress(
+            name,
+            &host,
+            "/",
+            &[("haptic.rs/timeout-server", &timeout)],
+            "web",
+        ))
+        .await?;
     for (pod, forward) in release.port_forwards(HTTP).await? {
-        within(Duration::from_mins(2), &format!("{host} through {}", pod.name), async || {
-            get(forward.address(), &host, "/").await.ok()?.pod()
-        })
+        within(
+            Duration::from_mins(2),
+            &format!("{host} through {}", pod.name),
+            async || get(forward.address(), &host, "/").await.ok()?.pod(),
+        )
         .await;
     }
     protect(release, name).await?;
@@ -264,14 +338,21 @@ async fn protect(release: &Release, name: &str) -> Result<()> {
     release.env.objects.apply(&secret).await?;
     // The webhook may not have seen the Secret yet.
     let apply = async || release.env.objects.apply(&policy).await.ok();
-    within(Duration::from_mins(1), &format!("the RoutePolicy {name} to be admitted"), apply).await;
+    within(
+        Duration::from_mins(1),
+        &format!("the RoutePolicy {name} to be admitted"),
+        apply,
+    )
+    .await;
     Ok(())
 }
 
 /// Waits until every HAProxy pod requires a token for the Ingress, and accepts a valid one.
 async fn check_protection(release: &Release, name: &str) -> Result<()> {
     let claims = json!({ "iss": ISSUER, "aud": name, "exp": u32::MAX });
-    let text = [json!({ "alg": "HS256" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    let text = [json!({ "alg": "HS256" }), claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, TOKEN_KEY), text.as_bytes());
     let authorization = format!("Authorization: Bearer {text}.{}", URL_SAFE_NO_PAD.encode(signature));
     for (_, forward) in release.port_forwards(HTTP).await? {
@@ -290,7 +371,11 @@ async fn wait_until_deployed(release: &Release) -> Result<()> {
         (current && accepted["status"] == "True" && condition(config, "Deployed")?["status"] == "True").then_some(())
     };
     let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
-    release.env.objects.until(config, "the configuration to be accepted and deployed", deployed).await
+    release
+        .env
+        .objects
+        .until(config, "the configuration to be accepted and deployed", deployed)
+        .await
 }
 
 // === impl Version ===
@@ -298,7 +383,11 @@ async fn wait_until_deployed(release: &Release) -> Result<()> {
 impl Version {
     fn from_pod(pod: &Value) -> Self {
         let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
-        if image.starts_with(PREVIOUS_REGISTRY) { Self::Previous } else { Self::Current }
+        if image.starts_with(PREVIOUS_REGISTRY) {
+            Self::Previous
+        } else {
+            Self::Current
+        }
     }
 }
 
@@ -311,7 +400,12 @@ impl Workload {
             Self::Agents => "haptic-haproxy",
         };
         let patch = json!({ "spec": { "paused": paused } });
-        release.env.objects.merge(DEPLOYMENT, release.env.system(), name, &patch).await.map(drop)
+        release
+            .env
+            .objects
+            .merge(DEPLOYMENT, release.env.system(), name, &patch)
+            .await
+            .map(drop)
     }
 
     /// Waits until the workload has exactly two pods, which run `version`, are ready and have never restarted.
@@ -323,10 +417,18 @@ impl Workload {
         let runs_version = |pod: &&Value| Version::from_pod(pod) == version;
         let replaced = |pods: &[&Value]| (pods.len() == 2 && pods.iter().all(runs_version)).then_some(());
         let env = &release.env;
-        env.objects.until_all((POD, env.system(), labels), &format!("{self:?} of {version:?}"), replaced).await?;
+        env.objects
+            .until_all(
+                (POD, env.system(), labels),
+                &format!("{self:?} of {version:?}"),
+                replaced,
+            )
+            .await?;
         env.ready_pods(labels, 2).await?;
         for pod in env.objects.list(POD, env.system(), labels).await? {
-            let restarts = pod.pointer("/status/containerStatuses/0/restartCount").context("the pod has no status")?;
+            let restarts = pod
+                .pointer("/status/containerStatuses/0/restartCount")
+                .context("the pod has no status")?;
             ensure!(restarts == 0, "{} restarted", pod["metadata"]["name"]);
         }
         Ok(())

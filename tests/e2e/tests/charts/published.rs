@@ -48,8 +48,16 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     let registry = storage.image("team");
     let built = release_directory()?;
     let mut push = Command::new("make");
-    push.args(["push", "PLAIN_HTTP=1", &format!("OUT={}", built.display()), &format!("REGISTRY={registry}")]);
-    push.args([&format!("COSIGN_KEY={}/cosign.key", built.display()), "COSIGN_SIGNING_CONFIG="]);
+    push.args([
+        "push",
+        "PLAIN_HTTP=1",
+        &format!("OUT={}", built.display()),
+        &format!("REGISTRY={registry}"),
+    ]);
+    push.args([
+        &format!("COSIGN_KEY={}/cosign.key", built.display()),
+        "COSIGN_SIGNING_CONFIG=",
+    ]);
     run(push.env("COSIGN_PASSWORD", "").current_dir(root()))?;
     check_signatures(work, &registry)?;
     check_sboms(work)?;
@@ -94,7 +102,11 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     for labels in [CONTROLLERS, HAPROXIES] {
         let pods = (haptic_e2e::cluster::POD, release.env.system(), labels);
-        release.env.objects.until_all(pods, "the pods to be gone", |pods| pods.is_empty().then_some(())).await?;
+        release
+            .env
+            .objects
+            .until_all(pods, "the pods to be gone", |pods| pods.is_empty().then_some(()))
+            .await?;
     }
     release.env.close().await
 }
@@ -108,18 +120,31 @@ fn check_signatures(work: &Path, registry: &str) -> Result<()> {
     let follow = |title: &str| {
         let section = crate::quickstart::section(&text, title)?;
         Guide::parse(&page, &format!("{TOOLS_WITHOUT_TLS}{section}"))?.run(|shell| {
-            shell.current_dir(work).env("HOME", work).env("COSIGN", &cosign).env("ORAS", &oras);
+            shell
+                .current_dir(work)
+                .env("HOME", work)
+                .env("COSIGN", &cosign)
+                .env("ORAS", &oras);
             shell.env("REGISTRY", registry).env("VERSION", VERSION);
         })
     };
     let [artifacts, files] = ["Verify the images and the charts", "Verify the files"];
-    run(Command::new(&cosign).arg("generate-key-pair").env("COSIGN_PASSWORD", "").current_dir(work))?;
+    run(Command::new(&cosign)
+        .arg("generate-key-pair")
+        .env("COSIGN_PASSWORD", "")
+        .current_dir(work))?;
     follow("Prepare the verification")?;
-    assert!(follow(artifacts).is_err() && follow(files).is_err(), "another key verifies the release");
+    assert!(
+        follow(artifacts).is_err() && follow(files).is_err(),
+        "another key verifies the release"
+    );
 
     fs::copy(release_directory()?.join("cosign.pub"), work.join("cosign.pub"))?;
     follow(artifacts)?;
-    fs::write(work.join(format!("haptic-{VERSION}-linux-{}.tar.gz", env::consts::ARCH)), "changed")?;
+    fs::write(
+        work.join(format!("haptic-{VERSION}-linux-{}.tar.gz", env::consts::ARCH)),
+        "changed",
+    )?;
     assert!(follow(files).is_err(), "a changed archive is verified");
     follow("Prepare the verification")?;
     follow(files)
@@ -138,18 +163,28 @@ fn check_sboms(work: &Path) -> Result<()> {
             .collect();
         let count = |name: &str| urls.iter().filter(|url| url.contains(&format!("/{name}@"))).count();
         // These are in the binary, a plugin and the request engine. Only tests use the last.
-        assert_eq!(["wasmtime", "serde_json_path", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
+        assert_eq!(
+            ["wasmtime", "serde_json_path", "mlua", "proptest"].map(count),
+            [1, 1, 1, 0]
+        );
         assert_eq!(count("haproxy"), pinned_haproxies()?.len());
         let has_public_cas = env::var_os("CA_BUNDLE").is_none_or(|path| path.is_empty());
         assert_eq!(count("ca-certificates"), usize::from(has_public_cas));
-        let mut packages = urls.iter().filter(|url| url.starts_with("pkg:deb/") && !url.contains("/ca-certificates@"));
-        assert!(count("libc6") > 0 && packages.all(|url| url.contains(&format!("arch={debian}"))), "{urls:?}");
+        let mut packages = urls
+            .iter()
+            .filter(|url| url.starts_with("pkg:deb/") && !url.contains("/ca-certificates@"));
+        assert!(
+            count("libc6") > 0 && packages.all(|url| url.contains(&format!("arch={debian}"))),
+            "{urls:?}"
+        );
     }
     Ok(())
 }
 
 fn release_directory() -> Result<PathBuf> {
-    env::var_os("HAPTIC_TEST_RELEASE").map(PathBuf::from).context("run this test through `make test-images`")
+    env::var_os("HAPTIC_TEST_RELEASE")
+        .map(PathBuf::from)
+        .context("run this test through `make test-images`")
 }
 
 fn architectures() -> Result<String> {
@@ -163,7 +198,11 @@ fn debian_architecture(architecture: &str) -> &'static str {
 
 fn pinned_haproxies() -> Result<Vec<String>> {
     let pins = fs::read_to_string(root().join("charts/images/haproxy-versions"))?;
-    Ok(pins.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect())
+    Ok(pins
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .map(str::to_owned)
+        .collect())
 }
 
 fn minor(version: &str) -> String {
@@ -172,7 +211,11 @@ fn minor(version: &str) -> String {
 
 pub(crate) fn run(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("run {command:?}"))?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
@@ -182,8 +225,13 @@ impl Podman {
     /// The driver vfs needs no mounts, which the cluster's mount namespace would not see.
     fn in_directory(work: &Path) -> Self {
         let paths = ["root", "runroot", "tmpdir"].map(|name| format!("--{name}={}/podman-{name}", work.display()));
-        let command =
-            ["podman", "--runtime=runc", "--storage-driver=vfs", "--cgroup-manager=cgroupfs", "--events-backend=file"];
+        let command = [
+            "podman",
+            "--runtime=runc",
+            "--storage-driver=vfs",
+            "--cgroup-manager=cgroupfs",
+            "--events-backend=file",
+        ];
         Self(command.into_iter().map(str::to_owned).chain(paths).collect())
     }
 
@@ -196,8 +244,11 @@ impl Podman {
         let index =
             run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
         let index: Value = serde_json::from_str(&index)?;
-        let platforms =
-            index["manifests"].as_array().into_iter().flatten().map(|manifest| &manifest["platform"]["architecture"]);
+        let platforms = index["manifests"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|manifest| &manifest["platform"]["architecture"]);
         let expected: Vec<_> = architectures()?.split_whitespace().map(debian_architecture).collect();
         assert_eq!(platforms.collect::<Vec<_>>(), expected, "{name}");
 
@@ -207,10 +258,17 @@ impl Podman {
         assert_eq!(config["User"], "65532:65532");
         assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
         for pin in pins {
-            assert_eq!(config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))], *pin, "{name}");
+            assert_eq!(
+                config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))],
+                *pin,
+                "{name}"
+            );
         }
-        let variables =
-            config["Env"].as_array().into_iter().flatten().filter_map(|variable| variable.as_str()?.split_once('='));
+        let variables = config["Env"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|variable| variable.as_str()?.split_once('='));
         let variables: Map<_, _> = variables.map(|(name, value)| (name.to_owned(), value.into())).collect();
         Ok(json!({
             "podman": self.0, "entrypoint": config["Entrypoint"], "args": config["Cmd"], "env": variables, "user": 65532,

@@ -40,17 +40,31 @@ fn invalid_query_is_rejected_with_its_place() {
 #[test]
 fn selectors_json_is_up_to_date() -> Result<()> {
     let mut all = Vec::new();
-    for WrittenQuery { place, text, displayed_labels } in all_queries()? {
+    for WrittenQuery {
+        place,
+        text,
+        displayed_labels,
+    } in all_queries()?
+    {
         let found = selectors::parse(&text, &displayed_labels).with_context(|| format!("{place}: `{text}`"))?;
-        all.push(artifacts::Query { place, selectors: found.into_iter().collect() });
+        all.push(artifacts::Query {
+            place,
+            selectors: found.into_iter().collect(),
+        });
     }
     ensure!(all.len() > 60, "too few queries found: {}", all.len());
-    expect(&repository_path(SELECTORS_FILE), &(serde_json::to_string_pretty(&all)? + "\n"))
+    expect(
+        &repository_path(SELECTORS_FILE),
+        &(serde_json::to_string_pretty(&all)? + "\n"),
+    )
 }
 
 #[test]
 fn selectors_have_the_labels_of_matchers_grouping_and_vector_matching() -> Result<()> {
-    let found = selectors::parse(r#"sum by (a) (rate(x_total{b="1"}[5m])) / on (c) y{d=~"z"}"#, &BTreeSet::new())?;
+    let found = selectors::parse(
+        r#"sum by (a) (rate(x_total{b="1"}[5m])) / on (c) y{d=~"z"}"#,
+        &BTreeSet::new(),
+    )?;
     let expected = json!([
         { "metric": "x_total", "labels": ["a", "b", "c"], "values": { "b": "1" } },
         { "metric": "y", "labels": ["c", "d"], "values": {} },
@@ -68,12 +82,26 @@ fn query_without_a_metric_or_of_an_unknown_form_is_rejected() {
 
 /// Passes the queries to promtool as alerts, whose names appear in its errors.
 fn validate(queries: &[WrittenQuery]) -> Result<()> {
-    let rules: Vec<_> = queries.iter().map(|query| json!({ "alert": query.place, "expr": query.text })).collect();
+    let rules: Vec<_> = queries
+        .iter()
+        .map(|query| json!({ "alert": query.place, "expr": query.text }))
+        .collect();
     let file = tempfile::NamedTempFile::new().context("create a temporary file")?;
-    fs::write(&file, json!({ "groups": [{ "name": "queries", "rules": rules }] }).to_string())?;
+    fs::write(
+        &file,
+        json!({ "groups": [{ "name": "queries", "rules": rules }] }).to_string(),
+    )?;
     let mut promtool = Command::new(tools::program("promtool", "promtool"));
-    let output = promtool.args(["check", "rules", "--lint=none"]).arg(file.path()).output().context("run promtool")?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    let output = promtool
+        .args(["check", "rules", "--lint=none"])
+        .arg(file.path())
+        .output()
+        .context("run promtool")?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
     Ok(())
 }
 
@@ -98,12 +126,20 @@ fn dashboard_queries(name: &str) -> Result<Vec<WrittenQuery>> {
         }
     }
     for variable in dashboard["templating"]["list"].as_array().into_iter().flatten() {
-        let Some(query) = variable["query"]["query"].as_str() else { continue };
-        let arguments = query.strip_prefix("label_values(").and_then(|rest| rest.strip_suffix(')'));
+        let Some(query) = variable["query"]["query"].as_str() else {
+            continue;
+        };
+        let arguments = query
+            .strip_prefix("label_values(")
+            .and_then(|rest| rest.strip_suffix(')'));
         let (metric, label) = arguments
             .and_then(|arguments| arguments.split_once(", "))
             .with_context(|| format!("`{query}` is not label_values(metric, label)"))?;
-        all.push(WrittenQuery::new(format!("{name}, a variable"), metric, BTreeSet::from([label.to_owned()])));
+        all.push(WrittenQuery::new(
+            format!("{name}, a variable"),
+            metric,
+            BTreeSet::from([label.to_owned()]),
+        ));
     }
     Ok(all)
 }
@@ -114,9 +150,17 @@ fn alert_queries() -> Result<Vec<WrittenQuery>> {
     for group in rules["groups"].as_array().context("the rules have no groups")? {
         for rule in group["rules"].as_array().context("a group has no rules")? {
             let name = rule["alert"].as_str().context("an alert has no name")?;
-            let text = rule["expr"].as_str().with_context(|| format!("{name} has no expression"))?;
-            let summary = rule["annotations"]["summary"].as_str().with_context(|| format!("{name} has no summary"))?;
-            all.push(WrittenQuery::new(format!("alert {name}"), text, between(summary, "$labels.", " ")));
+            let text = rule["expr"]
+                .as_str()
+                .with_context(|| format!("{name} has no expression"))?;
+            let summary = rule["annotations"]["summary"]
+                .as_str()
+                .with_context(|| format!("{name} has no summary"))?;
+            all.push(WrittenQuery::new(
+                format!("alert {name}"),
+                text,
+                between(summary, "$labels.", " "),
+            ));
         }
     }
     Ok(all)
@@ -125,7 +169,12 @@ fn alert_queries() -> Result<Vec<WrittenQuery>> {
 /// Returns the words between each `begin` and the next `end`.
 fn between(text: &str, begin: &str, end: &str) -> BTreeSet<String> {
     let parts = text.split(begin).skip(1).filter_map(|rest| rest.split(end).next());
-    parts.map(|part| part.trim_matches(|letter: char| !letter.is_ascii_alphanumeric()).to_owned()).collect()
+    parts
+        .map(|part| {
+            part.trim_matches(|letter: char| !letter.is_ascii_alphanumeric())
+                .to_owned()
+        })
+        .collect()
 }
 
 // === impl WrittenQuery ===
@@ -133,6 +182,10 @@ fn between(text: &str, begin: &str, end: &str) -> BTreeSet<String> {
 impl WrittenQuery {
     /// Creates a query, with values in place of Grafana's variables.
     fn new(place: String, text: &str, displayed_labels: BTreeSet<String>) -> Self {
-        Self { place, text: text.replace("$__rate_interval", "5m").replace("$job", "any"), displayed_labels }
+        Self {
+            place,
+            text: text.replace("$__rate_interval", "5m").replace("$job", "any"),
+            displayed_labels,
+        }
     }
 }

@@ -37,12 +37,17 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
     let [haptic, home] = ["haptic", "home"].map(|name| directory.path().join(name));
     // Debug information would take long to compress.
     run(Command::new("strip").arg("-o").args([&haptic, &binary()]))?;
-    run(Command::new(root().join("host/haptic/packaging/archive.sh")).args([&haptic, &home]).env("GZIP_LEVEL", "1"))?;
+    run(Command::new(root().join("host/haptic/packaging/archive.sh"))
+        .args([&haptic, &home])
+        .env("GZIP_LEVEL", "1"))?;
 
     let built = test_images(&haptic)?;
     let cluster = Cluster::start_with_load_balancers(Map::from_iter([
         (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
-        (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),
+        (
+            format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
+            built["haptic-haproxy:3.4"].clone(),
+        ),
     ]))?;
     fs::create_dir(home.join("bin"))?;
     symlink(tool("kubectl"), home.join("bin/kubectl"))?;
@@ -71,9 +76,12 @@ fn describe(cluster: &Cluster) -> String {
         "get pods,services,endpointslices,ingresses --all-namespaces",
         "logs --namespace haptic --selector app.kubernetes.io/instance=haptic --prefix --tail 40",
     ];
-    let outputs =
-        commands.iter().filter_map(|command| cluster.kubectl_command().args(command.split(' ')).output().ok());
-    outputs.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()).collect()
+    let outputs = commands
+        .iter()
+        .filter_map(|command| cluster.kubectl_command().args(command.split(' ')).output().ok());
+    outputs
+        .map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        .collect()
 }
 
 /// Runs the section that copies the images from the output of `make images` to a registry without TLS.
@@ -83,10 +91,17 @@ pub(crate) fn push_the_images(release: &Path, registry: &str) -> Result<()> {
     let settings = home.path().join(".config/containers");
     let host = registry.split('/').next().unwrap_or(registry);
     fs::create_dir_all(&settings)?;
-    fs::write(settings.join("registries.conf"), format!("[[registry]]\nlocation = \"{host}\"\ninsecure = true\n"))?;
+    fs::write(
+        settings.join("registries.conf"),
+        format!("[[registry]]\nlocation = \"{host}\"\ninsecure = true\n"),
+    )?;
     let text = fs::read_to_string(page())?;
     Guide::parse(&page(), section(&text, "Push the images")?)?.run(|shell| {
-        shell.current_dir(release).env("HOME", home.path()).env("REGISTRY", registry).env("VERSION", VERSION);
+        shell
+            .current_dir(release)
+            .env("HOME", home.path())
+            .env("REGISTRY", registry)
+            .env("VERSION", VERSION);
     })
 }
 
@@ -95,6 +110,8 @@ fn page() -> PathBuf {
 }
 
 pub(crate) fn section<'a>(text: &'a str, title: &str) -> Result<&'a str> {
-    let found = text.split("\n## ").find(|section| section.lines().next() == Some(title));
+    let found = text
+        .split("\n## ")
+        .find(|section| section.lines().next() == Some(title));
     found.with_context(|| format!("the guide has no section `{title}`"))
 }

@@ -46,8 +46,13 @@ fn every_recipe_shows_its_result() -> Result<()> {
     for Recipe { name, page, test } in &recipes {
         let checks = page.section(CHECK);
         let check = checks.iter().find(|block| block.kind == BlockKind::Console);
-        let prompts = check.with_context(|| format!("{name}.md has no console block under `{CHECK}`"))?.prompts()?;
-        ensure!(prompts.iter().any(|prompt| !prompt.output.is_empty()), "{name}.md shows no output");
+        let prompts = check
+            .with_context(|| format!("{name}.md has no console block under `{CHECK}`"))?
+            .prompts()?;
+        ensure!(
+            prompts.iter().any(|prompt| !prompt.output.is_empty()),
+            "{name}.md shows no output"
+        );
         for Block { heading, location, .. } in &test.blocks {
             let (step, form) = heading.split_once(": ").unwrap_or((heading, FORMS[0]));
             let is_known = [BEFORE_PAGE, OFFLINE].contains(&heading.as_str())
@@ -56,7 +61,10 @@ fn every_recipe_shows_its_result() -> Result<()> {
         }
     }
     for name in page_names("tests/cases/recipes")? {
-        ensure!(recipes.iter().any(|recipe| recipe.name == name), "tests/cases/recipes/{name}.md has no recipe");
+        ensure!(
+            recipes.iter().any(|recipe| recipe.name == name),
+            "tests/cases/recipes/{name}.md has no recipe"
+        );
     }
     Ok(())
 }
@@ -72,19 +80,33 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
     let mut values = String::new();
     // `ci` has an error on purpose, `countries` needs a server, the next two a build, and the last three a cluster.
     for recipe in Recipe::all()?.iter().filter(|recipe| {
-        !["ci", "countries", "first-plugin", "require-login", "route-rules", "move-a-host", "two-releases"]
-            .contains(&recipe.name.as_str())
+        ![
+            "ci",
+            "countries",
+            "first-plugin",
+            "require-login",
+            "route-rules",
+            "move-a-host",
+            "two-releases",
+        ]
+        .contains(&recipe.name.as_str())
     }) {
         for (number, form) in recipe.forms().into_iter().enumerate() {
             let namespace = format!("{}-{number}", recipe.name);
-            let blocks =
-                [setup.section(QUICK_START), recipe.start(), recipe.page.section(form), recipe.test.section(OFFLINE)];
+            let blocks = [
+                setup.section(QUICK_START),
+                recipe.start(),
+                recipe.page.section(form),
+                recipe.test.section(OFFLINE),
+            ];
             for block in blocks.concat() {
                 let mut text = shop.replace_all(&block.text, &namespace).into_owned();
                 match block.kind {
                     BlockKind::Manifests => {}
                     BlockKind::Script => {
-                        shell.run(&format!("echo {{}} >created.yaml\n{text}")).context(block.location.clone())?;
+                        shell
+                            .run(&format!("echo {{}} >created.yaml\n{text}"))
+                            .context(block.location.clone())?;
                         text = fs::read_to_string(shell.path("created.yaml"))?;
                     }
                     BlockKind::Values => {
@@ -94,12 +116,17 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
                     }
                     BlockKind::Console => continue,
                 }
-                let created = documents(&text)?.into_iter().filter(|object| object["kind"].is_string());
+                let created = documents(&text)?
+                    .into_iter()
+                    .filter(|object| object["kind"].is_string());
                 objects.extend(created.map(|object| (identity(&object), object)));
             }
         }
     }
-    fs::write(shell.path("objects.json"), objects.values().map(|object| format!("{object}\n")).collect::<String>())?;
+    fs::write(
+        shell.path("objects.json"),
+        objects.values().map(|object| format!("{object}\n")).collect::<String>(),
+    )?;
     shell.run(&format!(
         "helm template haptic charts/haptic --namespace haptic --set gateway.enabled=true {values} \
          --api-versions gateway.networking.k8s.io/v1/GatewayClass >release.yaml
@@ -124,7 +151,10 @@ fn ci_recipe_runs_without_a_cluster() -> Result<()> {
 #[allow(clippy::print_stderr, reason = "the test takes minutes, and reports its progress")]
 fn every_recipe_runs_in_a_cluster() -> Result<()> {
     let selected = env::var("RECIPES").unwrap_or_default();
-    let mut recipes = selected.split_whitespace().map(Recipe::read).collect::<Result<Vec<_>>>()?;
+    let mut recipes = selected
+        .split_whitespace()
+        .map(Recipe::read)
+        .collect::<Result<Vec<_>>>()?;
     if recipes.is_empty() {
         recipes = Recipe::all()?;
     }
@@ -132,7 +162,9 @@ fn every_recipe_runs_in_a_cluster() -> Result<()> {
     let cluster = Cluster::start_with_load_balancers(images(&runner.shell)?)?;
     runner.shell.set("KUBECONFIG", cluster.kubeconfig())?;
     for heading in ["The cluster", QUICK_START] {
-        runner.run(&runner.setup.section(heading)).with_context(|| runner.diagnose())?;
+        runner
+            .run(&runner.setup.section(heading))
+            .with_context(|| runner.diagnose())?;
     }
     let mut failed = Vec::new();
     for recipe in &recipes {
@@ -145,7 +177,11 @@ fn every_recipe_runs_in_a_cluster() -> Result<()> {
             }
         }
     }
-    ensure!(failed.is_empty(), "run the failed recipes again with: make test-recipes RECIPES='{}'", failed.join(" "));
+    ensure!(
+        failed.is_empty(),
+        "run the failed recipes again with: make test-recipes RECIPES='{}'",
+        failed.join(" ")
+    );
     Ok(())
 }
 
@@ -180,7 +216,11 @@ fn page_names(directory: &str) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(root().join(directory))? {
         let file = entry?.file_name().to_string_lossy().into_owned();
-        names.extend(file.strip_suffix(".md").filter(|name| *name != "README").map(str::to_owned));
+        names.extend(
+            file.strip_suffix(".md")
+                .filter(|name| *name != "README")
+                .map(str::to_owned),
+        );
     }
     names.sort();
     Ok(names)
@@ -190,7 +230,10 @@ fn page_names(directory: &str) -> Result<Vec<String>> {
 
 impl Recipe {
     fn all() -> Result<Vec<Self>> {
-        page_names("docs/recipes")?.iter().map(|name| Self::read(name)).collect()
+        page_names("docs/recipes")?
+            .iter()
+            .map(|name| Self::read(name))
+            .collect()
     }
 
     fn read(name: &str) -> Result<Self> {
@@ -204,7 +247,10 @@ impl Recipe {
 
     /// Returns the page's forms. A page without any runs once, with the address of the Ingresses.
     fn forms(&self) -> Vec<&'static str> {
-        let forms: Vec<_> = FORMS.into_iter().filter(|form| !self.page.section(form).is_empty()).collect();
+        let forms: Vec<_> = FORMS
+            .into_iter()
+            .filter(|form| !self.page.section(form).is_empty())
+            .collect();
         if forms.is_empty() { vec![FORMS[0]] } else { forms }
     }
 
@@ -230,7 +276,11 @@ impl Runner {
     fn open(headings: &[&str]) -> Result<Self> {
         let index = Page::read("docs/recipes/README.md")?;
         let setup = Page::read("tests/cases/recipes/README.md")?;
-        let runner = Self { shell: Shell::open()?, index, setup };
+        let runner = Self {
+            shell: Shell::open()?,
+            index,
+            setup,
+        };
         for heading in headings {
             runner.run(&runner.setup.section(heading))?;
         }
@@ -240,7 +290,11 @@ impl Runner {
     fn run_in_cluster(&self, recipe: &Recipe) -> Result<()> {
         self.run(&[recipe.test.section(BEFORE_PAGE), recipe.start()].concat())?;
         for form in recipe.forms() {
-            let blocks = [self.index.section(form), self.setup.section("Before each form"), recipe.steps(form)];
+            let blocks = [
+                self.index.section(form),
+                self.setup.section("Before each form"),
+                recipe.steps(form),
+            ];
             self.run(&blocks.concat()).context(form)?;
         }
         Ok(())
@@ -263,7 +317,10 @@ impl Runner {
     fn apply(&self, block: &Block, file: &str, heading: &str) -> Result<()> {
         fs::write(self.shell.path(file), &block.text)?;
         let commands = self.index.section(heading);
-        ensure!(!commands.is_empty(), "docs/recipes/README.md has no commands under `{heading}`");
+        ensure!(
+            !commands.is_empty(),
+            "docs/recipes/README.md has no commands under `{heading}`"
+        );
         self.run(&commands)
     }
 

@@ -49,12 +49,19 @@ impl Release {
         let restricted = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": {
             "name": env.system(), "labels": { "pod-security.kubernetes.io/enforce": "restricted" } } });
         env.objects.apply(&restricted).await?;
-        for (name, host) in [("shop-tls", HOSTS[0].0), ("api-tls", HOSTS[1].0), ("default-tls", "default.localhost")] {
+        for (name, host) in [
+            ("shop-tls", HOSTS[0].0),
+            ("api-tls", HOSTS[1].0),
+            ("default-tls", "default.localhost"),
+        ] {
             env.apply_text(&Certificate::issue(host)?.manifest(name)).await?;
         }
         for part in ["common/services.yaml", "cluster/backends.yaml", "common/ingresses.yaml"] {
             let objects = env.example(part)?;
-            let objects: Vec<_> = objects.into_iter().filter(|object| object["kind"] != "IngressClass").collect();
+            let objects: Vec<_> = objects
+                .into_iter()
+                .filter(|object| object["kind"] != "IngressClass")
+                .collect();
             env.apply(&objects).await?;
         }
         // Wait for the backends, so that the cluster is stable before the release is installed.
@@ -62,7 +69,9 @@ impl Release {
             let ready = |pod: &&&Value| condition(pod, "Ready").is_some_and(|ready| ready["status"] == "True");
             (pods.iter().filter(ready).count() == 4).then_some(())
         };
-        env.objects.until_all((POD, env.shop(), ""), "four ready backends", backends).await?;
+        env.objects
+            .until_all((POD, env.shop(), ""), "four ready backends", backends)
+            .await?;
         let values = json!({
             "haproxy": { "image": { "tag": "3.4" }, "service": { "type": "ClusterIP" }, "drainSeconds": 10 },
             "ingressClass": { "name": env.ingress_class(), "controller": format!("haptic.rs/{}", env.system()) },
@@ -88,7 +97,8 @@ impl Release {
     fn upgrade(&self, chart: &str, overrides: &Value, flags: &[&str]) -> Result<()> {
         let file = self.values_file(overrides)?;
         let path = file.path().to_str().context("the path is not UTF-8")?;
-        self.helm(&[&["upgrade", "--install", "haptic", chart, "--values", path], flags].concat()).map(|_| ())
+        self.helm(&[&["upgrade", "--install", "haptic", chart, "--values", path], flags].concat())
+            .map(|_| ())
     }
 
     /// Writes the release's values with `overrides` to a file.
@@ -114,10 +124,16 @@ impl Release {
     /// Waits until a condition of the configuration contains all the given strings.
     pub(crate) async fn wait_for_condition(&self, kind: &str, needles: &[&str]) -> Result<()> {
         let has_all = |config: &Value| {
-            needles.iter().all(|needle| condition_summary(config, kind).contains(needle)).then_some(())
+            needles
+                .iter()
+                .all(|needle| condition_summary(config, kind).contains(needle))
+                .then_some(())
         };
         let config = (TEMPLATE_CONFIG, self.env.system(), "haptic");
-        self.env.objects.until(config, &format!("{kind} to contain {needles:?}"), has_all).await
+        self.env
+            .objects
+            .until(config, &format!("{kind} to contain {needles:?}"), has_all)
+            .await
     }
 
     /// Forwards a local port to `port` of each HAProxy pod.
@@ -159,7 +175,10 @@ impl Release {
     }
 
     pub(crate) fn targets() -> [Target; 2] {
-        HOSTS.map(|(host, served_by)| Target { host: host.to_owned(), served_by: served_by.to_owned() })
+        HOSTS.map(|(host, served_by)| Target {
+            host: host.to_owned(),
+            served_by: served_by.to_owned(),
+        })
     }
 }
 
@@ -168,7 +187,9 @@ pub(crate) async fn shared_env(name: &str) -> Result<TestEnv> {
     static INSTALLED: OnceCell<()> = OnceCell::const_new();
     let env = TestEnv::open_bare(name).await?;
     let helm = Helm::three()?.with_cluster(env.cluster().kubeconfig());
-    INSTALLED.get_or_try_init(async || install_crds(&helm, &env, &chart("haptic-crds")).await).await?;
+    INSTALLED
+        .get_or_try_init(async || install_crds(&helm, &env, &chart("haptic-crds")).await)
+        .await?;
     Ok(env)
 }
 
@@ -180,7 +201,10 @@ pub(crate) async fn inventory(env: &TestEnv) -> Result<BTreeSet<String>> {
     let kinds = kinds.lines().filter(is_persistent).collect::<Vec<_>>().join(",");
     let each = "{range .items[*]}{.kind} {.metadata.namespace} {.metadata.name}{\"\\n\"}{end}";
     let template = format!("jsonpath={each}");
-    let found = env.cluster().kubectl(&["get", &kinds, "--all-namespaces", "--output", &template]).await?;
+    let found = env
+        .cluster()
+        .kubectl(&["get", &kinds, "--all-namespaces", "--output", &template])
+        .await?;
     Ok(found.lines().map(str::to_owned).collect())
 }
 

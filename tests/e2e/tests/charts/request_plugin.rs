@@ -51,18 +51,40 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
     add_routes(env, &plugin.select(&json!({ "secret": "own/token", "fetch": url }))).await?;
 
     let name = |all: &[&Value]| Some(all.first()?["metadata"]["name"].as_str()?.to_owned());
-    let gateway =
-        env.objects.until_all((SERVICE, env.system(), "haptic.rs/owner"), "the Gateway's Service", name).await?;
+    let gateway = env
+        .objects
+        .until_all(
+            (SERVICE, env.system(), "haptic.rs/owner"),
+            "the Gateway's Service",
+            name,
+        )
+        .await?;
     for (service, host) in [("haptic-haproxy", "ingress.example"), (&gateway, "route.example")] {
         let tunnel = env.service(service, 80).await?;
-        let served = async || get(tunnel.address(), host, "/").await.ok().filter(|response| response.status == 200);
+        let served = async || {
+            get(tunnel.address(), host, "/")
+                .await
+                .ok()
+                .filter(|response| response.status == 200)
+        };
         let (response, _) = within(Duration::from_mins(2), &format!("a response from {host}"), served).await;
-        assert!(response.pod().is_some_and(|pod| pod.starts_with("web-")), "{response:?}");
+        assert!(
+            response.pod().is_some_and(|pod| pod.starts_with("web-")),
+            "{response:?}"
+        );
         assert_eq!(response.header("x-secret"), Some("hunter2"), "{response:?}");
-        assert!(response.header("x-fetch").is_some_and(|status| status.starts_with("200 ")), "{response:?}");
+        assert!(
+            response
+                .header("x-fetch")
+                .is_some_and(|status| status.starts_with("200 ")),
+            "{response:?}"
+        );
     }
     let published = "haproxycfgs,haproxygeneralfiles,haproxymapfiles,haproxytemplateconfigs,haproxyplugins,events";
-    let published = env.cluster().kubectl(&["get", published, "--all-namespaces", "--output=json"]).await?;
+    let published = env
+        .cluster()
+        .kubectl(&["get", published, "--all-namespaces", "--output=json"])
+        .await?;
     assert!(!published.contains("hunter2"));
     outage::replace_pods_without_the_provider(env).await?;
     release.env.close().await
@@ -74,14 +96,22 @@ pub(crate) async fn prepare() -> Result<Release> {
     let definitions = tools::program("gateway-conformance", "conformance-tools").join("crds");
     for plural in ["gatewayclasses", "gateways", "httproutes"] {
         let file = definitions.join(format!("gateway.networking.k8s.io_{plural}.yaml"));
-        env.cluster().kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()]).await?;
+        env.cluster()
+            .kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()])
+            .await?;
     }
-    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    env.cluster()
+        .kubectl(&["wait", "--for=condition=Established", "crd", "--all"])
+        .await?;
     Release::prepare_in(env, Helm::three()?, &chart("haptic-crds")).await
 }
 
 pub(crate) async fn move_to_config_map(plugin: &mut RequestPlugin, env: &TestEnv) -> Result<()> {
-    let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;
+    let module = fs::read(
+        plugin.spec["module"]["file"]["path"]
+            .as_str()
+            .context("the module is not a file")?,
+    )?;
     plugin.spec["module"] = json!({ "configMap": { "name": "guest", "key": "plugin.wasm" } });
     let config_map = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "guest", "namespace": env.system() },
@@ -105,11 +135,28 @@ async fn add_routes(env: &TestEnv, plugins: &Value) -> Result<()> {
     let route = json!({ "parentRefs": [{ "name": "own" }], "hostnames": ["route.example"], "rules": [rule] });
     for object in [
         object("v1", "Secret", "stringData", json!({ "token": "hunter2" })),
-        object("haptic.rs/v1alpha1", "RoutePolicy", "spec", json!({ "plugins": plugins })),
-        object(version, "Gateway", "spec", json!({ "gatewayClassName": "haptic", "listeners": [listener] })),
+        object(
+            "haptic.rs/v1alpha1",
+            "RoutePolicy",
+            "spec",
+            json!({ "plugins": plugins }),
+        ),
+        object(
+            version,
+            "Gateway",
+            "spec",
+            json!({ "gatewayClassName": "haptic", "listeners": [listener] }),
+        ),
         object(version, "HTTPRoute", "spec", route),
     ] {
         env.cluster().apply_text(&object.to_string()).await?;
     }
-    env.apply_text(&ingress("own", "ingress.example", "/", &[("haptic.rs/plugins", &plugins.to_string())], "web")).await
+    env.apply_text(&ingress(
+        "own",
+        "ingress.example",
+        "/",
+        &[("haptic.rs/plugins", &plugins.to_string())],
+        "web",
+    ))
+    .await
 }

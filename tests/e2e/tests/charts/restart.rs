@@ -29,21 +29,34 @@ async fn a_restart_of_all_controllers_changes_no_response() -> Result<()> {
     let mut release = Release::prepare(Helm::three()?, "restart").await?;
     let plugin = json!({ "enabled": true, "validators": [{ "files": ["general/*.http"] }], "spec": serve_plugin(&release.env).await? });
     let templating = |raw_text: &str| json!({ "templating": { "unitFailure": "KeepLast", "rawText": raw_text } });
-    release.set(&json!({ "plugins": { "remote": plugin }, "config": templating("Allowed"),
-        "controller": { "replicas": 1 }, "webhook": { "enabled": false } }));
+    release.set(
+        &json!({ "plugins": { "remote": plugin }, "config": templating("Allowed"),
+        "controller": { "replicas": 1 }, "webhook": { "enabled": false } }),
+    );
     let env = &release.env;
     let certificate = Certificate::issue(HOSTS[0].0)?;
     let route = |name: &str, annotation| ingress(name, &format!("{name}.test"), "/", &[annotation], "web");
     env.apply_text(&certificate.manifest("shop-tls")).await?;
-    env.apply_text(&route("raw", ("haptic.rs/backend-snippet", "http-response set-header X-A b"))).await?;
-    env.apply_text(&route("kept", ("haptic.rs/timeout-server", "5s"))).await?;
+    env.apply_text(&route(
+        "raw",
+        ("haptic.rs/backend-snippet", "http-response set-header X-A b"),
+    ))
+    .await?;
+    env.apply_text(&route("kept", ("haptic.rs/timeout-server", "5s")))
+        .await?;
     release.deploy(&chart("haptic"), &json!({}))?;
     release.check_routes().await?;
 
     env.objects.delete(POD, env.shop(), "modules").await?;
     let served = certificate.der.clone();
-    env.apply_text(&certificate.with_key_from(&Certificate::issue("other.test")?).manifest("shop-tls")).await?;
-    env.apply_text(&route("kept", ("haptic.rs/timeout-server", "999999999d"))).await?;
+    env.apply_text(
+        &certificate
+            .with_key_from(&Certificate::issue("other.test")?)
+            .manifest("shop-tls"),
+    )
+    .await?;
+    env.apply_text(&route("kept", ("haptic.rs/timeout-server", "999999999d")))
+        .await?;
     let typo = json!({ "templateSnippets": { "frontend/40-typo": { "template": "http-response set-heder X-A b" } } });
     for (name, config, error) in [("strict", templating("Refused"), "/raw"), ("typo", typo, "set-heder")] {
         release.apply(&chart("haptic"), &json!({ "config": config }))?;
@@ -54,15 +67,27 @@ async fn a_restart_of_all_controllers_changes_no_response() -> Result<()> {
         }
         env.apply_text(&route(name, ("note", ""))).await?;
         for (_, pod) in release.port_forwards(HTTP).await? {
-            within(TIMEOUT, "a new route", async || get(pod.address(), &format!("{name}.test"), "/").await.ok()?.pod())
-                .await;
-            assert_eq!(get(pod.address(), "raw.test", "/").await?.header("x-a"), Some("b"), "{name}");
+            within(TIMEOUT, "a new route", async || {
+                get(pod.address(), &format!("{name}.test"), "/").await.ok()?.pod()
+            })
+            .await;
+            assert_eq!(
+                get(pod.address(), "raw.test", "/").await?.header("x-a"),
+                Some("b"),
+                "{name}"
+            );
             assert_eq!(get(pod.address(), "kept.test", "/").await?.status, 200, "{name}");
         }
         for (_, pod) in release.port_forwards(8443).await? {
-            assert_eq!(tls::get(pod.address(), Sni::Name(HOSTS[0].0), HOSTS[0].0).await?.1, served, "{name}");
+            assert_eq!(
+                tls::get(pod.address(), Sni::Name(HOSTS[0].0), HOSTS[0].0).await?.1,
+                served,
+                "{name}"
+            );
         }
-        release.wait_for_condition("Accepted", &["False ", error, "generation 1 stays active"]).await?;
+        release
+            .wait_for_condition("Accepted", &["False ", error, "generation 1 stays active"])
+            .await?;
     }
 
     // A valid change that is made while no controller runs becomes active.
@@ -93,6 +118,10 @@ async fn serve_plugin(env: &TestEnv) -> Result<Value> {
     ])
     .await?;
     let url = |pod: &Value| Some(format!("http://{}:8080/module", pod["status"]["podIP"].as_str()?));
-    let url = env.objects.until((POD, env.shop(), "modules"), "an address", url).await.context("start the server")?;
+    let url = env
+        .objects
+        .until((POD, env.shop(), "modules"), "an address", url)
+        .await
+        .context("start the server")?;
     Ok(json!({ "module": { "http": { "url": url } }, "sha256": hex::encode(Sha256::digest(module)) }))
 }

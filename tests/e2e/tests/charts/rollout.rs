@@ -47,15 +47,28 @@ async fn a_rollout_fails_no_request_on_kept_connections() -> Result<()> {
     release.deploy(&chart("haptic"), &values)?;
     let gateway_requests = vec![routes::add_deadline_route(env).await?];
     let name = |all: &[&Value]| Some(all.first()?["metadata"]["name"].as_str()?.to_owned());
-    let gateway =
-        env.objects.until_all((SERVICE, env.system(), "haptic.rs/owner"), "the Gateway's Service", name).await?;
+    let gateway = env
+        .objects
+        .until_all(
+            (SERVICE, env.system(), "haptic.rs/owner"),
+            "the Gateway's Service",
+            name,
+        )
+        .await?;
 
     let mut tunnels = Vec::new();
     let mut clients: Vec<Client> = Vec::new();
-    for (service, requests) in [("haptic-haproxy", ingress_requests), (gateway.as_str(), gateway_requests)] {
+    for (service, requests) in [
+        ("haptic-haproxy", ingress_requests),
+        (gateway.as_str(), gateway_requests),
+    ] {
         for (protocol, port) in [(Protocol::Http1, 80), (Protocol::Http2, 443)] {
             let tunnel = env.service(service, port).await?;
-            clients.extend(requests.iter().map(|request| Client::new(tunnel.address(), protocol, request.clone())));
+            clients.extend(
+                requests
+                    .iter()
+                    .map(|request| Client::new(tunnel.address(), protocol, request.clone())),
+            );
             tunnels.push(tunnel);
         }
     }
@@ -72,7 +85,10 @@ async fn a_rollout_fails_no_request_on_kept_connections() -> Result<()> {
     assert!(failed.is_empty(), "requests have failed: {failed:#?}");
     for report in &reports {
         assert!(report.reconnects > 0, "{} has not left its first pod", report.client);
-        assert!(report.reconnects * 2 < report.requests, "the connections were not kept: {report:?}");
+        assert!(
+            report.reconnects * 2 < report.requests,
+            "the connections were not kept: {report:?}"
+        );
     }
     release.env.close().await
 }
@@ -80,9 +96,19 @@ async fn a_rollout_fails_no_request_on_kept_connections() -> Result<()> {
 /// Restarts the Deployment, and waits until the old pods are gone and the new ones are ready.
 async fn replace_pods(env: &TestEnv) -> Result<()> {
     let old = env.ready_pods(HAPROXIES, REPLICAS).await?;
-    env.cluster().kubectl(&["rollout", "restart", "deployment/haptic-haproxy", "--namespace", env.system()]).await?;
+    env.cluster()
+        .kubectl(&[
+            "rollout",
+            "restart",
+            "deployment/haptic-haproxy",
+            "--namespace",
+            env.system(),
+        ])
+        .await?;
     let is_new = |pod: &Value| old.iter().all(|old| pod["metadata"]["name"] != old.name.as_str());
     let are_new = |pods: &[&Value]| pods.iter().copied().all(is_new).then_some(());
-    env.objects.until_all((POD, env.system(), HAPROXIES), "the old pods to be gone", are_new).await?;
+    env.objects
+        .until_all((POD, env.system(), HAPROXIES), "the old pods to be gone", are_new)
+        .await?;
     env.ready_pods(HAPROXIES, REPLICAS).await.map(drop)
 }

@@ -36,18 +36,32 @@ struct Model {
 #[ignore = "make test-cluster"]
 async fn a_restart_without_some_permissions_costs_one_tenant_and_opens_no_route() -> Result<()> {
     let mut model = Model::install().await?;
-    let mut steps = [Step::Forbid("routepolicies"), Step::CreateConfigAgain, Step::Forbid("secrets")];
+    let mut steps = [
+        Step::Forbid("routepolicies"),
+        Step::CreateConfigAgain,
+        Step::Forbid("secrets"),
+    ];
     steps.rotate_left(usize::try_from(seed()? % 3)?);
     for step in steps {
         model.run(step).await.with_context(|| format!("{step:?}"))?;
     }
 
     let tenant = model.tenant.clone();
-    model.release.env.cluster().kubectl(&["delete", "namespace", &tenant]).await?;
+    model
+        .release
+        .env
+        .cluster()
+        .kubectl(&["delete", "namespace", &tenant])
+        .await?;
     model.restart().await?;
     model.change_shop().await?;
-    model.release.wait_for_condition("Degraded", &["True WatchFailing", &tenant]).await?;
-    model.release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
+    model
+        .release
+        .wait_for_condition("Degraded", &["True WatchFailing", &tenant])
+        .await?;
+    model
+        .release
+        .helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     model.release.env.close().await
 }
 
@@ -72,7 +86,10 @@ impl Model {
             .apply(&json!({ "apiVersion": "v1", "kind": NAMESPACE.kind, "metadata": { "name": tenant } }))
             .await?;
         let pods = env.objects.list(POD, env.shop(), "app=web").await?;
-        let backend = pods[0]["status"]["podIP"].as_str().context("the pod has no address")?.to_owned();
+        let backend = pods[0]["status"]["podIP"]
+            .as_str()
+            .context("the pod has no address")?
+            .to_owned();
         let target = json!({ "group": "networking.k8s.io", "kind": "Ingress", "name": "admin" });
         let policy = json!({
             "apiVersion": "haptic.rs/v1alpha1", "kind": ROUTE_POLICY.kind, "metadata": { "name": "office", "namespace": tenant },
@@ -83,7 +100,12 @@ impl Model {
             env.objects.apply(&object).await?;
         }
         release.deploy(&chart("haptic"), &json!({}))?;
-        let model = Self { release, tenant, backend, changes: 0 };
+        let model = Self {
+            release,
+            tenant,
+            backend,
+            changes: 0,
+        };
         model.wait_for_status("admin.test", 403).await?;
         Ok(model)
     }
@@ -92,20 +114,33 @@ impl Model {
         let objects = self.release.env.objects.clone();
         match step {
             Step::Forbid(resource) => {
-                let role = objects.list(ROLE, &self.tenant, "").await?.pop().context("the tenant has no Role")?;
+                let role = objects
+                    .list(ROLE, &self.tenant, "")
+                    .await?
+                    .pop()
+                    .context("the tenant has no Role")?;
                 let name = role["metadata"]["name"].as_str().unwrap_or_default();
                 let mut rules = role["rules"].clone();
                 for rule in rules.as_array_mut().into_iter().flatten() {
                     let listed = rule["resources"].as_array_mut().into_iter().flatten();
-                    listed.filter(|listed| **listed == resource).for_each(|listed| *listed = "nothing".into());
+                    listed
+                        .filter(|listed| **listed == resource)
+                        .for_each(|listed| *listed = "nothing".into());
                 }
-                objects.merge(ROLE, &self.tenant, name, &json!({ "rules": rules })).await?;
+                objects
+                    .merge(ROLE, &self.tenant, name, &json!({ "rules": rules }))
+                    .await?;
                 self.restart().await?;
                 self.change_shop().await?;
-                self.release.wait_for_condition("Degraded", &["True WatchFailing", resource]).await?;
-                self.wait_for_status("admin.test", if resource == "routepolicies" { 404 } else { 403 }).await?;
+                self.release
+                    .wait_for_condition("Degraded", &["True WatchFailing", resource])
+                    .await?;
+                self.wait_for_status("admin.test", if resource == "routepolicies" { 404 } else { 403 })
+                    .await?;
 
-                objects.merge(ROLE, &self.tenant, name, &json!({ "rules": role["rules"] })).await?;
+                objects
+                    .merge(ROLE, &self.tenant, name, &json!({ "rules": role["rules"] }))
+                    .await?;
                 self.release.wait_for_condition("Degraded", &["False "]).await?;
             }
             Step::CreateConfigAgain => {
@@ -119,13 +154,21 @@ impl Model {
                         (accepted["status"] == "True" && accepted["observedGeneration"] == generation).then_some(())
                     }
                 };
-                objects.until((TEMPLATE_CONFIG, system, "haptic"), "the change", is_active(generation)).await?;
+                objects
+                    .until((TEMPLATE_CONFIG, system, "haptic"), "the change", is_active(generation))
+                    .await?;
                 objects.delete(TEMPLATE_CONFIG, system, "haptic").await?;
                 let metadata = config["metadata"].as_object_mut().context("no metadata")?;
                 metadata.retain(|name, _| ["name", "namespace", "labels", "annotations"].contains(&name.as_str()));
                 config.as_object_mut().context("no object")?.remove("status");
                 objects.apply(&config).await?;
-                objects.until((TEMPLATE_CONFIG, system, "haptic"), "the new object", is_active(1.into())).await?;
+                objects
+                    .until(
+                        (TEMPLATE_CONFIG, system, "haptic"),
+                        "the new object",
+                        is_active(1.into()),
+                    )
+                    .await?;
                 self.change_shop().await?;
             }
         }
@@ -145,7 +188,8 @@ impl Model {
         let name = format!("change-{}", self.changes);
         let host = format!("{name}.test");
         let env = &self.release.env;
-        env.apply(&route(&name, &host, env.shop(), env.ingress_class(), &self.backend)).await?;
+        env.apply(&route(&name, &host, env.shop(), env.ingress_class(), &self.backend))
+            .await?;
         self.wait_for_status(&host, 200).await
     }
 
@@ -154,7 +198,10 @@ impl Model {
         for (_, pod) in self.release.port_forwards(HTTP).await? {
             within(TIMEOUT, &format!("{status} from {host}"), async || {
                 assert_ne!(get(pod.address(), "admin.test", "/").await.ok()?.status, 200);
-                get(pod.address(), host, "/").await.ok().filter(|response| response.status == status)
+                get(pod.address(), host, "/")
+                    .await
+                    .ok()
+                    .filter(|response| response.status == status)
             })
             .await;
         }

@@ -34,16 +34,26 @@ pub(crate) async fn deploy_backend(release: &Release) -> Result<()> {
         let service = json!({ "apiVersion": "v1", "kind": "Service",
             "metadata": { "name": name, "namespace": env.shop() }, "spec": { "selector": labels, "ports": ports } });
         env.objects.apply(&service).await?;
-        env.apply_text(&ingress(name, &format!("{name}.localhost"), "/", &[], name)).await?;
+        env.apply_text(&ingress(name, &format!("{name}.localhost"), "/", &[], name))
+            .await?;
     }
     // HAProxy resolves this name with the pod's own name server.
     let alias = json!({ "type": "ExternalName", "externalName": format!("chat.{}.svc.cluster.local", env.shop()) });
     let metadata = json!({ "name": "alias", "namespace": env.shop() });
-    env.objects.apply(&json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": alias })).await?;
-    env.apply_text(&ingress("alias", "alias.localhost", "/", &[], "alias")).await?;
+    env.objects
+        .apply(&json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": alias }))
+        .await?;
+    env.apply_text(&ingress("alias", "alias.localhost", "/", &[], "alias"))
+        .await?;
     env.objects.apply(&pod).await?;
-    let ready = |pod: &Value| condition(pod, "Ready").is_some_and(|ready| ready["status"] == "True").then_some(());
-    env.objects.until((POD, env.shop(), BACKEND), "the backend to be ready", ready).await
+    let ready = |pod: &Value| {
+        condition(pod, "Ready")
+            .is_some_and(|ready| ready["status"] == "True")
+            .then_some(())
+    };
+    env.objects
+        .until((POD, env.shop(), BACKEND), "the backend to be ready", ready)
+        .await
 }
 
 /// Checks that a request with 30 KB of headers, gRPC calls and a WebSocket work and are logged, and that an ExternalName
@@ -65,22 +75,36 @@ pub(crate) async fn check_protocols(release: &Release) -> Result<()> {
     let request = Curl::new(https.address(), &format!("https://{}/large", HOSTS[0].0));
     let response = request.header(&format!("Cookie: session={cookie}")).send().await?;
     assert_eq!(response.status, 200, "{}", response.body);
-    assert!(response.body.contains(&cookie), "the backend did not receive the whole header");
+    assert!(
+        response.body.contains(&cookie),
+        "the backend did not receive the whole header"
+    );
     wait_for_log_line(release, ("web", "web"), "/large", 200).await;
 
     run_client(&["grpc", "--host", "grpc.localhost", "--tls"], https.address()).await?;
     wait_for_log_line(release, ("grpc", "grpc"), "/haptic.Echo/Chat", 200).await;
 
-    run_client(&["websocket", "--host", "chat.localhost", "--path", "/room"], http.address()).await?;
+    run_client(
+        &["websocket", "--host", "chat.localhost", "--path", "/room"],
+        http.address(),
+    )
+    .await?;
     wait_for_log_line(release, ("chat", "chat"), "/room", 101).await;
     Ok(())
 }
 
 async fn run_client(arguments: &[&str], address: SocketAddr) -> Result<()> {
     let mut command = Command::new(tool("haptic-traffic"));
-    command.args(arguments).args(["--address", &address.to_string()]).kill_on_drop(true);
+    command
+        .args(arguments)
+        .args(["--address", &address.to_string()])
+        .kill_on_drop(true);
     let output = command.output().await.context("run haptic-traffic")?;
-    ensure!(output.status.success() && output.stdout == b"ok\n", "{}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success() && output.stdout == b"ok\n",
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(())
 }
 
@@ -94,10 +118,24 @@ async fn wait_for_log_line(release: &Release, (ingress, service): (&str, &str), 
             && line["path"] == path
             && line["status"] == status
     };
-    within(TIMEOUT, &format!("{path} with status {status} in the access log"), async || {
-        let arguments = ["logs", "--namespace", env.system(), "--selector", HAPROXIES, "--tail=-1"];
-        let log = env.cluster().kubectl(&arguments).await.ok()?;
-        log.lines().filter_map(|line| serde_json::from_str(line).ok()).any(matches).then_some(())
-    })
+    within(
+        TIMEOUT,
+        &format!("{path} with status {status} in the access log"),
+        async || {
+            let arguments = [
+                "logs",
+                "--namespace",
+                env.system(),
+                "--selector",
+                HAPROXIES,
+                "--tail=-1",
+            ];
+            let log = env.cluster().kubectl(&arguments).await.ok()?;
+            log.lines()
+                .filter_map(|line| serde_json::from_str(line).ok())
+                .any(matches)
+                .then_some(())
+        },
+    )
     .await;
 }

@@ -33,8 +33,20 @@ async fn prepare(helm: Helm, name: &str) -> Result<Release> {
 fn failed_upgrade(release: &Release, values: &Value) -> Result<String> {
     let file = release.values_file(values)?;
     let values = file.path().to_string_lossy();
-    let arguments = ["upgrade", "haptic", &chart("haptic"), "--values", &values, "--namespace", release.env.system()];
-    block_in_place(|| release.helm.run_to_failure(&[&arguments[..], &["--wait", "--rollback-on-failure"]].concat()))
+    let arguments = [
+        "upgrade",
+        "haptic",
+        &chart("haptic"),
+        "--values",
+        &values,
+        "--namespace",
+        release.env.system(),
+    ];
+    block_in_place(|| {
+        release
+            .helm
+            .run_to_failure(&[&arguments[..], &["--wait", "--rollback-on-failure"]].concat())
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,14 +66,25 @@ async fn helm_4_waits_for_a_change_and_fails_with_the_message_of_a_rejection() -
         json!({ "extraObjects": [library], "config": { "libraryRefs": [{ "name": "own" }] } })
     };
     release.deploy(&chart("haptic"), &with_library("http-response set-header X-A b"))?;
-    let config = release.env.objects.get(TEMPLATE_CONFIG, release.env.system(), "haptic").await?;
+    let config = release
+        .env
+        .objects
+        .get(TEMPLATE_CONFIG, release.env.system(), "haptic")
+        .await?;
     assert_eq!(config["status"]["observedGeneration"], config["metadata"]["generation"]);
     assert!(condition_summary(&config, "Deployed").starts_with("True "), "{config}");
 
     let error = failed_upgrade(&release, &with_library(TYPO))?;
     assert!(error.contains("set-heder"), "{error}");
-    let library = release.env.objects.get(TEMPLATE_LIBRARY, release.env.system(), "own").await?;
-    assert!(condition_summary(&library, "Stalled").starts_with("False "), "{library}");
+    let library = release
+        .env
+        .objects
+        .get(TEMPLATE_LIBRARY, release.env.system(), "own")
+        .await?;
+    assert!(
+        condition_summary(&library, "Stalled").starts_with("False "),
+        "{library}"
+    );
 
     let mut values = with_library("http-response set-header X-A b");
     values["plugins"]["error-file"]["spec"]["config"]["misspelt"] = true.into();
@@ -80,7 +103,10 @@ fn as_restored(object: &Value) -> Value {
         .as_object_mut()
         .into_iter()
         .for_each(|metadata| metadata.retain(|name, _| kept.contains(&&**name)));
-    restored.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| name != "status"));
+    restored
+        .as_object_mut()
+        .into_iter()
+        .for_each(|fields| fields.retain(|name, _| name != "status"));
     restored
 }
 
@@ -93,11 +119,24 @@ async fn a_restored_installation_uses_its_stored_state_and_leaves_no_orphans() -
         let arguments: Vec<_> = arguments.split(' ').chain(["--namespace", env.system()]).collect();
         env.cluster().kubectl(&arguments).await
     };
-    release.deploy(&chart("haptic"), &json!({ "config": snippet("http-response set-header X-A b") }))?;
-    env.objects.until((SECRET, env.system(), "haptic-retained-config-0"), "the stored state", |_| Some(())).await?;
+    release.deploy(
+        &chart("haptic"),
+        &json!({ "config": snippet("http-response set-header X-A b") }),
+    )?;
+    env.objects
+        .until(
+            (SECRET, env.system(), "haptic-retained-config-0"),
+            "the stored state",
+            |_| Some(()),
+        )
+        .await?;
     // Helm 3 does not wait for custom resources, so the manual has this command.
     release.deploy(&chart("haptic"), &json!({ "config": snippet(TYPO) }))?;
-    assert!(kubectl("wait htplcfg/haptic --for condition=Accepted --timeout 1s").await.is_err());
+    assert!(
+        kubectl("wait htplcfg/haptic --for condition=Accepted --timeout 1s")
+            .await
+            .is_err()
+    );
     release.wait_for_condition("Stalled", &["True ", "set-heder"]).await?;
 
     env.scale("haptic-controller", 0).await?;
@@ -106,13 +145,21 @@ async fn a_restored_installation_uses_its_stored_state_and_leaves_no_orphans() -
         serde_json::from_str(&kubectl("get htplcfg,secrets,hpcfg,hpmap,hpgf,hpcl --output json").await?)?;
     let is_lost =
         |object: &&Value| object["kind"] == "HAProxyTemplateConfig" || object["metadata"]["ownerReferences"].is_array();
-    let lost: Vec<_> =
-        backup["items"].as_array().context("no items")?.iter().filter(is_lost).map(as_restored).collect();
+    let lost: Vec<_> = backup["items"]
+        .as_array()
+        .context("no items")?
+        .iter()
+        .filter(is_lost)
+        .map(as_restored)
+        .collect();
     kubectl("delete htplcfg haptic").await?;
     kubectl("delete secret haptic-authority haptic-controller haptic-agent").await?;
     let leftovers = async || {
         let names = kubectl("get secrets,hpcfg,hpmap,hpgf,hpcl --output name").await.ok()?;
-        names.lines().all(|name| !name.contains("haptic") || name.contains("sh.helm")).then_some(())
+        names
+            .lines()
+            .all(|name| !name.contains("haptic") || name.contains("sh.helm"))
+            .then_some(())
     };
     within(TIMEOUT, "the garbage collection", leftovers).await;
     for object in &lost {
@@ -120,14 +167,24 @@ async fn a_restored_installation_uses_its_stored_state_and_leaves_no_orphans() -
     }
     env.scale("haptic-controller", 1).await?;
     release
-        .wait_for_condition("Accepted", &["False ", "generation 1 was rejected", "previous object stays active"])
+        .wait_for_condition(
+            "Accepted",
+            &["False ", "generation 1 was rejected", "previous object stays active"],
+        )
         .await?;
     for pod in env.pods(crate::release::HAPROXIES).await? {
         env.objects.delete(POD, env.system(), &pod.name).await?;
     }
     release.wait_for_header(HTTP, "x-a", Some("b")).await?;
 
-    env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", &json!({ "spec": snippet("# nothing") })).await?;
+    env.objects
+        .merge(
+            TEMPLATE_CONFIG,
+            env.system(),
+            "haptic",
+            &json!({ "spec": snippet("# nothing") }),
+        )
+        .await?;
     release.wait_for_condition("Accepted", &["True "]).await?;
     release.wait_for_condition("Reconciling", &["False "]).await?;
 
@@ -136,11 +193,23 @@ async fn a_restored_installation_uses_its_stored_state_and_leaves_no_orphans() -
     env.objects.apply(&quota).await?;
     kubectl("wait resourcequota/secrets --for jsonpath={.status.hard.secrets}=1").await?;
     kubectl("delete secret haptic-retained-config-0").await?;
-    env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", &json!({ "spec": snippet("# other") })).await?;
-    release.wait_for_condition("Accepted", &["True ", "a restart would lose"]).await?;
+    env.objects
+        .merge(
+            TEMPLATE_CONFIG,
+            env.system(),
+            "haptic",
+            &json!({ "spec": snippet("# other") }),
+        )
+        .await?;
+    release
+        .wait_for_condition("Accepted", &["True ", "a restart would lose"])
+        .await?;
     let has_event = async || {
         let events = env.events("HAProxyTemplateConfig", "haptic").await.ok()?;
-        events.iter().any(|event| event.contains("a restart would lose")).then_some(())
+        events
+            .iter()
+            .any(|event| event.contains("a restart would lose"))
+            .then_some(())
     };
     within(TIMEOUT, "the Event", has_event).await;
     kubectl("delete resourcequota secrets").await?;

@@ -62,14 +62,25 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
         env.objects.apply(&ingress(&env, name, class)).await?;
     }
     env.objects.apply(&ingress(&env, "overridden", OURS_OVERRIDDEN)).await?;
-    env.objects.merge(INGRESS, env.shop(), "ours", &finalizers(&["example.com/cleanup"])).await?;
+    env.objects
+        .merge(INGRESS, env.shop(), "ours", &finalizers(&["example.com/cleanup"]))
+        .await?;
     // Without this, the webhook would block the Ingresses of other tests.
     let only = json!([{ "key": "kubernetes.io/metadata.name", "operator": "In", "values": [env.shop()] }]);
     let only = format!("--set-json=webhook.namespaceExpressions={only}");
     let deploy = |values: &str| {
         let down = "--set=controller.replicas=0,haproxy.replicas=0,ingressClass.name=ours";
-        let arguments =
-            ["upgrade", "--install", "haptic", &chart("haptic"), "--namespace", env.system(), down, &only, values];
+        let arguments = [
+            "upgrade",
+            "--install",
+            "haptic",
+            &chart("haptic"),
+            "--namespace",
+            env.system(),
+            down,
+            &only,
+            values,
+        ];
         tokio::task::block_in_place(|| helm.run(&arguments))
     };
 
@@ -119,10 +130,18 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
 async fn check_namespace_deletion(env: &TestEnv) -> Result<()> {
     env.objects.delete(NAMESPACE, "", env.shop()).await?;
     let is_terminating = |ingress: &Value| ingress["metadata"]["deletionTimestamp"].is_string().then_some(());
-    env.objects.until((INGRESS, env.shop(), "ours"), "the Ingress to be terminating", is_terminating).await?;
+    env.objects
+        .until(
+            (INGRESS, env.shop(), "ours"),
+            "the Ingress to be terminating",
+            is_terminating,
+        )
+        .await?;
     env.objects.merge(INGRESS, env.shop(), "ours", &finalizers(&[])).await?;
     let is_gone = |namespace: &Value| namespace.is_null().then_some(());
-    env.objects.until((NAMESPACE, "", env.shop()), "the namespace to be deleted", is_gone).await
+    env.objects
+        .until((NAMESPACE, "", env.shop()), "the namespace to be deleted", is_gone)
+        .await
 }
 
 fn finalizers(names: &[&str]) -> Value {
@@ -132,9 +151,11 @@ fn finalizers(names: &[&str]) -> Value {
 /// Checks the outcome of each write. The first one must show that the API server has loaded the webhook configuration.
 async fn check(env: &TestEnv, expected: &[(Write, Admission)]) -> Result<()> {
     let &(first, outcome) = expected.first().context("no writes")?;
-    within(Duration::from_mins(2), &format!("{first:?} to be {outcome:?}"), async || {
-        attempt(env, first).await.ok().filter(|found| *found == outcome)
-    })
+    within(
+        Duration::from_mins(2),
+        &format!("{first:?} to be {outcome:?}"),
+        async || attempt(env, first).await.ok().filter(|found| *found == outcome),
+    )
     .await;
     for &(write, outcome) in expected {
         assert_eq!(attempt(env, write).await?, outcome, "{write:?}");
@@ -156,9 +177,14 @@ async fn attempt(env: &TestEnv, write: Write) -> Result<Admission> {
             env.cluster().kubectl(&arguments).await.map(drop)
         }
     };
-    let Err(error) = result else { return Ok(Admission::Admitted) };
+    let Err(error) = result else {
+        return Ok(Admission::Admitted);
+    };
     // An expression that fails to evaluate also denies the write, with a different message.
-    ensure!(format!("{error:#}").contains("failed calling webhook"), "{write:?}: {error:#}");
+    ensure!(
+        format!("{error:#}").contains("failed calling webhook"),
+        "{write:?}: {error:#}"
+    );
     Ok(Admission::Blocked)
 }
 

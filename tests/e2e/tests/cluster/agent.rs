@@ -39,7 +39,9 @@ async fn pods_are_unready_before_first_apply_and_accept_only_the_controller_cert
             [pod] if pod["spec"]["containers"][0]["image"].as_str()?.ends_with(version) => running(pod),
             _ => None,
         };
-        env.objects.until_all((POD, env.system(), HAPROXY), "one running HAProxy pod", one_running).await?;
+        env.objects
+            .until_all((POD, env.system(), HAPROXY), "one running HAProxy pod", one_running)
+            .await?;
         let pods = env.pods(HAPROXY).await?;
         let pod = pods.first().context("no HAProxy pod found")?;
 
@@ -50,7 +52,11 @@ async fn pods_are_unready_before_first_apply_and_accept_only_the_controller_cert
         };
         let alive = eventually("a response from /healthz", async || probe("/healthz").await.ok()).await;
         assert_eq!(alive.status, 200, "{alive:?}");
-        assert_eq!(probe("/readyz").await?.status, 503, "the pod must not be ready before the first apply");
+        assert_eq!(
+            probe("/readyz").await?.status,
+            503,
+            "the pod must not be ready before the first apply"
+        );
 
         let agent = env.tunnel(pod, 5555).await?;
         let state = tls::get_as(agent.address(), &credentials.controller, "/v1/state").await?;
@@ -58,16 +64,26 @@ async fn pods_are_unready_before_first_apply_and_accept_only_the_controller_cert
         assert_eq!((state.status, body["reloads"].as_u64()), (200, Some(0)), "{body}");
         assert!(body["applied_plan"].is_null() && body["haproxy"].is_null(), "{body}");
         let rejected = tls::get_as(agent.address(), &credentials.agent, "/v1/state").await;
-        assert!(rejected.is_err(), "an agent certificate must be rejected as a client certificate: {rejected:?}");
+        assert!(
+            rejected.is_err(),
+            "an agent certificate must be rejected as a client certificate: {rejected:?}"
+        );
         let other_ca = Credentials::issue()?;
         let rejected = tls::get_as(agent.address(), &other_ca.controller, "/v1/state").await;
-        assert!(rejected.is_err(), "a controller certificate from another CA must be rejected: {rejected:?}");
+        assert!(
+            rejected.is_err(),
+            "a controller certificate from another CA must be rejected: {rejected:?}"
+        );
 
         // Check again, to catch a pod that becomes ready late.
         let now = env.pods(HAPROXY).await?;
         assert!(now.iter().all(|pod| !pod.ready), "{now:?}");
         let deployment = env.objects.get(DEPLOYMENT, env.system(), "haproxy").await?;
-        assert!(deployment["status"]["readyReplicas"].is_null(), "{}", deployment["status"]);
+        assert!(
+            deployment["status"]["readyReplicas"].is_null(),
+            "{}",
+            deployment["status"]
+        );
         let log = env.log(&pod.name, "haproxy");
         assert!(!log.contains("PRIVATE KEY") && log.contains(r#""level""#), "{log}");
         env.scale("haproxy", 0).await?;

@@ -28,7 +28,9 @@ const DEFINITION: &str = "widgets.bad-input.example.com";
 async fn wait_for_event(env: &TestEnv, kind: &str, name: &str, needles: &[&str]) {
     eventually(&format!("an Event about {kind} {name} with {needles:?}"), async || {
         let events = env.events(kind, name).await.ok()?;
-        events.into_iter().find(|text| needles.iter().all(|word| text.contains(word)))
+        events
+            .into_iter()
+            .find(|text| needles.iter().all(|word| text.contains(word)))
     })
     .await;
 }
@@ -57,16 +59,22 @@ async fn bad_input_is_reported_and_affects_nothing_else() -> Result<()> {
 
     // A Secret with an invalid certificate is reported on its Ingress. Other Ingresses are unaffected.
     let broken = json!({ "data": { "tls.crt": "bm8gY2VydGlmaWNhdGU=" } });
-    objects.merge(haptic_e2e::cluster::SECRET, env.shop(), "api-tls", &broken).await?;
+    objects
+        .merge(haptic_e2e::cluster::SECRET, env.shop(), "api-tls", &broken)
+        .await?;
     wait_for_event(env, "Ingress", "api", &["api-tls"]).await;
     stack.check_web().await?;
     stack.add_route("after-secret", "after-secret.localhost").await?;
 
     // Injection attempts that would terminate a word, a line or a quoted string.
-    for (number, text) in ["evilmark\n  http-request deny", "evilmark\" \"http-request deny"].into_iter().enumerate() {
+    for (number, text) in ["evilmark\n  http-request deny", "evilmark\" \"http-request deny"]
+        .into_iter()
+        .enumerate()
+    {
         let name = format!("hostile-{number}");
         let annotation = [("haptic.rs/timeout-server", text)];
-        env.apply_text(&ingress(&name, &format!("{name}.localhost"), "/", &annotation, "web")).await?;
+        env.apply_text(&ingress(&name, &format!("{name}.localhost"), "/", &annotation, "web"))
+            .await?;
         wait_for_event(env, "Ingress", &name, &["timeout-server"]).await;
     }
     stack.check_web().await?;
@@ -105,11 +113,17 @@ async fn wrong_digest(stack: &Stack) -> Result<()> {
     stack.configure(&with).await?;
     stack.wait_for_condition("Accepted", &["False", "tampered"]).await?;
     let has_digest = |plugin: &Value| {
-        let text = ["Fetched", "Verified", "Ready"].map(|kind| condition_summary(plugin, kind)).join(" ");
+        let text = ["Fetched", "Verified", "Ready"]
+            .map(|kind| condition_summary(plugin, kind))
+            .join(" ");
         text.contains(&digest).then_some(())
     };
     env.objects
-        .until((HAPROXY_PLUGIN, env.system(), "tampered"), "the digests in the plugin's status", has_digest)
+        .until(
+            (HAPROXY_PLUGIN, env.system(), "tampered"),
+            "the digests in the plugin's status",
+            has_digest,
+        )
         .await?;
     stack.check_routes().await?;
     let without =
@@ -122,7 +136,9 @@ async fn wrong_digest(stack: &Stack) -> Result<()> {
 async fn forbidden_lease(stack: &Stack) -> Result<()> {
     let lease = |name: &str| json!({ "spec": { "controller": { "leaderElection": { "leaseName": name } } } });
     stack.configure(&lease("not-granted")).await?;
-    stack.wait_for_condition("Accepted", &["False", "leaseName", "not-granted", "haptic rbac"]).await?;
+    stack
+        .wait_for_condition("Accepted", &["False", "leaseName", "not-granted", "haptic rbac"])
+        .await?;
     stack.add_route("same-lease", "same-lease.localhost").await?;
     stack.configure(&lease(LEASE_NAME)).await?;
     stack.wait_for_condition("Accepted", &["True "]).await
@@ -130,8 +146,12 @@ async fn forbidden_lease(stack: &Stack) -> Result<()> {
 
 async fn misspelt_resource(stack: &Stack) -> Result<()> {
     let watch = |resource: Value| json!({ "spec": { "watchedResources": { "misspelt": resource } } });
-    stack.configure(&watch(json!({ "apiVersion": "v1", "resources": "servises" }))).await?;
-    stack.wait_for_condition("Accepted", &["False", "watchedResources.misspelt", "servises"]).await?;
+    stack
+        .configure(&watch(json!({ "apiVersion": "v1", "resources": "servises" })))
+        .await?;
+    stack
+        .wait_for_condition("Accepted", &["False", "watchedResources.misspelt", "servises"])
+        .await?;
     stack.configure(&watch(Value::Null)).await?;
     stack.wait_for_condition("Accepted", &["True "]).await
 }
@@ -152,19 +172,31 @@ async fn crd_removal(stack: &Stack) -> Result<()> {
         stack.add_route("with-widgets", "with-widgets.localhost").await?;
         objects.delete(CUSTOM_RESOURCE_DEFINITION, "", DEFINITION).await?;
         let gone = |found: &Value| found.is_null().then_some(());
-        objects.until((CUSTOM_RESOURCE_DEFINITION, "", DEFINITION), "the CRD to be deleted", gone).await?;
+        objects
+            .until(
+                (CUSTOM_RESOURCE_DEFINITION, "", DEFINITION),
+                "the CRD to be deleted",
+                gone,
+            )
+            .await?;
         stack.check_web().await?;
     }
     stack.wait_for_condition("Degraded", &["False"]).await?;
 
     // A required resource is reported as missing until its CRD is back.
     objects.apply(&definition).await?;
-    let required =
-        stack.configure(&json!({ "spec": { "watchedResources": { "widgets": { "optional": false } } } })).await?;
+    let required = stack
+        .configure(&json!({ "spec": { "watchedResources": { "widgets": { "optional": false } } } }))
+        .await?;
     stack.wait_for_verdict(required).await?;
     stack.wait_for_condition("Accepted", &["True "]).await?;
     objects.delete(CUSTOM_RESOURCE_DEFINITION, "", DEFINITION).await?;
-    stack.wait_for_condition("Degraded", &["True WatchFailing", "watchedResources.widgets", "install its CRD"]).await?;
+    stack
+        .wait_for_condition(
+            "Degraded",
+            &["True WatchFailing", "watchedResources.widgets", "install its CRD"],
+        )
+        .await?;
     wait_for_event(
         &stack.env,
         "HAProxyTemplateConfig",
@@ -200,10 +232,19 @@ async fn unresponsive_pod(stack: &Stack) -> Result<()> {
     let name = pods.first().context("no pod found")?.name.clone();
     stack.wait_for_condition("Degraded", &["True", &name]).await?;
     // The other pods still receive updates.
-    env.apply_text(&ingress("beside-mute", "beside-mute.localhost", "/", &[], "web")).await?;
-    for (pod, tunnel) in stack.tunnels(HTTP).await?.into_iter().filter(|(pod, _)| pod.name != name) {
+    env.apply_text(&ingress("beside-mute", "beside-mute.localhost", "/", &[], "web"))
+        .await?;
+    for (pod, tunnel) in stack
+        .tunnels(HTTP)
+        .await?
+        .into_iter()
+        .filter(|(pod, _)| pod.name != name)
+    {
         let description = format!("the new route through {}", pod.name);
-        eventually(&description, async || get(tunnel.address(), "beside-mute.localhost", "/").await.ok()?.pod()).await;
+        eventually(&description, async || {
+            get(tunnel.address(), "beside-mute.localhost", "/").await.ok()?.pod()
+        })
+        .await;
     }
     objects.delete(DEPLOYMENT, env.system(), "mute").await?;
     stack.wait_for_condition("Degraded", &["False"]).await?;

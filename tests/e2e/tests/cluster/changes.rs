@@ -20,7 +20,12 @@ enum Invalid {
     ValidationTests,
 }
 
-const INVALID: [Invalid; 4] = [Invalid::Basic, Invalid::Template, Invalid::JsonPath, Invalid::ValidationTests];
+const INVALID: [Invalid; 4] = [
+    Invalid::Basic,
+    Invalid::Template,
+    Invalid::JsonPath,
+    Invalid::ValidationTests,
+];
 
 // === impl Invalid ===
 
@@ -85,7 +90,10 @@ async fn last_accepted_config_stays_active_and_lease_keeps_its_holder() -> Resul
     let lease = stack.env.watch_lease(LEASE_NAME);
     let holder = lease.until("a leader", |state| state.holder.clone()).await?;
     let (keep_running, stop) = watch::channel(());
-    let observers: JoinSet<_> = tunnels.iter().map(|(_, tunnel)| revisions(tunnel.address(), stop.clone())).collect();
+    let observers: JoinSet<_> = tunnels
+        .iter()
+        .map(|(_, tunnel)| revisions(tunnel.address(), stop.clone()))
+        .collect();
     let mut accepted = 0;
     let mut rejected: Vec<Invalid> = Vec::new();
     let (changes, invalid_changes) = if is_long_run() { (100, 30) } else { (20, 6) };
@@ -98,7 +106,9 @@ async fn last_accepted_config_stays_active_and_lease_keeps_its_holder() -> Resul
         if let Some(invalid) = invalid {
             merge(&mut spec, invalid.patches().0);
         }
-        let verdict = stack.wait_for_verdict(stack.configure(&json!({ "spec": spec })).await?).await?;
+        let verdict = stack
+            .wait_for_verdict(stack.configure(&json!({ "spec": spec })).await?)
+            .await?;
         match invalid {
             None => {
                 assert!(verdict.starts_with("True "), "change {number}: {verdict}");
@@ -128,11 +138,17 @@ async fn last_accepted_config_stays_active_and_lease_keeps_its_holder() -> Resul
             seen.len() > 2 && seen.windows(3).all(|three| three[0] <= three[2]),
             "an older revision became active again: {seen:?}"
         );
-        assert!(!seen.iter().any(|number| is_invalid(*number)), "a rejected revision became active: {seen:?}");
+        assert!(
+            !seen.iter().any(|number| is_invalid(*number)),
+            "a rejected revision became active: {seen:?}"
+        );
     }
     for invalid in INVALID {
         let count = rejected.iter().filter(|one| **one == invalid).count();
-        assert!(count >= invalid_changes / INVALID.len(), "{invalid:?} was rejected only {count} times");
+        assert!(
+            count >= invalid_changes / INVALID.len(),
+            "{invalid:?} was rejected only {count} times"
+        );
     }
     assert_eq!(rejected.len(), invalid_changes);
     let states = lease.states();
@@ -156,7 +172,11 @@ async fn revisions(address: SocketAddr, stop: watch::Receiver<()>) -> Result<Vec
     while stop.has_changed().is_ok() {
         ticks.tick().await;
         let response = get(address, HOSTS[0].0, "/").await?;
-        seen.push(header(&response, "x-revision").with_context(|| format!("{response:?} has no revision"))?.parse()?);
+        seen.push(
+            header(&response, "x-revision")
+                .with_context(|| format!("{response:?} has no revision"))?
+                .parse()?,
+        );
     }
     seen.dedup();
     Ok(seen)

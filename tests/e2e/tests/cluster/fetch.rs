@@ -29,7 +29,12 @@ async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down()
     let metadata = json!({ "name": "origin", "namespace": shop });
     let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": select("web", 9001) });
     let service = env.objects.apply(&service).await?;
-    let origin = format!("http://{}", service["spec"]["clusterIP"].as_str().context("the Service has no address")?);
+    let origin = format!(
+        "http://{}",
+        service["spec"]["clusterIP"]
+            .as_str()
+            .context("the Service has no address")?
+    );
     let configured = |object: &mut Value| {
         enable_webhook(object);
         if object["kind"] == "HAProxyTemplateConfig" {
@@ -56,27 +61,57 @@ async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down()
     config["spec"]["validators"] = json!([]);
     webhook.register(&config, "fail").await?;
     let noted = |url: &str| env.manifest(&ingress("noted", "noted.localhost", "/", &[("note", url)], "web"));
-    webhook.wait_until_enforced(&noted(&format!("{origin}:81/"))?[0]).await?;
-    let written = webhook.kubectl(&["create", "--dry-run=server"], &noted(&format!("{origin}/new"))?).await?;
-    assert!(written.accepted && written.text.contains("has not been fetched yet"), "{}", written.text);
+    webhook
+        .wait_until_enforced(&noted(&format!("{origin}:81/"))?[0])
+        .await?;
+    let written = webhook
+        .kubectl(&["create", "--dry-run=server"], &noted(&format!("{origin}/new"))?)
+        .await?;
+    assert!(
+        written.accepted && written.text.contains("has not been fetched yet"),
+        "{}",
+        written.text
+    );
     webhook.unregister().await?;
 
-    env.objects.merge(SERVICE, shop, "origin", &json!({ "spec": select("api", 9002) })).await?;
+    env.objects
+        .merge(SERVICE, shop, "origin", &json!({ "spec": select("api", 9002) }))
+        .await?;
     stack.wait_for_header("x-origin", "api").await?;
     let lease = env.watch_lease(LEASE_NAME);
-    let (leader, epoch) = lease.until("a leader", |state| Some((state.holder.clone()?, state.epoch))).await?;
+    let (leader, epoch) = lease
+        .until("a leader", |state| Some((state.holder.clone()?, state.epoch)))
+        .await?;
     let pods = env.pods(haptic_e2e::cluster::stack::HAPTIC).await?;
-    let follower = pods.iter().find(|pod| *pod.name != *leader).context("there is no follower")?;
+    let follower = pods
+        .iter()
+        .find(|pod| *pod.name != *leader)
+        .context("there is no follower")?;
     // Each response differs, so two more of them are newer than the change of the Service.
-    let accepted = || env.log(&follower.name, "haptic").matches("accepted new content").count();
+    let accepted = || {
+        env.log(&follower.name, "haptic")
+            .matches("accepted new content")
+            .count()
+    };
     let before = accepted();
-    eventually("the follower to refresh", async || (accepted() >= before + 2).then_some(())).await;
+    eventually("the follower to refresh", async || {
+        (accepted() >= before + 2).then_some(())
+    })
+    .await;
 
-    env.objects.merge(SERVICE, shop, "origin", &json!({ "spec": select("nothing", 9002) })).await?;
-    let has_failed = async || env.log(&follower.name, "haptic").contains("cannot update the content").then_some(());
+    env.objects
+        .merge(SERVICE, shop, "origin", &json!({ "spec": select("nothing", 9002) }))
+        .await?;
+    let has_failed = async || {
+        env.log(&follower.name, "haptic")
+            .contains("cannot update the content")
+            .then_some(())
+    };
     eventually("the source to fail", has_failed).await;
     env.signal(&leader, "haptic", Signal::TERM).await?;
-    lease.until("another leader", |state| (state.epoch > epoch).then_some(())).await?;
+    lease
+        .until("another leader", |state| (state.epoch > epoch).then_some(()))
+        .await?;
     stack.add_route("later", "later.localhost").await?;
     stack.wait_for_header("x-origin", "api").await?;
     stack.env.close().await

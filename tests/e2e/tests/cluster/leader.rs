@@ -53,7 +53,11 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     stack.permit_changed(&with_address).await?;
     let env = &stack.env;
     let lease = env.watch_lease(LEASE_NAME);
-    let mut leader = lease.until("a leader", |state| state.holder.clone().map(|holder| (holder, state.epoch))).await?;
+    let mut leader = lease
+        .until("a leader", |state| {
+            state.holder.clone().map(|holder| (holder, state.epoch))
+        })
+        .await?;
 
     let service = env.service("haproxy", 80).await?;
     let load = Load::start(service.address(), &Stack::targets());
@@ -61,13 +65,20 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     let (keep_running, stop) = watch::channel(());
     let churn = tokio::spawn(churn(env.objects.clone(), env.shop().to_owned(), stop));
     let expired = Duration::from_secs(LEASE_DURATION + 2 * RETRY_PERIOD) + SLACK;
-    for (signal, limit) in [(Signal::KILL, expired), (Signal::TERM, GRACEFUL_FAILOVER), (Signal::STOP, FROZEN_FAILOVER)]
-    {
+    for (signal, limit) in [
+        (Signal::KILL, expired),
+        (Signal::TERM, GRACEFUL_FAILOVER),
+        (Signal::STOP, FROZEN_FAILOVER),
+    ] {
         if signal == Signal::STOP {
             let defaults = json!({ "spec": { "controller": { "leaderElection": null } } });
             stack.wait_until_deployed(stack.configure(&defaults).await?).await?;
-            let is_later =
-                |state: &LeaseState| state.holder.clone().zip((state.epoch > leader.1).then_some(state.epoch));
+            let is_later = |state: &LeaseState| {
+                state
+                    .holder
+                    .clone()
+                    .zip((state.epoch > leader.1).then_some(state.epoch))
+            };
             leader = lease.until("a term with the default timings", is_later).await?;
         }
         let (holder, epoch) = leader;
@@ -75,11 +86,21 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
         env.signal(&holder, "haptic", signal).await?;
         if signal == Signal::STOP {
             stack.add_route("frozen", "frozen.localhost").await?;
-            assert!(begun.elapsed() <= limit, "a change took {:?} after the leader froze", begun.elapsed());
+            assert!(
+                begun.elapsed() <= limit,
+                "a change took {:?} after the leader froze",
+                begun.elapsed()
+            );
         }
         let what = format!("another leader after {signal:?} to {holder}");
-        let next = lease.until(&what, |state| (state.epoch > epoch).then(|| state.clone())).await?;
-        assert!(next.at - begun <= limit, "{signal:?}: after {:?}, and {limit:?} are allowed", next.at - begun);
+        let next = lease
+            .until(&what, |state| (state.epoch > epoch).then(|| state.clone()))
+            .await?;
+        assert!(
+            next.at - begun <= limit,
+            "{signal:?}: after {:?}, and {limit:?} are allowed",
+            next.at - begun
+        );
         leader = (next.holder.context("an epoch has a holder")?, next.epoch);
         check_leader(&stack, &format!("term-{}", next.epoch), next.epoch).await?;
         if signal == Signal::STOP {
@@ -97,7 +118,11 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     drop(keep_running);
     let changes = churn.await??;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
     assert!(changes >= 2, "endpoints changed only {changes} times");
     lease.check_epochs()?;
 
@@ -112,7 +137,9 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     let epoch = lease.until("an epoch", |state| Some(state.epoch)).await?;
     let taken = json!({ "spec": { "acquireTime": "2020-01-01T00:00:00.000000Z" } });
     env.objects.merge(LEASE, env.system(), LEASE_NAME, &taken).await?;
-    lease.until("another term", |state| (state.epoch > epoch).then_some(())).await?;
+    lease
+        .until("another term", |state| (state.epoch > epoch).then_some(()))
+        .await?;
     check_leader(&stack, "again", epoch + 1).await?;
     stack.env.close().await
 }
@@ -129,7 +156,13 @@ async fn check_leader(stack: &Stack, route: &str, epoch: u64) -> Result<()> {
     let env = &stack.env;
     stack.add_route(route, &format!("{route}.localhost")).await?;
     let addressed = |ingress: &Value| (ingress["status"]["loadBalancer"]["ingress"][0]["ip"] == ADDRESS).then_some(());
-    env.objects.until((INGRESS, env.shop(), route), "the address in the Ingress status", addressed).await?;
+    env.objects
+        .until(
+            (INGRESS, env.shop(), route),
+            "the address in the Ingress status",
+            addressed,
+        )
+        .await?;
     stack.wait_for_condition("Deployed", &["True ", "all 2 pods"]).await?;
     for pod in env.pods(HAPROXY).await? {
         let epochs = eventually(&format!("{} to log an apply of epoch {epoch}", pod.name), async || {
@@ -139,7 +172,11 @@ async fn check_leader(stack: &Stack, route: &str, epoch: u64) -> Result<()> {
             Some(applied.filter_map(epoch_of).collect::<Vec<u64>>()).filter(|epochs| epochs.last() >= Some(&epoch))
         })
         .await;
-        assert!(epochs.is_sorted(), "{} accepted a write from an earlier term: {epochs:?}", pod.name);
+        assert!(
+            epochs.is_sorted(),
+            "{} accepted a write from an earlier term: {epochs:?}",
+            pod.name
+        );
     }
     Ok(())
 }

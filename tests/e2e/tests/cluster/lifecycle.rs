@@ -41,7 +41,11 @@ async fn startup_serves_probes_immediately_and_waits_for_an_accepted_config() ->
         }
     };
     let stack = Stack::apply("start", &no_controllers).await?;
-    stack.env.objects.delete(TEMPLATE_CONFIG, stack.env.system(), "shop").await?;
+    stack
+        .env
+        .objects
+        .delete(TEMPLATE_CONFIG, stack.env.system(), "shop")
+        .await?;
     stack.env.scale("haptic", 2).await?;
 
     // Stage 2: the configuration does not exist.
@@ -52,8 +56,15 @@ async fn startup_serves_probes_immediately_and_waits_for_an_accepted_config() ->
         response.body.clone().contains(&missing).then_some((pod, response))
     });
     let (pod, response) = reported.await;
-    assert_eq!(response.status, 200, "a starting controller must be healthy: {response:?}");
-    assert_eq!(stack.probe(&pod, "/readyz").await?.status, 503, "a starting controller must not be ready");
+    assert_eq!(
+        response.status, 200,
+        "a starting controller must be healthy: {response:?}"
+    );
+    assert_eq!(
+        stack.probe(&pod, "/readyz").await?.status,
+        503,
+        "a starting controller must not be ready"
+    );
     assert_eq!(stack.probe(&pod, "/livez").await?.status, 200);
     let debug = stack.env.forward(&pod.name, DEBUG).await?;
     for path in ["/debug/vars", "/debug/events", "/debug/status"] {
@@ -73,12 +84,20 @@ async fn startup_serves_probes_immediately_and_waits_for_an_accepted_config() ->
     assert_eq!(stack.probe(&pod, "/readyz").await?.status, 503);
 
     // A newer configuration ends the wait only if it is accepted.
-    stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    stack
+        .configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } }))
+        .await?;
     eventually("the rejection in the log", async || {
-        stack.env.log(&pod.name, "haptic").contains("arrived during startup but was not accepted").then_some(())
+        stack
+            .env
+            .log(&pod.name, "haptic")
+            .contains("arrived during startup but was not accepted")
+            .then_some(())
     })
     .await;
-    stack.configure(&json!({ "spec": { "haproxyConfig": null, "watchedResources": { "nodes": null } } })).await?;
+    stack
+        .configure(&json!({ "spec": { "haproxyConfig": null, "watchedResources": { "nodes": null } } }))
+        .await?;
     stack.env.ready_pods(HAPTIC, 2).await?;
     stack.env.ready_pods(HAPROXY, 2).await?;
     stack.check_routes().await?;
@@ -117,18 +136,29 @@ async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
     let load = Load::start(service.address(), &Stack::targets());
     load.wait_for_requests(100).await;
 
-    stack.wait_until_deployed(stack.configure(&version("one")).await?).await?;
+    stack
+        .wait_until_deployed(stack.configure(&version("one")).await?)
+        .await?;
     stack.wait_for_header("x-version", "one").await?;
     let log = stack.env.log(&holder, "haptic");
-    assert!(log.contains("iteration failed after the hand-over: the HandOverFault stage exited unexpectedly"), "{log}");
+    assert!(
+        log.contains("iteration failed after the hand-over: the HandOverFault stage exited unexpectedly"),
+        "{log}"
+    );
     // One epoch for the failed successor, and one for the restart.
-    lease.until("two more epochs", |state| (state.epoch >= before + 2).then_some(())).await?;
+    lease
+        .until("two more epochs", |state| (state.epoch >= before + 2).then_some(()))
+        .await?;
     stack.env.ready_pods(HAPTIC, 2).await?;
     lease.check_epochs()?;
 
     load.wait_for_requests(100).await;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
     stack.add_route("after", "after.localhost").await?;
     stack.env.close().await
 }
@@ -148,15 +178,29 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
 
     // After an accepted change, the successor takes over the Lease with a higher epoch.
     let before = lease.until("an epoch", |state| Some(state.epoch)).await?;
-    stack.wait_until_deployed(stack.configure(&version("one")).await?).await?;
+    stack
+        .wait_until_deployed(stack.configure(&version("one")).await?)
+        .await?;
     stack.wait_for_header("x-version", "one").await?;
-    let one = lease.until("a higher epoch", |state| (state.epoch > before).then_some(state.epoch)).await?;
+    let one = lease
+        .until("a higher epoch", |state| (state.epoch > before).then_some(state.epoch))
+        .await?;
 
     // This successor fails before the hand-over.
-    let verdict = stack.wait_for_verdict(stack.configure(&header_snippet(REJECTED_BY_HAPROXY)).await?).await?;
-    assert!(verdict.starts_with("False ") && verdict.contains("nonsense"), "{verdict}");
+    let verdict = stack
+        .wait_for_verdict(stack.configure(&header_snippet(REJECTED_BY_HAPROXY)).await?)
+        .await?;
+    assert!(
+        verdict.starts_with("False ") && verdict.contains("nonsense"),
+        "{verdict}"
+    );
     stack.wait_for_header("x-version", "one").await?;
-    assert!(stack.leader_log(&lease).await?.contains("failed to start the iteration"));
+    assert!(
+        stack
+            .leader_log(&lease)
+            .await?
+            .contains("failed to start the iteration")
+    );
     let now = lease.until("an epoch", |state| Some(state.epoch)).await?;
     assert_eq!(now, one, "the epoch must not change without a hand-over");
 
@@ -166,7 +210,8 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
     stack.configure(&blocked).await?;
     eventually("the successor's watch to fail", async || {
         let log = stack.leader_log(&lease).await.ok()?;
-        log.contains("watch failed; keeping the last good objects").then_some(())
+        log.contains("watch failed; keeping the last good objects")
+            .then_some(())
     })
     .await;
     stack.wait_for_header("x-version", "one").await?;
@@ -175,11 +220,19 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
     let verdict = stack.wait_for_verdict(stack.configure(&two).await?).await?;
     assert!(verdict.starts_with("True "), "{verdict}");
     stack.wait_for_header("x-version", "two").await?;
-    assert!(stack.leader_log(&lease).await?.contains("cancelling the pending iteration"));
+    assert!(
+        stack
+            .leader_log(&lease)
+            .await?
+            .contains("cancelling the pending iteration")
+    );
 
     // A successor that times out is reported, and is not retried once the change is reverted.
     let verdict = stack.wait_for_verdict(stack.configure(&blocked).await?).await?;
-    assert!(verdict.starts_with("False ") && verdict.contains("nodes") && verdict.contains("haptic rbac"), "{verdict}");
+    assert!(
+        verdict.starts_with("False ") && verdict.contains("nodes") && verdict.contains("haptic rbac"),
+        "{verdict}"
+    );
     stack.wait_for_header("x-version", "two").await?;
     let verdict = stack.wait_for_verdict(stack.configure(&two).await?).await?;
     assert!(verdict.starts_with("True "), "{verdict}");
@@ -187,18 +240,35 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
     // When a watched kind is served in another version, the objects change only after the version is resolved again.
     create_widget(env).await?;
     stack.configure(&header_snippet(SHOWS_WIDGET)).await?;
-    stack.wait_for_header("x-widget", "lifecycle.example.com/v1beta1").await?;
+    stack
+        .wait_for_header("x-widget", "lifecycle.example.com/v1beta1")
+        .await?;
     objects.apply(&definition(&["v1", "v1beta1"])).await?;
     stack.wait_for_header("x-widget", "lifecycle.example.com/v1").await?;
     let log = stack.leader_log(&lease).await?;
-    assert!(log.contains("served API version changed") && log.contains("Schema"), "{log}");
+    assert!(
+        log.contains("served API version changed") && log.contains("Schema"),
+        "{log}"
+    );
 
     // New content in the credentials Secret is picked up live. Switching to another Secret starts a successor.
     let before = lease.until("an epoch", |state| Some(state.epoch)).await?;
     let renewed = stack.credentials.reissue_controller()?;
-    objects.merge(SECRET, env.system(), "haptic-credentials", &json!({ "stringData": renewed })).await?;
+    objects
+        .merge(
+            SECRET,
+            env.system(),
+            "haptic-credentials",
+            &json!({ "stringData": renewed }),
+        )
+        .await?;
     eventually("the renewal in the log", async || {
-        stack.leader_log(&lease).await.ok()?.contains("\"renewed\":true").then_some(())
+        stack
+            .leader_log(&lease)
+            .await
+            .ok()?
+            .contains("\"renewed\":true")
+            .then_some(())
     })
     .await;
     stack.add_route("renewed", "renewed.localhost").await?;
@@ -209,30 +279,54 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
     );
     // An invalid certificate is reported on the Secret, and the previous credentials stay in use.
     let broken = json!({ "stringData": { "tls.crt": "no certificate" } });
-    objects.merge(SECRET, env.system(), "haptic-credentials", &broken).await?;
+    objects
+        .merge(SECRET, env.system(), "haptic-credentials", &broken)
+        .await?;
     eventually("an Event about the Secret", async || {
         let events = env.events("Secret", "haptic-credentials").await.ok()?;
-        events.into_iter().find(|text| text.contains("tls.crt") && text.contains("next step"))
+        events
+            .into_iter()
+            .find(|text| text.contains("tls.crt") && text.contains("next step"))
     })
     .await;
     stack.add_route("broken", "broken.localhost").await?;
-    objects.merge(SECRET, env.system(), "haptic-credentials", &json!({ "stringData": renewed })).await?;
+    objects
+        .merge(
+            SECRET,
+            env.system(),
+            "haptic-credentials",
+            &json!({ "stringData": renewed }),
+        )
+        .await?;
     let other = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "other", "namespace": env.system() },
         "stringData": renewed,
     });
     objects.apply(&other).await?;
     // The missing permission for the new Secret is reported. The configuration is accepted as soon as it is granted.
-    let generation = stack.configure(&json!({ "spec": { "credentialsSecretRef": { "name": "other" } } })).await?;
+    let generation = stack
+        .configure(&json!({ "spec": { "credentialsSecretRef": { "name": "other" } } }))
+        .await?;
     let verdict = stack.wait_for_verdict(generation).await?;
-    assert!(verdict.starts_with("False ") && verdict.contains("other") && verdict.contains("haptic rbac"), "{verdict}");
+    assert!(
+        verdict.starts_with("False ") && verdict.contains("other") && verdict.contains("haptic rbac"),
+        "{verdict}"
+    );
     stack.env.apply_text(&may_read("other")).await?;
     let accepted = |config: &Value| {
         let text = condition_summary(config, "Accepted");
         (text.starts_with("True ") && condition(config, "Accepted")?["observedGeneration"] == generation).then_some(())
     };
-    objects.until((TEMPLATE_CONFIG, env.system(), "shop"), "the configuration to be accepted", accepted).await?;
-    lease.until("the successor's epoch", |state| (state.epoch > before).then_some(())).await?;
+    objects
+        .until(
+            (TEMPLATE_CONFIG, env.system(), "shop"),
+            "the configuration to be accepted",
+            accepted,
+        )
+        .await?;
+    lease
+        .until("the successor's epoch", |state| (state.epoch > before).then_some(()))
+        .await?;
     assert!(stack.leader_log(&lease).await?.contains("Credentials"));
     stack.add_route("other", "other.localhost").await?;
 
@@ -266,16 +360,23 @@ async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
     let objects = &stack.env.objects;
     create_widget(env).await?;
     stack.finish(&watches).await?;
-    let pod =
-        eventually("a controller", async || env.pods(HAPTIC).await.ok()?.pop().filter(|pod| pod.ip.is_some())).await;
+    let pod = eventually("a controller", async || {
+        env.pods(HAPTIC).await.ok()?.pop().filter(|pod| pod.ip.is_some())
+    })
+    .await;
     let waits_for = async |resource: &str| {
         let named = |body: &str| body.contains(&format!("{resource} is forbidden")).then_some(());
-        eventually(&format!("the probe to report that {resource} is forbidden"), async || {
-            named(&stack.probe(&pod, "/healthz").await.ok()?.body)
-        })
+        eventually(
+            &format!("the probe to report that {resource} is forbidden"),
+            async || named(&stack.probe(&pod, "/healthz").await.ok()?.body),
+        )
         .await;
     };
-    let schema_changes = || env.log(&pod.name, "haptic").matches("served API version changed").count();
+    let schema_changes = || {
+        env.log(&pod.name, "haptic")
+            .matches("served API version changed")
+            .count()
+    };
 
     // API discovery is checked again after the initial sync.
     waits_for("resourcequotas").await;
@@ -290,9 +391,14 @@ async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
     waits_for("nodes").await;
     let before = schema_changes();
     objects.apply(&definition(&["v1beta1"])).await?;
-    eventually("the schema change to be detected", async || (schema_changes() > before).then_some(())).await;
+    eventually("the schema change to be detected", async || {
+        (schema_changes() > before).then_some(())
+    })
+    .await;
     stack.configure(&nodes(Value::Null)).await?;
-    stack.wait_for_header("x-widget", "lifecycle.example.com/v1beta1").await?;
+    stack
+        .wait_for_header("x-widget", "lifecycle.example.com/v1beta1")
+        .await?;
 
     // The active iteration loses the Lease while a successor is blocked.
     let lease = env.watch_lease(LEASE_NAME);
@@ -301,7 +407,9 @@ async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
     let epoch = lease.until("an epoch", |state| Some(state.epoch)).await?;
     let taken = json!({ "spec": { "acquireTime": "2020-01-01T00:00:00.000000Z" } });
     objects.merge(LEASE, env.system(), LEASE_NAME, &taken).await?;
-    lease.until("another term", |state| (state.epoch > epoch).then_some(())).await?;
+    lease
+        .until("another term", |state| (state.epoch > epoch).then_some(()))
+        .await?;
     stack.add_route("again", "again.localhost").await?;
     stack.configure(&nodes(Value::Null)).await?;
 
@@ -335,7 +443,10 @@ async fn create_widget(env: &TestEnv) -> Result<()> {
     );
     std::fs::write(file.path(), widget)?;
     let path = file.path().to_str().context("the path is not valid UTF-8")?;
-    eventually("the kind to be served", async || env.cluster().kubectl(&["create", "-f", path]).await.ok()).await;
+    eventually("the kind to be served", async || {
+        env.cluster().kubectl(&["create", "-f", path]).await.ok()
+    })
+    .await;
     Ok(())
 }
 
@@ -343,7 +454,9 @@ async fn create_widget(env: &TestEnv) -> Result<()> {
 async fn remove_widgets(env: &TestEnv) -> Result<()> {
     env.objects.delete(CUSTOM_RESOURCE_DEFINITION, "", WIDGETS).await?;
     let gone = |found: &Value| found.is_null().then_some(());
-    env.objects.until((CUSTOM_RESOURCE_DEFINITION, "", WIDGETS), "the CRD to be deleted", gone).await
+    env.objects
+        .until((CUSTOM_RESOURCE_DEFINITION, "", WIDGETS), "the CRD to be deleted", gone)
+        .await
 }
 
 /// The permissions that `haptic rbac` would generate for `widgets`.

@@ -88,9 +88,19 @@ pub(crate) fn enable_telemetry(object: &mut Value) {
 /// Scrapes `port` of all ready pods with these labels and merges the results.
 pub(crate) async fn scrape_pods(stack: &Stack, labels: &str, port: u16) -> Result<Scrape> {
     let mut all = Scrape::default();
-    for pod in stack.env.pods(labels).await?.into_iter().filter(|pod| pod.ready && !pod.terminating) {
+    for pod in stack
+        .env
+        .pods(labels)
+        .await?
+        .into_iter()
+        .filter(|pod| pod.ready && !pod.terminating)
+    {
         let tunnel = stack.env.tunnel(&pod, port).await?;
-        all.add(Scrape::fetch(tunnel.address()).await.with_context(|| format!("scrape {}", pod.name))?);
+        all.add(
+            Scrape::fetch(tunnel.address())
+                .await
+                .with_context(|| format!("scrape {}", pod.name))?,
+        );
     }
     Ok(all)
 }
@@ -117,7 +127,9 @@ async fn documented_metrics_are_exported_and_updated() -> Result<()> {
     check_documented(&documented("Metrics of the controller")?, &controllers);
     let mut agent_metrics = documented("Metrics of the agent")?;
     let page = documented("Metrics of the controller")?;
-    let shared = page.into_iter().filter(|(name, _)| name.starts_with("process_") || name == "haptic_build_info");
+    let shared = page
+        .into_iter()
+        .filter(|(name, _)| name.starts_with("process_") || name == "haptic_build_info");
     agent_metrics.extend(shared);
     check_documented(&agent_metrics, &agents);
 
@@ -153,8 +165,18 @@ async fn admissions(stack: &Stack, webhook: &Webhook<'_>) -> Result<()> {
     let config = env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?;
     webhook.register(&config, "Fail").await?;
     let bad = [("haptic.rs/load-balance", "heavy")];
-    webhook.wait_until_enforced(&env.manifest(&ingress("bad", "bad.localhost", "/", &bad, "web"))?.remove(0)).await?;
-    env.objects.dry_run(&env.manifest(&ingress("good", "good.localhost", "/", &[], "web"))?.remove(0)).await?;
+    webhook
+        .wait_until_enforced(
+            &env.manifest(&ingress("bad", "bad.localhost", "/", &bad, "web"))?
+                .remove(0),
+        )
+        .await?;
+    env.objects
+        .dry_run(
+            &env.manifest(&ingress("good", "good.localhost", "/", &[], "web"))?
+                .remove(0),
+        )
+        .await?;
     counted(stack, "haptic_webhook_requests_total", &[("result", "denied")], 1.0).await;
     counted(stack, "haptic_webhook_validation_total", &[("result", "allowed")], 1.0).await;
     webhook.unregister().await
@@ -167,10 +189,12 @@ async fn run_scenario(stack: &Stack) -> Result<Scrape> {
     let lease = env.watch_lease(LEASE_NAME);
     stack.add_route("counted", "counted.localhost").await?;
     let hostile = [("haptic.rs/backend-protocol", "evil\n  http-request deny")];
-    env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
+    env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web"))
+        .await?;
     counted(stack, "haptic_rejected_watched_inputs", &[], 1.0).await;
 
-    env.apply_text(&ingress("poison", "poison.localhost", "/", &[], "web")).await?;
+    env.apply_text(&ingress("poison", "poison.localhost", "/", &[], "web"))
+        .await?;
     counted(stack, "haptic_reconciliation_errors_total", &[("phase", "render")], 1.0).await;
     env.objects.delete(INGRESS, env.shop(), "poison").await?;
 
@@ -179,9 +203,17 @@ async fn run_scenario(stack: &Stack) -> Result<Scrape> {
     stack.configure(&reloaded).await?;
     stack.wait_for_header("x-reloaded", "yes").await?;
 
-    let rejected = stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    let rejected = stack
+        .configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } }))
+        .await?;
     assert!(stack.wait_for_verdict(rejected).await?.starts_with("False "));
-    counted(stack, "haptic_config_rejected_total", &[("reason", "TemplateInvalid")], 1.0).await;
+    counted(
+        stack,
+        "haptic_config_rejected_total",
+        &[("reason", "TemplateInvalid")],
+        1.0,
+    )
+    .await;
     counted(stack, "haptic_config_validated", &[("status", "False")], 1.0).await;
     // `haproxy -c` accepts this bind, but the agent's probe listener uses the port in every pod.
     let taken = "frontend taken from haptic\n  {{ bind('taken', 5557) }}\n";
@@ -193,10 +225,14 @@ async fn run_scenario(stack: &Stack) -> Result<Scrape> {
     counted(stack, "haptic_trace_spans_total", &[("result", "failed")], 1.0).await;
     let before = scrape_pods(stack, HAPTIC, CONTROLLER).await?;
 
-    let term = lease.until("a leader", |state| state.holder.is_some().then(|| state.clone())).await?;
+    let term = lease
+        .until("a leader", |state| state.holder.is_some().then(|| state.clone()))
+        .await?;
     let leader = term.holder.context("the Lease has no holder")?;
     env.signal(&leader, "haptic", Signal::KILL).await?;
-    lease.until("another term", |state| (state.epoch > term.epoch).then_some(())).await?;
+    lease
+        .until("another term", |state| (state.epoch > term.epoch).then_some(()))
+        .await?;
     env.ready_pods(HAPTIC, 2).await?;
     stack.add_route("after", "after.localhost").await?;
     counted(stack, "haptic_haproxy_fleet_converged", &[], 2.0).await;
@@ -216,13 +252,20 @@ async fn counted(stack: &Stack, name: &str, labels: &[(&str, &str)], least: f64)
 fn check_documented(page: &BTreeMap<String, DocumentedMetric>, exported: &Scrape) {
     let documented_names: BTreeSet<_> = page.keys().collect();
     let exported_names: BTreeSet<_> = exported.families.keys().collect();
-    assert_eq!(documented_names, exported_names, "the documented and the exported metrics differ");
+    assert_eq!(
+        documented_names, exported_names,
+        "the documented and the exported metrics differ"
+    );
     for (name, metric) in &exported.families {
         let row = &page[name];
         assert_eq!(row.kind, metric.kind, "{name}");
         let labels = metric.labels();
         assert!(metric.samples.is_empty() || row.labels == labels, "{name}: {labels:?}");
         let counted = metric.samples.iter().any(|sample| sample.value > 0.0);
-        assert!(counted || MAY_BE_ZERO.contains(&name.as_str()), "{name} is never above zero: {:?}", metric.samples);
+        assert!(
+            counted || MAY_BE_ZERO.contains(&name.as_str()),
+            "{name} is never above zero: {:?}",
+            metric.samples
+        );
     }
 }

@@ -23,7 +23,11 @@ const OLD_ADDRESS: &str = "192.0.2.1";
 fn run(command: &mut Command) -> Result<String> {
     let output = block_in_place(|| command.output()).with_context(|| format!("run {command:?}"))?;
     let text = String::from_utf8(output.stdout)?;
-    ensure!(output.status.success(), "{command:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "{command:?}: {text}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(text)
 }
 
@@ -84,14 +88,30 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     objects[2]["data"]["global-auth-url"] = "https://login.example/check".into();
     objects[2]["data"]["whitelist-source-range"] = "10.0.0.0/8".into();
     objects.push(serde_json::from_str(&ingress("web", "web.example", "/", &[], "web"))?);
-    fs::write(&dump, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
+    fs::write(
+        &dump,
+        json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string(),
+    )?;
 
-    fs::write(&values, run(Command::new(binary()).args(["migrate", "--output=values", "--resources"]).arg(&dump))?)?;
-    let manifests = run(Command::new(tool("helm4")).args(["template", "haptic"]).arg(chart()).arg("-f").arg(&values))?;
+    fs::write(
+        &values,
+        run(Command::new(binary())
+            .args(["migrate", "--output=values", "--resources"])
+            .arg(&dump))?,
+    )?;
+    let manifests = run(Command::new(tool("helm4"))
+        .args(["template", "haptic"])
+        .arg(chart())
+        .arg("-f")
+        .arg(&values))?;
     assert!(manifests.contains("https://login.example/check"));
     fs::write(&release, manifests)?;
     let mut validate = Command::new(binary());
-    validate.args(["validate", "--standalone"]).arg(&release).arg("--standalone").arg(&dump);
+    validate
+        .args(["validate", "--standalone"])
+        .arg(&release)
+        .arg("--standalone")
+        .arg(&dump);
     run(validate.arg("--haproxy").arg(builds(&["3.4"]).remove(0).path)).map(drop)
 }
 
@@ -100,15 +120,28 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
 async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     let env = TestEnv::open("migrate").await?;
     env.apply(&ingress_nginx(env.shop(), env.ingress_class())).await?;
-    env.apply_text(&Certificate::issue("default.localhost")?.manifest("default-tls")).await?;
+    env.apply_text(&Certificate::issue("default.localhost")?.manifest("default-tls"))
+        .await?;
     for part in ["common/services.yaml", "cluster/backends.yaml"] {
         env.apply(&env.example(part)?).await?;
     }
     let annotations = [("nginx.ingress.kubernetes.io/app-root", "/start")];
-    env.apply_text(&ingress("web", "web.localhost", "/", &annotations, "web")).await?;
+    env.apply_text(&ingress("web", "web.localhost", "/", &annotations, "web"))
+        .await?;
     let publish = async |addresses: Value| {
-        let patch = format!("--patch={}", json!({ "status": { "loadBalancer": { "ingress": addresses } } }));
-        let arguments = ["patch", "ingress/web", "-n", env.shop(), "--subresource=status", "--type=merge", &patch];
+        let patch = format!(
+            "--patch={}",
+            json!({ "status": { "loadBalancer": { "ingress": addresses } } })
+        );
+        let arguments = [
+            "patch",
+            "ingress/web",
+            "-n",
+            env.shop(),
+            "--subresource=status",
+            "--type=merge",
+            &patch,
+        ];
         env.cluster().kubectl(&arguments).await
     };
     publish(json!([{ "ip": OLD_ADDRESS }])).await?;
@@ -117,18 +150,33 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let migrate = |kubeconfig: &Path, arguments: &[&str]| -> Result<Value> {
         let mut command = Command::new(binary());
-        command.args(["migrate", "--output=json", "--class", env.ingress_class()]).args(arguments);
-        Ok(serde_json::from_str(&run(command.arg("--kubeconfig").arg(kubeconfig))?)?)
+        command
+            .args(["migrate", "--output=json", "--class", env.ingress_class()])
+            .args(arguments);
+        Ok(serde_json::from_str(&run(command
+            .arg("--kubeconfig")
+            .arg(kubeconfig))?)?)
     };
     let report = migrate(env.cluster().kubeconfig(), &[])?;
     assert_eq!(report["controller"], format!("Deployment {}/nginx", env.shop()));
-    assert_eq!((&report["summary"]["works"], &report["notes"]), (&json!(1), &json!([])), "{report:#}");
+    assert_eq!(
+        (&report["summary"]["works"], &report["notes"]),
+        (&json!(1), &json!([])),
+        "{report:#}"
+    );
 
     let kinds = "ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets";
     let dump = directory.path().join("dump.yaml");
-    fs::write(&dump, env.cluster().kubectl(&["get", kinds, "-n", env.shop(), "-o=yaml"]).await?)?;
+    fs::write(
+        &dump,
+        env.cluster()
+            .kubectl(&["get", kinds, "-n", env.shop(), "-o=yaml"])
+            .await?,
+    )?;
     let mut command = Command::new(binary());
-    let dumped = run(command.args(["migrate", "--output=json", "--resources=-"]).stdin(fs::File::open(&dump)?))?;
+    let dumped = run(command
+        .args(["migrate", "--output=json", "--resources=-"])
+        .stdin(fs::File::open(&dump)?))?;
     assert_eq!(serde_json::from_str::<Value>(&dumped)?, report);
 
     // A user who may read only Ingresses, and the ConfigMaps of one namespace.
@@ -147,47 +195,87 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     let restricted = directory.path().join("kubeconfig");
     fs::write(&restricted, kubeconfig.to_string())?;
     let limited = migrate(&restricted, &["--configmap", &format!("{shop}/nginx")])?;
-    assert_eq!((&limited["summary"]["works"], &limited["controller"]), (&json!(1), &Value::Null), "{limited:#}");
-    assert!(limited["notes"][0].to_string().contains("Services and Secrets"), "{limited:#}");
+    assert_eq!(
+        (&limited["summary"]["works"], &limited["controller"]),
+        (&json!(1), &Value::Null),
+        "{limited:#}"
+    );
+    assert!(
+        limited["notes"][0].to_string().contains("Services and Secrets"),
+        "{limited:#}"
+    );
 
     let values = directory.path().join("values.yaml");
     fs::write(&values, report["values"].to_string())?;
     let helm = |arguments: &[&str]| {
         let mut command = Command::new(tool("helm4"));
-        command.env("KUBECONFIG", env.cluster().kubeconfig()).args(["--namespace", env.system()]);
+        command
+            .env("KUBECONFIG", env.cluster().kubeconfig())
+            .args(["--namespace", env.system()]);
         run(command.args(arguments))
     };
     let chart = chart().display().to_string();
     let values = values.display().to_string();
     let small = "--set=controller.replicas=1,haproxy.replicas=1,haproxy.service.type=ClusterIP";
-    let install =
-        ["upgrade", "--install", "haptic", &chart, "-f", &values, small, "--set-string=haproxy.image.tag=3.4"];
+    let install = [
+        "upgrade",
+        "--install",
+        "haptic",
+        &chart,
+        "-f",
+        &values,
+        small,
+        "--set-string=haproxy.image.tag=3.4",
+    ];
     helm(&install)?;
     let config = (TEMPLATE_CONFIG, env.system(), "haptic");
     let is_deployed = |config: &Value| condition_summary(config, "Deployed").starts_with("True").then_some(());
-    env.objects.until(config, "the configuration to be deployed", is_deployed).await?;
-    let pod = env.ready_pods("app.kubernetes.io/component=haproxy", 1).await?.remove(0);
+    env.objects
+        .until(config, "the configuration to be deployed", is_deployed)
+        .await?;
+    let pod = env
+        .ready_pods("app.kubernetes.io/component=haproxy", 1)
+        .await?
+        .remove(0);
     let tunnel = env.tunnel(&pod, 8080).await?;
     let response = eventually("a backend's response", async || {
-        get(tunnel.address(), "web.localhost", "/start").await.ok().filter(|response| response.pod().is_some())
+        get(tunnel.address(), "web.localhost", "/start")
+            .await
+            .ok()
+            .filter(|response| response.pod().is_some())
     })
     .await;
     assert_eq!(response.header("x-migrated"), Some("yes"));
     let redirect = get(tunnel.address(), "web.localhost", "/").await?;
-    assert!(redirect.header("location").is_some_and(|url| url.ends_with("/start")), "{redirect:?}");
+    assert!(
+        redirect.header("location").is_some_and(|url| url.ends_with("/start")),
+        "{redirect:?}"
+    );
 
     // The Ingress and its admission still belong to ingress-nginx.
     assert_eq!(env.objects.get(INGRESS, env.shop(), "web").await?, before);
     let webhooks = env.objects.list(VALIDATING_WEBHOOK_CONFIGURATION, "", "").await?;
-    assert!(webhooks.iter().all(|webhook| !webhook.to_string().contains(&format!("\"{}\"", env.system()))));
+    assert!(
+        webhooks
+            .iter()
+            .all(|webhook| !webhook.to_string().contains(&format!("\"{}\"", env.system())))
+    );
 
     // After the switch, haptic publishes its own address.
     helm(&[&install[..], &["--set=ingressStatus.fromService=true"]].concat())?;
-    let address =
-        env.cluster().kubectl(&["get", "svc/haptic-haproxy", "-n", user, "-o=jsonpath={.spec.clusterIP}"]).await?;
+    let address = env
+        .cluster()
+        .kubectl(&["get", "svc/haptic-haproxy", "-n", user, "-o=jsonpath={.spec.clusterIP}"])
+        .await?;
     let wait_for_status = async |expected: Value| {
         let is_published = |ingress: &Value| (ingress["status"]["loadBalancer"]["ingress"] == expected).then_some(());
-        env.objects.until((INGRESS, env.shop(), "web"), &format!("the addresses {expected}"), is_published).await
+        env.objects
+            .until(
+                (INGRESS, env.shop(), "web"),
+                &format!("the addresses {expected}"),
+                is_published,
+            )
+            .await
     };
     wait_for_status(json!([{ "ip": OLD_ADDRESS }, { "ip": address }])).await?;
     publish(Value::Null).await?;
@@ -195,6 +283,8 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
 
     // The way back leaves the class and the Ingress to ingress-nginx.
     helm(&["uninstall", "haptic"])?;
-    env.cluster().kubectl(&["get", "ingressclass", env.ingress_class()]).await?;
+    env.cluster()
+        .kubectl(&["get", "ingressclass", env.ingress_class()])
+        .await?;
     env.close().await
 }

@@ -23,27 +23,39 @@ async fn kept_connections_reach_the_new_pods_after_a_reload_and_a_rollout() -> R
         kept.push(connection);
     }
     let snippets = json!({ "frontend/90-reloaded": { "template": "http-response set-header X-Reloaded yes\n" } });
-    stack.configure(&json!({ "spec": { "templateSnippets": snippets } })).await?;
+    stack
+        .configure(&json!({ "spec": { "templateSnippets": snippets } }))
+        .await?;
     stack.wait_for_header("x-reloaded", "yes").await?;
 
     let cluster = stack.env.cluster();
     let shop = stack.env.shop();
-    cluster.kubectl(&["-n", shop, "rollout", "restart", "deployment/web"]).await?;
-    cluster.kubectl(&["-n", shop, "rollout", "status", "deployment/web", "--timeout=60s"]).await?;
+    cluster
+        .kubectl(&["-n", shop, "rollout", "restart", "deployment/web"])
+        .await?;
+    cluster
+        .kubectl(&["-n", shop, "rollout", "status", "deployment/web", "--timeout=60s"])
+        .await?;
     eventually("the old pods to exit", async || {
         let pods = cluster.kubectl(&["-n", shop, "get", "pods", "-o", "name"]).await.ok()?;
         old_pods.iter().all(|old| !pods.contains(old)).then_some(())
     })
     .await;
     for (pod, tunnel) in &tunnels {
-        eventually("a new backend pod", async || get(tunnel.address(), host, "/").await.ok()?.pod()).await;
+        eventually("a new backend pod", async || {
+            get(tunnel.address(), host, "/").await.ok()?.pod()
+        })
+        .await;
         // The agent responds once it has finished the apply.
         stack.agent_state(pod).await?;
     }
     for mut connection in kept {
         let response = connection.request(&request).await?;
         assert_eq!(response.header("x-reloaded"), None, "the old worker takes the request");
-        assert!(response.pod().is_some_and(|pod| !old_pods.contains(&pod)), "{response:?}");
+        assert!(
+            response.pod().is_some_and(|pod| !old_pods.contains(&pod)),
+            "{response:?}"
+        );
     }
     stack.env.close().await
 }

@@ -29,7 +29,10 @@ async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
     };
     let stack = Stack::prepare("on-demand").await?;
     // No template reads this Secret, and the status applier must not read it either.
-    stack.env.apply_text(&Certificate::issue("unused.localhost")?.manifest("unused")).await?;
+    stack
+        .env
+        .apply_text(&Certificate::issue("unused.localhost")?.manifest("unused"))
+        .await?;
     stack.finish(&on_demand).await?;
     // On-demand reads need the `get` permission, which a fully cached resource does not.
     stack.permit_changed(&on_demand).await?;
@@ -46,7 +49,11 @@ async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
     stack
         .env
         .objects
-        .until((INGRESS, stack.env.shop(), "more"), "the address in the Ingress status", has_address)
+        .until(
+            (INGRESS, stack.env.shop(), "more"),
+            "the address in the Ingress status",
+            has_address,
+        )
         .await?;
 
     // A selector on a field outside the metadata is rejected, and the previous configuration stays active.
@@ -54,10 +61,16 @@ async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
         "apiVersion": "v1", "resources": "secrets", "store": "on-demand", "fieldSelector": "type=kubernetes.io/tls",
     } } } });
     let rejected = stack.wait_for_verdict(stack.configure(&patch).await?).await?;
-    assert!(rejected.starts_with("False ") && rejected.contains("`type` is not a metadata field"), "{rejected}");
+    assert!(
+        rejected.starts_with("False ") && rejected.contains("`type` is not a metadata field"),
+        "{rejected}"
+    );
     wait_for_certificate(&stack, &renewed).await?;
     for pod in stack.env.pods(HAPTIC).await? {
-        assert!(!stack.env.log(&pod.name, "haptic").contains("PRIVATE KEY"), "a private key was logged");
+        assert!(
+            !stack.env.log(&pod.name, "haptic").contains("PRIVATE KEY"),
+            "a private key was logged"
+        );
     }
     stack.env.close().await
 }

@@ -43,11 +43,15 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
     let web = json!({ "spec": { "replicas": 3 } });
     env.objects.merge(DEPLOYMENT, env.shop(), "web", &web).await?;
     let pods = env.objects.list(POD, env.shop(), "app=web").await?;
-    let pod = pods[0]["metadata"]["name"].as_str().context("the pod has no name")?.to_owned();
+    let pod = pods[0]["metadata"]["name"]
+        .as_str()
+        .context("the pod has no name")?
+        .to_owned();
     cluster.kill(Component::ApiServer).await?;
     let started = Instant::now();
     // A backend exits and restarts during the outage.
-    env.signal_in(env.shop(), &pod, "demo", rustix::process::Signal::TERM).await?;
+    env.signal_in(env.shop(), &pod, "demo", rustix::process::Signal::TERM)
+        .await?;
     let mut ticks = interval(Duration::from_secs(5));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let outage = if is_long_run() { LONG_OUTAGE } else { SHORT_OUTAGE };
@@ -57,14 +61,21 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
             for (host, served_by) in HOSTS {
                 let response = get(tunnel.address(), host, "/").await?;
                 let correct = response.pod().is_some_and(|name| name.starts_with(served_by));
-                assert!(correct, "{:?} into the outage, {host} through {}: {response:?}", started.elapsed(), pod.name);
+                assert!(
+                    correct,
+                    "{:?} into the outage, {host} through {}: {response:?}",
+                    started.elapsed(),
+                    pod.name
+                );
             }
         }
     }
 
     cluster.restart(Component::ApiServer).await?;
     let scaled = |deployment: &serde_json::Value| (deployment["status"]["readyReplicas"] == 3).then_some(());
-    env.objects.until((DEPLOYMENT, env.shop(), "web"), "three ready `web` pods", scaled).await?;
+    env.objects
+        .until((DEPLOYMENT, env.shop(), "web"), "three ready `web` pods", scaled)
+        .await?;
     for (pod, tunnel) in &tunnels {
         let description = format!("three different `web` pods through {}", pod.name);
         let mut seen = std::collections::BTreeSet::new();
@@ -77,7 +88,11 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
     env.ready_pods(HAPTIC, 2).await?;
     stack.add_route("after", "after.localhost").await?;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
 
     let resources = ["haproxytemplateconfigs", "ingresses", "ingressclasses"];
     // Each watch has its own backoff, so a deployed route does not imply that all of them have reconnected.
@@ -89,11 +104,17 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
     .await;
     for resource in resources {
         let count = requests(&metrics, resource)?;
-        assert!((2..=MAX_REQUESTS).contains(&count), "{resource} was listed and watched {count} times");
+        assert!(
+            (2..=MAX_REQUESTS).contains(&count),
+            "{resource} was listed and watched {count} times"
+        );
     }
     eventually("the Lease to have a leader", async || {
         let lease = env.objects.get(LEASE, env.system(), LEASE_NAME).await.ok()?;
-        lease["spec"]["holderIdentity"].as_str().filter(|holder| !holder.is_empty()).map(str::to_owned)
+        lease["spec"]["holderIdentity"]
+            .as_str()
+            .filter(|holder| !holder.is_empty())
+            .map(str::to_owned)
     })
     .await;
     stack.env.close().await
@@ -106,11 +127,19 @@ async fn controllers_catch_up_after_network_partition() -> Result<()> {
     let env = &stack.env;
     stack.check_routes().await?;
     let both = |deployment: &serde_json::Value| (deployment["status"]["readyReplicas"] == 2).then_some(());
-    env.objects.until((DEPLOYMENT, env.shop(), "web"), "two ready `web` pods", both).await?;
+    env.objects
+        .until((DEPLOYMENT, env.shop(), "web"), "two ready `web` pods", both)
+        .await?;
     let web = env.objects.list(POD, env.shop(), "app=web").await?;
-    let address = |pod: usize| web[pod]["status"]["podIP"].as_str().expect("a ready pod has an address");
+    let address = |pod: usize| {
+        web[pod]["status"]["podIP"]
+            .as_str()
+            .expect("a ready pod has an address")
+    };
     let names: Vec<_> = (0..ROUTES).map(|number| format!("churn-{number}")).collect();
-    let routes = names.iter().flat_map(|name| route(name, name, env.shop(), env.ingress_class(), address(0)));
+    let routes = names
+        .iter()
+        .flat_map(|name| route(name, name, env.shop(), env.ingress_class(), address(0)));
     env.objects.create_all(routes.collect()).await?;
     let tunnels = stack.tunnels(HTTP).await?;
     let all_route_to = async |pod: usize| {
@@ -155,9 +184,18 @@ async fn controllers_catch_up_after_network_partition() -> Result<()> {
         );
     }
     nft_in_controllers(&stack, "delete table ip cut").await?;
-    within(CONVERGENCE_TIMEOUT, "all routes to be updated in both pods", async || all_route_to(1).await).await;
+    within(
+        CONVERGENCE_TIMEOUT,
+        "all routes to be updated in both pods",
+        async || all_route_to(1).await,
+    )
+    .await;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
     stack.env.close().await
 }
 
@@ -173,14 +211,23 @@ async fn nft_in_controllers(stack: &Stack, commands: &str) -> Result<Vec<String>
 /// Returns the number of list and watch requests for a resource since the API server started.
 fn requests(metrics: &str, resource: &str) -> Result<u64> {
     let mut sum = 0.0;
-    for line in metrics.lines().filter(|line| line.starts_with("apiserver_request_total{")) {
+    for line in metrics
+        .lines()
+        .filter(|line| line.starts_with("apiserver_request_total{"))
+    {
         let counts = line.contains(&format!("resource=\"{resource}\""))
-            && ["LIST", "WATCH"].iter().any(|verb| line.contains(&format!("verb=\"{verb}\"")));
+            && ["LIST", "WATCH"]
+                .iter()
+                .any(|verb| line.contains(&format!("verb=\"{verb}\"")));
         if counts {
             let (_, number) = line.rsplit_once(' ').context("the sample has no value")?;
             sum += number.parse::<f64>().with_context(|| format!("parse {line}"))?;
         }
     }
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the value is a request count")]
+    #[allow(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the value is a request count"
+    )]
     Ok(sum as u64)
 }

@@ -13,20 +13,30 @@ use serde_json::{Value, json};
 /// Runs `haptic preflight` and returns its exit code, stdout and stderr.
 fn preflight(env: &TestEnv, config: &Path) -> Result<(i32, String, String)> {
     let mut command = Command::new(binary());
-    command.args(["preflight", "--config-dir"]).arg(config).arg("--kubeconfig").arg(env.cluster().kubeconfig());
+    command
+        .args(["preflight", "--config-dir"])
+        .arg(config)
+        .arg("--kubeconfig")
+        .arg(env.cluster().kubeconfig());
     command.arg("--haproxy").arg(builds(&["3.4"]).remove(0).path);
     let Output { status, stdout, stderr } = command.output().context("run haptic preflight")?;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok((status.code().context("haptic was killed by a signal")?, text(stdout), text(stderr)))
+    Ok((
+        status.code().context("haptic was killed by a signal")?,
+        text(stdout),
+        text(stderr),
+    ))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster"]
 async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     let env = TestEnv::open("preflight").await?;
-    for (name, host) in
-        [("shop-tls", "shop.localhost"), ("api-tls", "api.shop.localhost"), ("default-tls", "x.localhost")]
-    {
+    for (name, host) in [
+        ("shop-tls", "shop.localhost"),
+        ("api-tls", "api.shop.localhost"),
+        ("default-tls", "x.localhost"),
+    ] {
         env.apply_text(&Certificate::issue(host)?.manifest(name)).await?;
     }
     for part in ["common/services.yaml", "common/ingresses.yaml"] {
@@ -44,17 +54,24 @@ async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     write("config.yaml", &config)?;
     let (code, output, errors) = preflight(&env, directory.path())?;
     assert!(code == 0 && output.contains("0 units skipped"), "{output}{errors}");
-    assert!(output.contains("ingresses: 2 objects (networking.k8s.io/v1)"), "{output}");
+    assert!(
+        output.contains("ingresses: 2 objects (networking.k8s.io/v1)"),
+        "{output}"
+    );
 
     let mut installed = config[0].clone();
     installed["spec"]["extraContext"]["legacy_tls_ciphers"] = true.into();
     env.apply(&env.example("cluster/namespaces.yaml")?).await?;
     env.apply(&[installed]).await?;
     let (code, output, errors) = preflight(&env, directory.path())?;
-    assert!(code == 0 && errors.contains("legacy_tls_ciphers (true to unset)"), "{output}{errors}");
+    assert!(
+        code == 0 && errors.contains("legacy_tls_ciphers (true to unset)"),
+        "{output}{errors}"
+    );
 
     let hostile = [("haptic.rs/backend-protocol", "evil\n  http-request deny")];
-    env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
+    env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web"))
+        .await?;
     let (code, output, errors) = preflight(&env, directory.path())?;
     assert!(code == 1 && output.contains("1 units skipped"), "{output}{errors}");
     assert!(errors.contains(&format!("Ingress {}/hostile", env.shop())), "{errors}");
@@ -64,7 +81,10 @@ async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     config[0]["spec"]["watchedResources"]["gizmos"] = watched;
     write("config.yaml", &config)?;
     let (code, output, errors) = preflight(&env, directory.path())?;
-    assert!(code == 1 && output.contains("gizmos: 0 objects (not read)"), "{output}{errors}");
+    assert!(
+        code == 1 && output.contains("gizmos: 0 objects (not read)"),
+        "{output}{errors}"
+    );
     assert!(errors.contains("watchedResources.gizmos cannot be read"), "{errors}");
     config[0]["spec"]["watchedResources"]["gizmos"]["optional"] = true.into();
     write("config.yaml", &config)?;

@@ -30,20 +30,30 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     let plan = retained_plan(&stack).await;
 
     // The follower becomes a leader that cannot render.
-    env.apply_text(&ingress("poison", "poison.localhost", "/", &[], "web")).await?;
+    env.apply_text(&ingress("poison", "poison.localhost", "/", &[], "web"))
+        .await?;
     stack.wait_for_condition("Validated", &["False RenderFailed"]).await?;
     let lease = env.watch_lease(LEASE_NAME);
-    let term = lease.until("a leader", |state| state.holder.is_some().then(|| state.clone())).await?;
-    env.signal(&term.holder.context("the Lease has no holder")?, "haptic", Signal::KILL).await?;
-    let leader =
-        lease.until("another leader", |state| state.holder.clone().filter(|_| state.epoch > term.epoch)).await?;
+    let term = lease
+        .until("a leader", |state| state.holder.is_some().then(|| state.clone()))
+        .await?;
+    env.signal(&term.holder.context("the Lease has no holder")?, "haptic", Signal::KILL)
+        .await?;
+    let leader = lease
+        .until("another leader", |state| {
+            state.holder.clone().filter(|_| state.epoch > term.epoch)
+        })
+        .await?;
     stack.wait_for_condition("Deployed", &["False RenderFailed"]).await?;
 
     env.scale("haproxy", 3).await?;
     all_pods_run(&stack, 3, &plan).await?;
     event(&stack, "RetainedConfigActive: ").await;
     let pods = env.pods(HAPTIC).await?;
-    let leader = pods.iter().find(|pod| *pod.name == *leader).context("the leader's pod was not found")?;
+    let leader = pods
+        .iter()
+        .find(|pod| *pod.name == *leader)
+        .context("the leader's pod was not found")?;
     assert!(is_active(&stack).await);
     let health = stack.probe(leader, "/healthz").await?.body;
     assert!(health.contains("a valid render: render: "), "{health}");
@@ -55,19 +65,33 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     }
     let part = env.objects.get(SECRET, env.system(), "shop-retained-0").await?;
     let damaged = json!({ "data": { "part.v1.zst": "AAAA" } });
-    env.objects.merge(SECRET, env.system(), "shop-retained-0", &damaged).await?;
+    env.objects
+        .merge(SECRET, env.system(), "shop-retained-0", &damaged)
+        .await?;
     env.scale("haptic", 2).await?;
     env.scale("haproxy", 2).await?;
     event(&stack, "Secret shop-retained-0 is missing or damaged").await;
-    assert!(env.pods(HAPROXY).await?.iter().all(|pod| !pod.ready), "a damaged copy must not be deployed");
-    env.objects.merge(SECRET, env.system(), "shop-retained-0", &json!({ "data": part["data"] })).await?;
+    assert!(
+        env.pods(HAPROXY).await?.iter().all(|pod| !pod.ready),
+        "a damaged copy must not be deployed"
+    );
+    env.objects
+        .merge(
+            SECRET,
+            env.system(),
+            "shop-retained-0",
+            &json!({ "data": part["data"] }),
+        )
+        .await?;
     all_pods_run(&stack, 2, &plan).await?;
     stack.wait_for_condition("Accepted", &["False "]).await?;
 
     // Rendering resumes, and the leader takes over the recovered pods.
     env.objects.delete(INGRESS, env.shop(), "poison").await?;
     let header = json!({ "template": "http-response set-header X-Resumed yes\n" });
-    stack.configure(&json!({ "spec": { "templateSnippets": { "frontend/92-resumed": header } } })).await?;
+    stack
+        .configure(&json!({ "spec": { "templateSnippets": { "frontend/92-resumed": header } } }))
+        .await?;
     stack.wait_for_header("x-resumed", "yes").await?;
     stack.wait_for_condition("Deployed", &["True ", "all 2 pods"]).await?;
     eventually("the gauge to reset", async || (!is_active(&stack).await).then_some(())).await;
@@ -78,8 +102,12 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     env.scale("haptic", 0).await?;
     env.ready_pods(HAPTIC, 0).await?;
     let plan = retained_plan(&stack).await;
-    stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
-    env.objects.delete(SECRET, env.system(), "shop-retained-config-0").await?;
+    stack
+        .configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } }))
+        .await?;
+    env.objects
+        .delete(SECRET, env.system(), "shop-retained-config-0")
+        .await?;
     env.scale("haptic", 1).await?;
     env.scale("haproxy", 3).await?;
     all_pods_run(&stack, 3, &plan).await?;
@@ -93,28 +121,44 @@ async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
     let stack = Stack::start("modules", &one_controller).await?;
     let env = &stack.env;
     let mut plugin = RequestPlugin::new("gate")?;
-    let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;
+    let module = fs::read(
+        plugin.spec["module"]["file"]["path"]
+            .as_str()
+            .context("the module is not a file")?,
+    )?;
     plugin.spec["module"] = json!({ "configMap": { "name": "gate", "key": "wasm" } });
     let metadata = json!({ "name": "gate", "namespace": env.system() });
     let data = json!({ "wasm": STANDARD.encode(module) });
-    env.apply(&[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data })]).await?;
+    env.apply(&[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data })])
+        .await?;
     let object = [
         json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": metadata, "spec": plugin.spec }),
     ];
     stack.permit(&object).await?;
     env.apply(&object).await?;
     let mut spec = env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?["spec"].take();
-    for (list, entry) in
-        [("libraryRefs", json!({ "name": "annotations", "bundled": true })), ("plugins", json!({ "name": "gate" }))]
-    {
+    for (list, entry) in [
+        ("libraryRefs", json!({ "name": "annotations", "bundled": true })),
+        ("plugins", json!({ "name": "gate" })),
+    ] {
         spec[list].as_array_mut().context("not a list")?.push(entry);
     }
     stack.configure(&json!({ "spec": spec })).await?;
     let plugins = plugin.select(&json!({ "respond": { "status": 418 } })).to_string();
-    env.apply_text(&ingress("checked", "checked.localhost", "/", &[("haptic.rs/plugins", &plugins)], "web")).await?;
+    env.apply_text(&ingress(
+        "checked",
+        "checked.localhost",
+        "/",
+        &[("haptic.rs/plugins", &plugins)],
+        "web",
+    ))
+    .await?;
     for (_, tunnel) in stack.tunnels(HTTP).await? {
         let responds = async || {
-            get(tunnel.address(), "checked.localhost", "/").await.ok().filter(|response| response.status == 418)
+            get(tunnel.address(), "checked.localhost", "/")
+                .await
+                .ok()
+                .filter(|response| response.status == 418)
         };
         within(Duration::from_mins(3), "the plugin to respond", responds).await;
     }
@@ -124,9 +168,13 @@ async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
         env.scale(deployment, 0).await?;
         env.ready_pods(labels, 0).await?;
     }
-    stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    stack
+        .configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } }))
+        .await?;
     // Without the accepted configuration, no controller can render.
-    env.objects.delete(SECRET, env.system(), "shop-retained-config-0").await?;
+    env.objects
+        .delete(SECRET, env.system(), "shop-retained-config-0")
+        .await?;
     env.scale("haptic", 1).await?;
     env.scale("haproxy", 1).await?;
     let tunnel = env.tunnel(&env.ready_pods(HAPROXY, 1).await?[0], HTTP).await?;
@@ -153,10 +201,18 @@ async fn all_pods_run(stack: &Stack, count: usize, plan: &Value) -> Result<()> {
     for pod in stack.env.ready_pods(HAPROXY, count).await? {
         assert_eq!(stack.agent_state(&pod).await?["running_plan"], *plan, "{}", pod.name);
         let http = stack.env.tunnel(&pod, HTTP).await?;
-        assert!(get(http.address(), "late.localhost", "/").await?.pod().is_some(), "{}", pod.name);
+        assert!(
+            get(http.address(), "late.localhost", "/").await?.pod().is_some(),
+            "{}",
+            pod.name
+        );
         let https = stack.env.tunnel(&pod, HTTPS).await?;
         let (response, leaf) = tls::get(https.address(), Sni::Name(HOSTS[0].0), HOSTS[0].0).await?;
-        assert!(response.status == 200 && leaf == stack.certificate.der, "{}: {response:?}", pod.name);
+        assert!(
+            response.status == 200 && leaf == stack.certificate.der,
+            "{}: {response:?}",
+            pod.name
+        );
     }
     Ok(())
 }
@@ -175,7 +231,10 @@ async fn is_active(stack: &Stack) -> bool {
         let mut total = 0.0;
         for pod in stack.env.pods(HAPTIC).await.ok()? {
             let port = stack.env.tunnel(&pod, CONTROLLER).await.ok()?;
-            total += Scrape::fetch(port.address()).await.ok()?.sum("haptic_retained_config_active", &[]);
+            total += Scrape::fetch(port.address())
+                .await
+                .ok()?
+                .sum("haptic_retained_config_active", &[]);
         }
         Some(total)
     });

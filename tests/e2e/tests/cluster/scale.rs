@@ -36,7 +36,10 @@ async fn new_pod_serves_all_routes_when_ready_and_scale_down_loses_no_request() 
             .collect();
         (ips.len() == 3).then_some(ips)
     };
-    let new = env.objects.until_all((POD, env.system(), HAPROXY), "three new pods with addresses", addressed).await?;
+    let new = env
+        .objects
+        .until_all((POD, env.system(), HAPROXY), "three new pods with addresses", addressed)
+        .await?;
     let mut watchers = JoinSet::new();
     for ip in new {
         let tunnel = env.cluster().tunnel(&format!("{ip}:{HTTP}")).await?;
@@ -60,8 +63,15 @@ async fn new_pod_serves_all_routes_when_ready_and_scale_down_loses_no_request() 
     env.ready_pods(HAPROXY, 1).await?;
     load.wait_for_requests(300).await;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
-    stack.add_route("fourth", "fourth.localhost").await.context("add a route to the remaining pod")?;
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
+    stack
+        .add_route("fourth", "fourth.localhost")
+        .await
+        .context("add a route to the remaining pod")?;
     stack.env.close().await
 }
 
@@ -74,7 +84,9 @@ async fn wrong_first_responses(tunnel: Tunnel) -> Vec<String> {
     while responses < 20 {
         ticks.tick().await;
         // The pod is not listening yet.
-        let Ok(response) = get(tunnel.address(), "third.localhost", "/").await else { continue };
+        let Ok(response) = get(tunnel.address(), "third.localhost", "/").await else {
+            continue;
+        };
         responses += 1;
         if response.pod().is_none() {
             wrong.push(format!("{} {}", response.status, response.body));

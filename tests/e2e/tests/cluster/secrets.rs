@@ -32,14 +32,21 @@ async fn no_output_contains_a_secret() -> Result<()> {
     plant(&stack).await?;
     // Provoke errors too, because error messages are the most likely place for a leak.
     let hostile = [("haptic.rs/timeout-server", "evil\n  http-request deny")];
-    stack.env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
+    stack
+        .env
+        .apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web"))
+        .await?;
     eventually("an Event about the Ingress", async || {
         stack.env.events("Ingress", "hostile").await.ok()?.into_iter().next()
     })
     .await;
-    let broken = stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    let broken = stack
+        .configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } }))
+        .await?;
     assert!(stack.wait_for_verdict(broken).await?.starts_with("False "));
-    stack.wait_until_deployed(stack.configure(&json!({ "spec": { "haproxyConfig": null } })).await?).await?;
+    stack
+        .wait_until_deployed(stack.configure(&json!({ "spec": { "haproxyConfig": null } })).await?)
+        .await?;
     stack.add_route("after", "after.localhost").await?;
 
     for word in ["userlist staff", "HAProxyCfg", "Warning"] {
@@ -49,10 +56,16 @@ async fn no_output_contains_a_secret() -> Result<()> {
         .await;
     }
     let outputs = eventually("every source to respond", async || collect_outputs(&stack).await.ok()).await;
-    assert!(outputs.values().all(|text| !text.is_empty()), "an output is empty: {:?}", outputs.keys());
+    assert!(
+        outputs.values().all(|text| !text.is_empty()),
+        "an output is empty: {:?}",
+        outputs.keys()
+    );
     for (description, secret) in planted(&stack)? {
         for (place, text) in &outputs {
-            let found = text.find(&secret).map(|at| &text[text.floor_char_boundary(at.saturating_sub(200))..at]);
+            let found = text
+                .find(&secret)
+                .map(|at| &text[text.floor_char_boundary(at.saturating_sub(200))..at]);
             assert_eq!(found, None, "{description} leaked in {place}, after this text");
         }
     }
@@ -72,14 +85,19 @@ async fn plant(stack: &Stack) -> Result<()> {
             "resources.secrets.get_single(\"{shop}\", \"planted\") | dig(\"data\", \"{key}\") | default(\"bm9uZQ==\", true) | b64decode"
         )
     };
-    let users = format!("userlist staff\n  user admin insecure-password {{{{ {} }}}}\n", read("password"));
+    let users = format!(
+        "userlist staff\n  user admin insecure-password {{{{ {} }}}}\n",
+        read("password")
+    );
     let guard = format!(
         "http-request auth realm staff if {{ path /staff }} !{{ http_auth(staff) }}\n\
          http-request set-header Authorization {{{{ {} }}}} if {{ path /staff }}\n",
         read("token")
     );
     let snippets = json!({ "sections/60-staff": { "template": users }, "frontend/45-staff": { "template": guard } });
-    let generation = stack.configure(&json!({ "spec": { "templateSnippets": snippets } })).await?;
+    let generation = stack
+        .configure(&json!({ "spec": { "templateSnippets": snippets } }))
+        .await?;
     let verdict = stack.wait_for_verdict(generation).await?;
     ensure!(verdict.starts_with("True "), "{verdict}");
     // A successful login shows that the secrets reached HAProxy.
@@ -87,7 +105,10 @@ async fn plant(stack: &Stack) -> Result<()> {
         eventually(&format!("{} to authenticate the user", pod.name), async || {
             let credentials = STANDARD.encode(format!("admin:{PASSWORD}"));
             let request = |authorization: &str| {
-                format!("GET /staff HTTP/1.1\r\nHost: {}\r\n{authorization}Connection: close\r\n\r\n", HOSTS[0].0)
+                format!(
+                    "GET /staff HTTP/1.1\r\nHost: {}\r\n{authorization}Connection: close\r\n\r\n",
+                    HOSTS[0].0
+                )
             };
             let mut anonymous = Connection::open(tunnel.address()).await.ok()?;
             let rejected = anonymous.request(&request("")).await.ok()?.status == 401;
@@ -104,7 +125,12 @@ async fn plant(stack: &Stack) -> Result<()> {
 /// Returns the strings that must not leak, by description.
 fn planted(stack: &Stack) -> Result<BTreeMap<&'static str, String>> {
     // The longest line of a key cannot occur in other text by chance.
-    let key = |pem: &str| pem.lines().max_by_key(|line| line.len()).map(str::to_owned).context("the key is empty");
+    let key = |pem: &str| {
+        pem.lines()
+            .max_by_key(|line| line.len())
+            .map(str::to_owned)
+            .context("the key is empty")
+    };
     Ok(BTreeMap::from([
         ("the password", PASSWORD.to_owned()),
         ("the password in Base64", STANDARD.encode(PASSWORD)),
@@ -123,7 +149,14 @@ async fn collect_outputs(stack: &Stack) -> Result<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for pod in env.pods(HAPTIC).await? {
         all.insert(format!("the log of {}", pod.name), env.log(&pod.name, "haptic"));
-        for path in ["/debug/vars", "/debug/events", "/metrics", "/", "/debug/status", "/debug/explain?line=staff"] {
+        for path in [
+            "/debug/vars",
+            "/debug/events",
+            "/metrics",
+            "/",
+            "/debug/status",
+            "/debug/explain?line=staff",
+        ] {
             all.insert(format!("{path} of {}", pod.name), debug_get(stack, &pod, path).await?);
         }
         let health = stack.probe(&pod, "/healthz").await?;
@@ -133,7 +166,10 @@ async fn collect_outputs(stack: &Stack) -> Result<BTreeMap<String, String>> {
         all.insert(format!("the log of {}", pod.name), env.log(&pod.name, "haproxy"));
         for port in [5557, 8404] {
             let tunnel = env.tunnel(&pod, port).await?;
-            all.insert(format!("/metrics of {} at {port}", pod.name), Scrape::text(tunnel.address()).await?);
+            all.insert(
+                format!("/metrics of {} at {port}", pod.name),
+                Scrape::text(tunnel.address()).await?,
+            );
         }
     }
     all.insert("objects".to_owned(), written_objects(stack).await?);
@@ -144,7 +180,10 @@ async fn written_objects(stack: &Stack) -> Result<String> {
     let env = &stack.env;
     let mut objects = String::new();
     for namespace in [env.system(), env.shop()] {
-        objects += &env.cluster().kubectl(&["get", WRITTEN, "-n", namespace, "-o", "yaml"]).await?;
+        objects += &env
+            .cluster()
+            .kubectl(&["get", WRITTEN, "-n", namespace, "-o", "yaml"])
+            .await?;
     }
     Ok(objects)
 }
@@ -152,12 +191,16 @@ async fn written_objects(stack: &Stack) -> Result<String> {
 /// Fetches `path` from the debug server, which listens only on the pod's loopback interface.
 async fn debug_get(stack: &Stack, pod: &PodState, path: &str) -> Result<String> {
     let processes = stack.env.cluster().processes(stack.env.system(), &pod.name).await?;
-    let pid = processes.get("haptic").with_context(|| format!("haptic is not running in {}", pod.name))?;
+    let pid = processes
+        .get("haptic")
+        .with_context(|| format!("haptic is not running in {}", pod.name))?;
     let script = format!(
         "exec 3<>/dev/tcp/127.0.0.1/8081; printf 'GET {path} HTTP/1.0\\r\\nHost: 127.0.0.1:8081\\r\\n\\r\\n' >&3; cat <&3"
     );
     let mut command = Command::new("nsenter");
-    command.args(["--net", "--target", &pid.to_string(), "bash", "-c", &script]).kill_on_drop(true);
+    command
+        .args(["--net", "--target", &pid.to_string(), "bash", "-c", &script])
+        .kill_on_drop(true);
     let output = command.output().await.context("run nsenter")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -41,29 +41,58 @@ async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -
     for (pod, tunnel) in stack.tunnels(HTTPS).await? {
         let (host, served_by) = HOSTS[0];
         let (response, leaf) = tls::get(tunnel.address(), Sni::Name(host), host).await?;
-        assert!(response.pod().is_some_and(|name| name.starts_with(served_by)), "{}: {response:?}", pod.name);
-        assert_eq!(leaf, stack.certificate.der, "{} must present the Ingress's certificate", pod.name);
+        assert!(
+            response.pod().is_some_and(|name| name.starts_with(served_by)),
+            "{}: {response:?}",
+            pod.name
+        );
+        assert_eq!(
+            leaf, stack.certificate.der,
+            "{} must present the Ingress's certificate",
+            pod.name
+        );
     }
     for number in 0..3 {
-        stack.add_route(&format!("more-{number}"), &format!("more-{number}.localhost")).await?;
+        stack
+            .add_route(&format!("more-{number}"), &format!("more-{number}.localhost"))
+            .await?;
     }
 
     // The plugin rejects an error file that is not an HTTP response, and the previous configuration stays active.
     let file = |text: &str| json!({ "spec": { "files": { "503.http": { "template": text } } } });
-    let rejected = stack.wait_for_verdict(stack.configure(&file("The shop is closed.\n")).await?).await?;
-    assert!(rejected.starts_with("False ") && rejected.contains("error-file"), "{rejected}");
-    assert!(rejected.contains("general/503.http"), "the rejection must name the file: {rejected}");
+    let rejected = stack
+        .wait_for_verdict(stack.configure(&file("The shop is closed.\n")).await?)
+        .await?;
+    assert!(
+        rejected.starts_with("False ") && rejected.contains("error-file"),
+        "{rejected}"
+    );
+    assert!(
+        rejected.contains("general/503.http"),
+        "the rejection must name the file: {rejected}"
+    );
     stack.check_routes().await?;
     stack.add_route("meanwhile", "meanwhile.localhost").await?;
     let good = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 7\r\n\r\nclosed\n";
     stack.wait_until_deployed(stack.configure(&file(good)).await?).await?;
     stack.check_routes().await?;
 
-    let plugin = stack.env.objects.get(HAPROXY_PLUGIN, stack.env.system(), "error-file").await?;
-    assert!(condition_summary(&plugin, "Ready").starts_with("True "), "{}", plugin["status"]);
+    let plugin = stack
+        .env
+        .objects
+        .get(HAPROXY_PLUGIN, stack.env.system(), "error-file")
+        .await?;
+    assert!(
+        condition_summary(&plugin, "Ready").starts_with("True "),
+        "{}",
+        plugin["status"]
+    );
     for pod in stack.env.pods(HAPTIC).await? {
         assert!(pod.ready, "{pod:?}");
-        assert!(!stack.env.log(&pod.name, "haptic").contains("PRIVATE KEY"), "a private key was logged");
+        assert!(
+            !stack.env.log(&pod.name, "haptic").contains("PRIVATE KEY"),
+            "a private key was logged"
+        );
     }
     assert_eq!(stack.env.pods(HAPROXY).await?.iter().filter(|pod| pod.ready).count(), 2);
     // Unknown hosts get a 404.

@@ -18,8 +18,14 @@ use haptic_e2e::{
 use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
-const ANNOTATION_LIBRARIES: [&str; 6] =
-    ["routing", "route-policies", "route-access", "route-rules", "annotation-routes", "annotations"];
+const ANNOTATION_LIBRARIES: [&str; 6] = [
+    "routing",
+    "route-policies",
+    "route-access",
+    "route-rules",
+    "annotation-routes",
+    "annotations",
+];
 /// The route that changes while it is under load.
 const STEADY: &str = "steady";
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -60,7 +66,10 @@ async fn steady_changes_and_restarts_lose_no_request_and_leak_no_memory() -> Res
     let changer = Changer::open(&stack.env).await?;
     changer.create(STEADY).await?;
     let mut targets = Stack::targets().to_vec();
-    targets.push(Target { host: host(STEADY), served_by: "web-".to_owned() });
+    targets.push(Target {
+        host: host(STEADY),
+        served_by: "web-".to_owned(),
+    });
     for (_, tunnel) in stack.tunnels(HTTP).await? {
         for target in &targets {
             let served = async || get(tunnel.address(), &target.host, "/").await.ok()?.pod();
@@ -77,9 +86,21 @@ async fn steady_changes_and_restarts_lose_no_request_and_leak_no_memory() -> Res
     };
     let (samples, rounds) = tokio::try_join!(observe, changer.run(&is_over))?;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
-    assert!(rounds >= 2 && report.requests > 0, "only {rounds} rounds and {} requests", report.requests);
-    assert_eq!(samples.len(), 6, "two controllers, agents and HAProxies must run until the end: {samples:?}");
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
+    assert!(
+        rounds >= 2 && report.requests > 0,
+        "only {rounds} rounds and {} requests",
+        report.requests
+    );
+    assert_eq!(
+        samples.len(),
+        6,
+        "two controllers, agents and HAProxies must run until the end: {samples:?}"
+    );
     if length >= MIN_LENGTH_FOR_MEMORY {
         assert_flat(&samples);
     }
@@ -105,10 +126,13 @@ async fn disrupt_and_sample(env: &TestEnv, length: Duration) -> Result<MemorySam
         ticks.tick().await;
         match step {
             1 => {
-                let (leader, epoch) =
-                    lease.until("a leader", |state| Some((state.holder.clone()?, state.epoch))).await?;
+                let (leader, epoch) = lease
+                    .until("a leader", |state| Some((state.holder.clone()?, state.epoch)))
+                    .await?;
                 env.objects.delete(POD, env.system(), &leader).await?;
-                lease.until("another leader", |state| (state.epoch > epoch).then_some(())).await?;
+                lease
+                    .until("another leader", |state| (state.epoch > epoch).then_some(()))
+                    .await?;
                 env.ready_pods(HAPTIC, 2).await?;
             }
             3 => {
@@ -128,10 +152,15 @@ async fn sample_memory(env: &TestEnv, samples: &mut MemorySamples) -> Result<()>
     for (labels, container) in [(HAPTIC, "haptic"), (HAPROXY, "haproxy")] {
         for pod in env.pods(labels).await? {
             let processes = env.cluster().processes(env.system(), &pod.name).await?;
-            let pid = *processes.get(container).with_context(|| format!("{} is not running", pod.name))?;
+            let pid = *processes
+                .get(container)
+                .with_context(|| format!("{} is not running", pod.name))?;
             // The PID is part of the key, so that a crash shows as a further process.
             let mut record = |role: &str, kib: u32| {
-                samples.entry(format!("{role} in {} (PID {pid})", pod.name)).or_default().push(kib);
+                samples
+                    .entry(format!("{role} in {} (PID {pid})", pod.name))
+                    .or_default()
+                    .push(kib);
             };
             if labels == HAPTIC {
                 record("controller", usage::memory_kib(pid)?);
@@ -156,7 +185,10 @@ fn assert_flat(samples: &MemorySamples) {
         let middle = median(middle);
         let last = median(last);
         let limit = middle + middle * GROWTH_PERCENT / 100 + GROWTH_KIB;
-        assert!(last <= limit, "{process} grew from {middle} KiB to {last} KiB: {samples:?}");
+        assert!(
+            last <= limit,
+            "{process} grew from {middle} KiB to {last} KiB: {samples:?}"
+        );
     }
 }
 
@@ -170,18 +202,30 @@ impl<'a> Changer<'a> {
     async fn open(env: &'a TestEnv) -> Result<Self> {
         let is_ready = |deployment: &Value| (deployment["status"]["readyReplicas"] == 2).then_some(());
         for name in ["web", "api"] {
-            env.objects.until((DEPLOYMENT, env.shop(), name), "the backend pods to be ready", is_ready).await?;
+            env.objects
+                .until((DEPLOYMENT, env.shop(), name), "the backend pods to be ready", is_ready)
+                .await?;
         }
         let pods = env.objects.list(POD, env.shop(), "app=web").await?;
         let backend = |index: usize| {
             let pod = pods.get(index)?;
             let address = pod["status"]["podIP"].as_str()?.to_owned();
-            Some(Backend { pod: pod["metadata"]["name"].as_str()?.to_owned(), address })
+            Some(Backend {
+                pod: pod["metadata"]["name"].as_str()?.to_owned(),
+                address,
+            })
         };
-        let (first, second) = backend(0).zip(backend(1)).context("the Deployment `web` has fewer than two pods")?;
+        let (first, second) = backend(0)
+            .zip(backend(1))
+            .context("the Deployment `web` has fewer than two pods")?;
         let http = env.service("haproxy", 80).await?;
         let https = env.service("haproxy", 443).await?;
-        Ok(Self { env, http, https, backends: [first, second] })
+        Ok(Self {
+            env,
+            http,
+            https,
+            backends: [first, second],
+        })
     }
 
     /// Runs rounds of changes until the test is over, and returns their number.
@@ -195,17 +239,21 @@ impl<'a> Changer<'a> {
             // Each round uses a new name, so that state that outlives its route adds up.
             let name = format!("round-{rounds}");
             self.create(&name).await?;
-            self.annotate(STEADY, "max-body-size", &format!("{}k", 1_000 + rounds)).await?;
+            self.annotate(STEADY, "max-body-size", &format!("{}k", 1_000 + rounds))
+                .await?;
             // The requests under load get a new policy, which needs both the engine's converter and its action.
-            self.annotate(STEADY, "hash-by", &format!("{rounds}$request_uri")).await?;
+            self.annotate(STEADY, "hash-by", &format!("{rounds}$request_uri"))
+                .await?;
             self.move_endpoint(STEADY, &self.backends[rounds % 2]).await?;
             self.issue_certificate(STEADY).await?;
             self.annotate(&name, "allow-list", "192.0.2.0/24").await?;
-            self.wait_for(&name, "to be forbidden", |response| response.status == 403).await;
+            self.wait_for(&name, "to be forbidden", |response| response.status == 403)
+                .await;
             for kind in [INGRESS, ENDPOINT_SLICE, SERVICE, SECRET] {
                 self.env.objects.delete(kind, self.env.shop(), &name).await?;
             }
-            self.wait_for(&name, "to be removed", |response| response.status == 404).await;
+            self.wait_for(&name, "to be removed", |response| response.status == 404)
+                .await;
         }
         Ok(rounds)
     }
@@ -235,16 +283,25 @@ impl<'a> Changer<'a> {
 
     async fn move_endpoint(&self, name: &str, backend: &Backend) -> Result<()> {
         let patch = json!({ "endpoints": [{ "addresses": [backend.address], "conditions": { "ready": true } }] });
-        self.env.objects.merge(ENDPOINT_SLICE, self.env.shop(), name, &patch).await?;
-        self.wait_for(name, "to reach its new endpoint", |response| response.pod().as_ref() == Some(&backend.pod))
-            .await;
+        self.env
+            .objects
+            .merge(ENDPOINT_SLICE, self.env.shop(), name, &patch)
+            .await?;
+        self.wait_for(name, "to reach its new endpoint", |response| {
+            response.pod().as_ref() == Some(&backend.pod)
+        })
+        .await;
         Ok(())
     }
 
     async fn annotate(&self, name: &str, key: &str, value: &str) -> Result<()> {
         let mut patch = json!({ "metadata": { "annotations": {} } });
         patch["metadata"]["annotations"][format!("haptic.rs/{key}")] = value.into();
-        self.env.objects.merge(INGRESS, self.env.shop(), name, &patch).await.map(|_| ())
+        self.env
+            .objects
+            .merge(INGRESS, self.env.shop(), name, &patch)
+            .await
+            .map(|_| ())
     }
 
     async fn wait_for(&self, name: &str, description: &str, is_expected: impl Fn(&HttpResponse) -> bool) {

@@ -19,20 +19,34 @@ async fn json(address: SocketAddr, path: &str) -> Option<Value> {
 #[ignore = "make test-cluster"]
 async fn leader_and_follower_report_status_and_answer_explain_queries() -> Result<()> {
     let stack = Stack::start("status", &with_steady_leader(|_| {})).await?;
-    let holder = stack.env.watch_lease(LEASE_NAME).until("a leader", |state| state.holder.clone()).await?;
+    let holder = stack
+        .env
+        .watch_lease(LEASE_NAME)
+        .until("a leader", |state| state.holder.clone())
+        .await?;
     let pods = stack.env.pods(HAPTIC).await?;
-    let follower = pods.iter().find(|pod| pod.name != *holder).context("no follower found")?;
+    let follower = pods
+        .iter()
+        .find(|pod| pod.name != *holder)
+        .context("no follower found")?;
     let leader = stack.env.forward(&holder, DEBUG).await?;
     let follower = stack.env.forward(&follower.name, DEBUG).await?;
 
     // The leader lists every pod with its plan.
     let status = eventually("the leader to report both pods as serving", async || {
         let status = json(leader.address(), "/debug/status").await?;
-        let serving = status["pods"]["shown"].as_array()?.iter().filter(|pod| pod["outcome"] == "serving").count();
+        let serving = status["pods"]["shown"]
+            .as_array()?
+            .iter()
+            .filter(|pod| pod["outcome"] == "serving")
+            .count();
         (serving == 2).then_some(status)
     })
     .await;
-    ensure!(status["leadership"]["role"] == "leader" && status["leadership"]["epoch"].is_u64(), "{status}");
+    ensure!(
+        status["leadership"]["role"] == "leader" && status["leadership"]["epoch"].is_u64(),
+        "{status}"
+    );
     ensure!(status["identity"] == *holder, "{status}");
     let plan = status["serving"]["plan"].as_str().context("no plan is active")?;
     for pod in stack.env.pods(HAPROXY).await? {
@@ -42,8 +56,15 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         ensure!(entry["appliedPlan"] == plan && entry["runningPlan"] == plan, "{entry}");
     }
     let resources = status["resources"].as_array().context("the resources are not a list")?;
-    ensure!(resources.iter().all(|resource| resource["state"] == "synced"), "{resources:?}");
-    ensure!(status["config"]["generation"].is_i64() && status["config"]["refused"].is_null(), "{}", status["config"]);
+    ensure!(
+        resources.iter().all(|resource| resource["state"] == "synced"),
+        "{resources:?}"
+    );
+    ensure!(
+        status["config"]["generation"].is_i64() && status["config"]["refused"].is_null(),
+        "{}",
+        status["config"]
+    );
 
     // The follower reports the leader, but no deployment state.
     let status = eventually("the follower to report the leader", async || {
@@ -51,8 +72,14 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         (status["leadership"]["holder"] == *holder && status["rendered"].is_string()).then_some(status)
     })
     .await;
-    ensure!(status["leadership"]["role"] == "follower" && status["serving"].is_null(), "{status}");
-    ensure!(status["rendered"] == plan, "the follower must have rendered the active plan: {status}");
+    ensure!(
+        status["leadership"]["role"] == "follower" && status["serving"].is_null(),
+        "{status}"
+    );
+    ensure!(
+        status["rendered"] == plan,
+        "the follower must have rendered the active plan: {status}"
+    );
 
     // Both explain which object created a route and where a request is routed.
     stack.add_route("found", "found.localhost").await?;
@@ -65,16 +92,28 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         .await;
         let object = format!("Ingress {}/found", stack.env.shop());
         ensure!(route["route"]["entry"]["object"] == object.as_str(), "{role}: {route}");
-        let servers = route["route"]["backend"]["servers"].as_array().context("the servers are not a list")?;
+        let servers = route["route"]["backend"]["servers"]
+            .as_array()
+            .context("the servers are not a list")?;
         ensure!(
-            servers.iter().any(|server| server["name"].as_str().is_some_and(|name| name.starts_with("web-"))),
+            servers
+                .iter()
+                .any(|server| server["name"].as_str().is_some_and(|name| name.starts_with("web-"))),
             "{route}"
         );
-        let lines =
-            json(address, "/debug/explain?line=found.localhost").await.context("no response from /debug/explain")?;
-        ensure!(lines["lines"]["matches"][0]["object"] == object.as_str(), "{role}: {lines}");
+        let lines = json(address, "/debug/explain?line=found.localhost")
+            .await
+            .context("no response from /debug/explain")?;
+        ensure!(
+            lines["lines"]["matches"][0]["object"] == object.as_str(),
+            "{role}: {lines}"
+        );
         let page = get(address, "localhost", "/?line=found.localhost").await?;
-        ensure!(page.status == 200 && page.body.contains(&object.replace('/', "&#x2f;")), "{role}: {}", page.body);
+        ensure!(
+            page.status == 200 && page.body.contains(&object.replace('/', "&#x2f;")),
+            "{role}: {}",
+            page.body
+        );
         ensure!(page.body.contains(role), "the page must show the controller's role");
     }
 
@@ -86,13 +125,26 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
     })
     .await;
     ensure!(figures["healthy"].as_u64() > Some(0), "{figures}");
-    let routes = json(follower.address(), "/debug/routes?routes=found.localhost").await.context("no route list")?;
-    ensure!(routes["matches"] == 1 && routes["shown"][0]["targets"][0]["figures"].is_null(), "{routes}");
-    ensure!(routes["unknown"][0].as_str().is_some_and(|reason| reason.contains("follower")), "{routes}");
+    let routes = json(follower.address(), "/debug/routes?routes=found.localhost")
+        .await
+        .context("no route list")?;
+    ensure!(
+        routes["matches"] == 1 && routes["shown"][0]["targets"][0]["figures"].is_null(),
+        "{routes}"
+    );
+    ensure!(
+        routes["unknown"][0]
+            .as_str()
+            .is_some_and(|reason| reason.contains("follower")),
+        "{routes}"
+    );
 
     // The leader's page lists a rejected object with a next step.
     let annotations = [("haptic.rs/backend-protocol", "dice")];
-    stack.env.apply_text(&ingress("bad", "bad.localhost", "/", &annotations, "web")).await?;
+    stack
+        .env
+        .apply_text(&ingress("bad", "bad.localhost", "/", &annotations, "web"))
+        .await?;
     eventually("the rejected object", async || {
         let status = json(leader.address(), "/debug/status").await?;
         let shown = status["objects"]["shown"].as_array()?;
@@ -108,7 +160,10 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
             let response = get(address, "localhost", path).await?;
             ensure!(!response.body.contains("PRIVATE KEY"), "{path}: {}", response.body);
         }
-        ensure!(get(address, "rebound.example", "/").await?.status == 421, "a foreign Host header must be rejected");
+        ensure!(
+            get(address, "rebound.example", "/").await?.status == 421,
+            "a foreign Host header must be rejected"
+        );
     }
     stack.env.close().await
 }

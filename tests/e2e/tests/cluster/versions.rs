@@ -44,23 +44,36 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
         let (now_version, now) = haproxy(&stack, pod).await?;
         assert_eq!(version, now_version);
         if version == (3, 4) {
-            assert_eq!(now, reloads, "{} runs HAProxy 3.4 and must add a route without a reload", pod.name);
+            assert_eq!(
+                now, reloads,
+                "{} runs HAProxy 3.4 and must add a route without a reload",
+                pod.name
+            );
             seen[1] += 1;
         } else {
             assert_eq!(version, (3, 2), "{}", pod.name);
-            assert_eq!(now, reloads + 1, "{} runs HAProxy 3.2 and must reload exactly once for a route", pod.name);
+            assert_eq!(
+                now,
+                reloads + 1,
+                "{} runs HAProxy 3.2 and must reload exactly once for a route",
+                pod.name
+            );
             seen[0] += 1;
         }
     }
     assert_eq!(seen, [2, 1]);
     // The condition lists both versions, because both validated the render.
-    stack.wait_for_condition("Validated", &["True ", "3.2.", "3.4."]).await?;
+    stack
+        .wait_for_condition("Validated", &["True ", "3.2.", "3.4."])
+        .await?;
     // A keyword that only the newer version supports is rejected while the older version is in the fleet.
     let snippet = |snippet: Value| json!({ "spec": { "templateSnippets": { "frontend/90-newer": snippet } } });
     let newer = snippet(json!({ "template": "http-request set-timeout tarpit 1s if { path /slow }\n" }));
     let verdict = stack.wait_for_verdict(stack.configure(&newer).await?).await?;
     assert!(verdict.starts_with("False HAProxyValidationFailed"), "{verdict}");
-    stack.wait_until_deployed(stack.configure(&snippet(Value::Null)).await?).await?;
+    stack
+        .wait_until_deployed(stack.configure(&snippet(Value::Null)).await?)
+        .await?;
 
     let service = env.service("haproxy", 80).await?;
     let load = Load::start(service.address(), &Stack::targets());
@@ -80,10 +93,16 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
         };
         (pods.len() == 3 && pods.iter().filter(ready).count() == 3).then_some(())
     };
-    env.objects.until_all((POD, env.system(), HAPROXY), "all pods to run the new version", all_new).await?;
+    env.objects
+        .until_all((POD, env.system(), HAPROXY), "all pods to run the new version", all_new)
+        .await?;
     load.wait_for_requests(200).await;
     let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    assert_eq!(
+        report.failed, 0,
+        "{} of {} requests failed: {:#?}",
+        report.failed, report.requests, report.samples
+    );
     let verdict = stack.wait_for_verdict(stack.configure(&newer).await?).await?;
     assert!(verdict.starts_with("True "), "{verdict}");
     stack.add_route("after", "after.localhost").await?;
@@ -102,7 +121,9 @@ async fn pod_that_is_too_old_for_the_libraries_is_rejected_alone() -> Result<()>
     }
 
     env.apply(&[another_deployment(&stack, UNSUPPORTED)?]).await?;
-    stack.wait_for_condition("Deployed", &["False PodRejected", "haproxy-next-", "3.2"]).await?;
+    stack
+        .wait_for_condition("Deployed", &["False PodRejected", "haproxy-next-", "3.2"])
+        .await?;
 
     // Other rules, or a render for the older version, would reload these pods.
     stack.add_route("beside", "beside.localhost").await?;
@@ -114,7 +135,9 @@ async fn pod_that_is_too_old_for_the_libraries_is_rejected_alone() -> Result<()>
 
     // The load gate does not count the rejected pod either.
     let snippet = json!({ "template": "http-response set-header X-Fleet mixed\n" });
-    stack.configure(&json!({ "spec": { "templateSnippets": { "frontend/90-fleet": snippet } } })).await?;
+    stack
+        .configure(&json!({ "spec": { "templateSnippets": { "frontend/90-fleet": snippet } } }))
+        .await?;
     stack.wait_for_header("x-fleet", "mixed").await?;
 
     env.objects.delete(DEPLOYMENT, env.system(), "haproxy-next").await?;
@@ -125,8 +148,10 @@ async fn pod_that_is_too_old_for_the_libraries_is_rejected_alone() -> Result<()>
 /// Returns a copy of the example's HAProxy Deployment with another image and one replica.
 fn another_deployment(stack: &Stack, image: &str) -> Result<Value> {
     let objects = stack.env.example("cluster/haproxy.yaml")?;
-    let mut next =
-        objects.into_iter().find(|object| object["kind"] == "Deployment").context("the example has no Deployment")?;
+    let mut next = objects
+        .into_iter()
+        .find(|object| object["kind"] == "Deployment")
+        .context("the example has no Deployment")?;
     next["metadata"]["name"] = "haproxy-next".into();
     next["spec"]["replicas"] = 1.into();
     next["spec"]["selector"]["matchLabels"]["track"] = "next".into();
@@ -142,6 +167,13 @@ async fn haproxy(stack: &Stack, pod: &PodState) -> Result<((u64, u64), u64)> {
         (!state["haproxy"].is_null() && state["reload_pending"] == false).then_some(state)
     })
     .await;
-    let minor = |index: usize| state["haproxy"]["minor"][index].as_u64().context("the state has no HAProxy version");
-    Ok(((minor(0)?, minor(1)?), state["reloads"].as_u64().context("the state has no reload count")?))
+    let minor = |index: usize| {
+        state["haproxy"]["minor"][index]
+            .as_u64()
+            .context("the state has no HAProxy version")
+    };
+    Ok((
+        (minor(0)?, minor(1)?),
+        state["reloads"].as_u64().context("the state has no reload count")?,
+    ))
 }

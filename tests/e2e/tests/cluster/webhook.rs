@@ -51,7 +51,10 @@ fn configured(object: &mut Value) {
             "apiVersions": ["webhook.example.com/v1", "webhook.example.com/v1beta1"], "resources": "gadgets",
             "optional": true, "enableValidationWebhook": true,
         });
-        spec["plugins"].as_array_mut().expect("the example has plugins").push(json!({ "name": "certificates" }));
+        spec["plugins"]
+            .as_array_mut()
+            .expect("the example has plugins")
+            .push(json!({ "name": "certificates" }));
         spec["validators"]
             .as_array_mut()
             .expect("the example has validators")
@@ -98,7 +101,10 @@ fn config(stack: &Stack) -> Result<Value> {
 /// Returns an Ingress in the test's namespace as JSON.
 fn new_ingress(stack: &Stack, name: &str, annotations: &[(&str, &str)], service: &str) -> Result<Value> {
     let host = format!("{name}.localhost");
-    Ok(stack.env.manifest(&ingress(name, &host, "/", annotations, service))?.remove(0))
+    Ok(stack
+        .env
+        .manifest(&ingress(name, &host, "/", annotations, service))?
+        .remove(0))
 }
 
 fn accepted(written: &WriteResult) {
@@ -109,7 +115,11 @@ fn accepted(written: &WriteResult) {
 fn assert_denied(written: &WriteResult, expected: &[&str]) {
     assert!(!written.accepted, "{}", written.text);
     for word in expected {
-        assert!(written.text.contains(word), "`{word}` is missing from: {}", written.text);
+        assert!(
+            written.text.contains(word),
+            "`{word}` is missing from: {}",
+            written.text
+        );
     }
 }
 
@@ -121,19 +131,37 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
     let mut config = config(&stack)?;
     // Watch the controller's own namespace too, to check that it is exempt from admission.
     let namespaces = config["spec"]["watchedResources"]["ingresses"]["namespaces"].as_array_mut();
-    namespaces.context("the example does not restrict its namespaces")?.push(stack.env.system().into());
+    namespaces
+        .context("the example does not restrict its namespaces")?
+        .push(stack.env.system().into());
     webhook.register(&config, "fail").await?;
     let shop = stack.env.shop().to_owned();
-    webhook.wait_until_enforced(&new_ingress(&stack, "asked", &[("haptic.rs/timeout-server", "soon")], "web")?).await?;
+    webhook
+        .wait_until_enforced(&new_ingress(
+            &stack,
+            "asked",
+            &[("haptic.rs/timeout-server", "soon")],
+            "web",
+        )?)
+        .await?;
 
     // A value that the template rejects, and one that only HAProxy rejects.
     let bad = new_ingress(&stack, "bad", &[("haptic.rs/timeout-server", "soon")], "web")?;
     let name = format!("Ingress {shop}/bad");
     assert_denied(
         &webhook.kubectl(&["create"], std::slice::from_ref(&bad)).await?,
-        &[&name, "timeout-server is not valid", "next step: fix or remove the annotation"],
+        &[
+            &name,
+            "timeout-server is not valid",
+            "next step: fix or remove the annotation",
+        ],
     );
-    let hostile = new_ingress(&stack, "hostile", &[("haptic.rs/backend-snippet", "http-request nonsense")], "web")?;
+    let hostile = new_ingress(
+        &stack,
+        "hostile",
+        &[("haptic.rs/backend-snippet", "http-request nonsense")],
+        "web",
+    )?;
     assert_denied(
         &webhook.kubectl(&["create"], &[hostile]).await?,
         &[&format!("Ingress {shop}/hostile"), "HAProxy:", "nonsense", "next step"],
@@ -144,8 +172,16 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
         &webhook.kubectl(&["create"], &[overflow]).await?,
         &[&format!("Ingress {shop}/overflow"), "timer overflow", "next step"],
     );
-    let injected = new_ingress(&stack, "inject", &[("haptic.rs/timeout-server", "1s\n  http-request deny")], "web")?;
-    assert_denied(&webhook.kubectl(&["create", "--dry-run=server"], &[injected]).await?, &["inject"]);
+    let injected = new_ingress(
+        &stack,
+        "inject",
+        &[("haptic.rs/timeout-server", "1s\n  http-request deny")],
+        "web",
+    )?;
+    assert_denied(
+        &webhook.kubectl(&["create", "--dry-run=server"], &[injected]).await?,
+        &["inject"],
+    );
     assert!(stack.env.objects.get(INGRESS, &shop, "bad").await?.is_null());
 
     // A valid Ingress is stored and served. An invalid update to it is denied.
@@ -154,7 +190,10 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
     accepted(&written);
     assert!(!written.text.contains("Warning"), "{}", written.text);
     let worse = new_ingress(&stack, "good", &[("haptic.rs/timeout-server", "soon")], "web")?;
-    assert_denied(&webhook.kubectl(&["replace"], &[worse]).await?, &[&format!("Ingress {shop}/good")]);
+    assert_denied(
+        &webhook.kubectl(&["replace"], &[worse]).await?,
+        &[&format!("Ingress {shop}/good")],
+    );
     let (_, tunnel) = stack.tunnels(haptic_e2e::cluster::stack::HTTP).await?.remove(0);
     eventually("the valid Ingress to be served", async || {
         get(tunnel.address(), "good.localhost", "/").await.ok()?.pod()
@@ -177,8 +216,15 @@ async fn check_missing_references(stack: &Stack, webhook: &Webhook<'_>, shop: &s
     secret["spec"]["tls"] = json!([{ "hosts": ["early.localhost"], "secretName": "later" }]);
     let written = webhook.kubectl(&["create"], &[secret]).await?;
     accepted(&written);
-    for expected in [format!("Service {shop}/nowhere does not exist"), format!("Secret {shop}/later does not exist")] {
-        assert!(written.text.contains(&expected), "`{expected}` is missing from: {}", written.text);
+    for expected in [
+        format!("Service {shop}/nowhere does not exist"),
+        format!("Secret {shop}/later does not exist"),
+    ] {
+        assert!(
+            written.text.contains(&expected),
+            "`{expected}` is missing from: {}",
+            written.text
+        );
     }
     // With both in one file, the store has not seen the Service yet when the Ingress is reviewed.
     let [service, slice, route] = route("both", "both.localhost", shop, stack.env.ingress_class(), "10.0.0.1");
@@ -188,29 +234,46 @@ async fn check_missing_references(stack: &Stack, webhook: &Webhook<'_>, shop: &s
     let written = webhook.kubectl(&["delete"], &[service]).await?;
     accepted(&written);
     let expected = format!("Service {shop}/both does not exist");
-    assert!(written.text.contains(&expected), "`{expected}` is missing from: {}", written.text);
+    assert!(
+        written.text.contains(&expected),
+        "`{expected}` is missing from: {}",
+        written.text
+    );
     Ok(())
 }
 
 /// Checks that kubectl shows a plugin's warnings.
 async fn warned(stack: &Stack, webhook: &Webhook<'_>, shop: &str) -> Result<()> {
-    let secret = stack.env.manifest(&Certificate::issue("warned.localhost")?.manifest("warned-tls"))?;
+    let secret = stack
+        .env
+        .manifest(&Certificate::issue("warned.localhost")?.manifest("warned-tls"))?;
     let written = webhook.kubectl(&["create"], &secret).await?;
     accepted(&written);
-    assert!(!written.text.contains("Warning"), "an unused Secret must cause no warning: {}", written.text);
+    assert!(
+        !written.text.contains("Warning"),
+        "an unused Secret must cause no warning: {}",
+        written.text
+    );
     let mut warned = new_ingress(stack, "warned", &[], "web")?;
     warned["spec"]["tls"] = json!([{ "hosts": ["warned.localhost"], "secretName": "warned-tls" }]);
     // The Secret must be found even if the store lags behind the API server.
     let written = webhook.kubectl(&["create"], &[warned]).await?;
     accepted(&written);
     for expected in ["Warning: ", "plugin `certificates`", "self-signed"] {
-        assert!(written.text.contains(expected), "`{expected}` is missing from: {}", written.text);
+        assert!(
+            written.text.contains(expected),
+            "`{expected}` is missing from: {}",
+            written.text
+        );
     }
     let mut broken = secret.into_iter().next().context("the manifest is empty")?;
     broken["data"]["tls.crt"] = "bm8gY2VydGlmaWNhdGU=".into();
     let written = webhook.kubectl(&["replace"], &[broken]).await?;
     assert_denied(&written, &[&format!("Ingress {shop}/warned"), "warned-tls"]);
-    assert!(!written.text.contains("PRIVATE KEY"), "the output contains a private key");
+    assert!(
+        !written.text.contains("PRIVATE KEY"),
+        "the output contains a private key"
+    );
     Ok(())
 }
 
@@ -233,8 +296,14 @@ async fn check_token(stack: &Stack, webhook: &Webhook<'_>, config: &Value) -> Re
             "resource": { "group": "networking.k8s.io", "version": "v1", "resource": "ingresses" },
         },
     });
-    let copy = stack.env.objects.get(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name()).await?;
-    let path = copy["webhooks"][0]["clientConfig"]["service"]["path"].as_str().context("the copy is empty")?;
+    let copy = stack
+        .env
+        .objects
+        .get(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name())
+        .await?;
+    let path = copy["webhooks"][0]["clientConfig"]["service"]["path"]
+        .as_str()
+        .context("the copy is empty")?;
     let token = path.strip_prefix("/validate/").context("the path has no token")?;
 
     for pod in stack.env.pods(HAPTIC).await? {
@@ -242,7 +311,10 @@ async fn check_token(stack: &Stack, webhook: &Webhook<'_>, config: &Value) -> Re
         assert!(post(tunnel.address(), path, &review).await?.contains("timeout-server"));
         assert_eq!(post(tunnel.address(), &format!("{path}0"), &review).await?, "404");
         let response = eventually("the copy to have propagated", async || {
-            post(tunnel.address(), "/validate", &review).await.ok().filter(|text| text.contains(r#""allowed":true"#))
+            post(tunnel.address(), "/validate", &review)
+                .await
+                .ok()
+                .filter(|text| text.contains(r#""allowed":true"#))
         })
         .await;
         assert!(!response.contains("warnings"), "{response}");
@@ -250,9 +322,16 @@ async fn check_token(stack: &Stack, webhook: &Webhook<'_>, config: &Value) -> Re
     }
 
     // A rollback deletes the copy.
-    stack.env.objects.delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name()).await?;
+    stack
+        .env
+        .objects
+        .delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name())
+        .await?;
     eventually("a denial without findings", async || {
-        let written = webhook.kubectl(&["create", "--dry-run=server"], std::slice::from_ref(&bad)).await.ok()?;
+        let written = webhook
+            .kubectl(&["create", "--dry-run=server"], std::slice::from_ref(&bad))
+            .await
+            .ok()?;
         assert_denied(&written, &["denied the request"]);
         (!written.text.contains("timeout-server")).then_some(())
     })
@@ -264,8 +343,20 @@ async fn check_token(stack: &Stack, webhook: &Webhook<'_>, config: &Value) -> Re
 /// Calls the webhook without credentials, and returns the body followed by the status.
 async fn post(address: SocketAddr, path: &str, review: &Value) -> Result<String> {
     let mut curl = tokio::process::Command::new("curl");
-    curl.args(["--silent", "--insecure", "--max-time", "20", "--write-out", "%{http_code}", "--data-binary"]);
-    let output = curl.arg(review.to_string()).arg(format!("https://{address}{path}")).output().await?;
+    curl.args([
+        "--silent",
+        "--insecure",
+        "--max-time",
+        "20",
+        "--write-out",
+        "%{http_code}",
+        "--data-binary",
+    ]);
+    let output = curl
+        .arg(review.to_string())
+        .arg(format!("https://{address}{path}"))
+        .output()
+        .await?;
     Ok(String::from_utf8(output.stdout)?)
 }
 
@@ -281,13 +372,20 @@ async fn check_unregistered_kind(stack: &Stack, webhook: &Webhook<'_>, mut confi
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "map", "namespace": stack.env.shop() },
     });
     let written = eventually("the API server to call the webhook for ConfigMaps", async || {
-        let written = webhook.kubectl(&["create", "--dry-run=server"], std::slice::from_ref(&map)).await.ok()?;
+        let written = webhook
+            .kubectl(&["create", "--dry-run=server"], std::slice::from_ref(&map))
+            .await
+            .ok()?;
         (!written.accepted).then_some(written)
     })
     .await;
     assert_denied(
         &written,
-        &["failed calling webhook", "admission is not enabled for /configmaps", "enableValidationWebhook"],
+        &[
+            "failed calling webhook",
+            "admission is not enabled for /configmaps",
+            "enableValidationWebhook",
+        ],
     );
     Ok(())
 }
@@ -331,15 +429,19 @@ async fn reviews_every_served_version_of_a_kind() -> Result<()> {
         })
     };
     eventually("the kind to be served", async || {
-        let probe = webhook.kubectl(&["create"], &[gadget("v1", "probe", "red")]).await.ok()?;
+        let probe = webhook
+            .kubectl(&["create"], &[gadget("v1", "probe", "red")])
+            .await
+            .ok()?;
         probe.accepted.then_some(())
     })
     .await;
     // First the webhook receives both versions as written. Then it registers only `v1`, and the API server converts.
     let mut config = config(&stack)?;
-    for versions in
-        [json!(["webhook.example.com/v1", "webhook.example.com/v1beta1"]), json!(["webhook.example.com/v1"])]
-    {
+    for versions in [
+        json!(["webhook.example.com/v1", "webhook.example.com/v1beta1"]),
+        json!(["webhook.example.com/v1"]),
+    ] {
         let number = versions.as_array().map_or(0, Vec::len);
         config["spec"]["watchedResources"]["gadgets"]["apiVersions"] = versions;
         webhook.register(&config, "fail").await?;
@@ -349,11 +451,19 @@ async fn reviews_every_served_version_of_a_kind() -> Result<()> {
             let bad = gadget(version, &name("bad"), "none");
             let expected = ["a gadget needs a color", "next step: set spec.color", &name("bad")];
             assert_denied(&webhook.kubectl(&["create"], &[bad]).await?, &expected);
-            accepted(&webhook.kubectl(&["create"], &[gadget(version, &name("good"), "red")]).await?);
+            accepted(
+                &webhook
+                    .kubectl(&["create"], &[gadget(version, &name("good"), "red")])
+                    .await?,
+            );
         }
     }
     webhook.unregister().await?;
-    stack.env.objects.delete(CUSTOM_RESOURCE_DEFINITION, "", GADGETS).await?;
+    stack
+        .env
+        .objects
+        .delete(CUSTOM_RESOURCE_DEFINITION, "", GADGETS)
+        .await?;
     stack.env.close().await
 }
 
@@ -372,13 +482,23 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
         response.body.contains("webhook certificate").then_some(response)
     });
     let response = reason.await;
-    assert!(response.status == 503 && response.body.contains("tls.crt"), "{response:?}");
+    assert!(
+        response.status == 503 && response.body.contains("tls.crt"),
+        "{response:?}"
+    );
     webhook.renew().await?;
     stack.ready().await?;
     let mut config = stack.env.example("cluster/config.yaml")?.remove(0);
     enable_webhook(&mut config);
     webhook.register(&config, "fail").await?;
-    webhook.wait_until_enforced(&new_ingress(&stack, "asked", &[("haptic.rs/timeout-server", "soon")], "web")?).await?;
+    webhook
+        .wait_until_enforced(&new_ingress(
+            &stack,
+            "asked",
+            &[("haptic.rs/timeout-server", "soon")],
+            "web",
+        )?)
+        .await?;
 
     let stop = AtomicBool::new(false);
     let writes = AtomicUsize::new(0);
@@ -386,7 +506,12 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
         while !stop.load(Ordering::Relaxed) {
             let number = writes.fetch_add(1, Ordering::Relaxed);
             let ingress = new_ingress(&stack, &format!("load-{number}"), &[], "web")?;
-            stack.env.objects.apply(&ingress).await.context("a valid write was denied")?;
+            stack
+                .env
+                .objects
+                .apply(&ingress)
+                .await
+                .context("a valid write was denied")?;
         }
         anyhow::Ok(())
     };
@@ -407,13 +532,22 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
     webhook.unregister().await?;
     webhook.register(&config, "ignore").await?;
     eventually("the failure policy to take effect", async || {
-        webhook.kubectl(&["create"], std::slice::from_ref(&good)).await.ok()?.accepted.then_some(())
+        webhook
+            .kubectl(&["create"], std::slice::from_ref(&good))
+            .await
+            .ok()?
+            .accepted
+            .then_some(())
     })
     .await;
     // Deleting the registration recovers from a lockout.
     webhook.register(&config, "fail").await?;
     webhook.unregister().await?;
-    let gone = stack.env.objects.get(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.name).await?;
+    let gone = stack
+        .env
+        .objects
+        .get(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.name)
+        .await?;
     assert!(gone.is_null());
     stack.env.close().await
 }
@@ -422,7 +556,10 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
 async fn disturb(stack: &Stack, webhook: &Webhook<'_>, writes: &AtomicUsize) -> Result<()> {
     let more_writes = async || {
         let until = writes.load(Ordering::Relaxed) + 10;
-        eventually("more writes", async || (writes.load(Ordering::Relaxed) >= until).then_some(())).await;
+        eventually("more writes", async || {
+            (writes.load(Ordering::Relaxed) >= until).then_some(())
+        })
+        .await;
     };
     for round in 2..=3 {
         webhook.renew().await?;
@@ -442,7 +579,11 @@ async fn disturb(stack: &Stack, webhook: &Webhook<'_>, writes: &AtomicUsize) -> 
     ensure!(verdict.starts_with("True "), "{verdict}");
     more_writes().await;
     for pod in stack.env.pods(HAPTIC).await? {
-        stack.env.objects.delete(haptic_e2e::cluster::POD, stack.env.system(), &pod.name).await?;
+        stack
+            .env
+            .objects
+            .delete(haptic_e2e::cluster::POD, stack.env.system(), &pod.name)
+            .await?;
         stack.env.ready_pods(HAPTIC, 2).await?;
         more_writes().await;
     }
@@ -456,7 +597,14 @@ async fn fifty_concurrent_writes_each_get_the_correct_decision() -> Result<()> {
     let stack = start("admission-fifty").await?;
     let webhook = Webhook::prepare(&stack).await?;
     webhook.register(&config(&stack)?, "fail").await?;
-    webhook.wait_until_enforced(&new_ingress(&stack, "asked", &[("haptic.rs/timeout-server", "soon")], "web")?).await?;
+    webhook
+        .wait_until_enforced(&new_ingress(
+            &stack,
+            "asked",
+            &[("haptic.rs/timeout-server", "soon")],
+            "web",
+        )?)
+        .await?;
     let mut running: JoinSet<(usize, std::result::Result<(), String>)> = JoinSet::new();
     for number in 0..WRITES {
         let annotations: &[(&str, &str)] = match number % 10 {

@@ -14,7 +14,10 @@ const HOSTS: [&str; 3] = ["annotated.test", "gateway.test", "default.test"];
 /// Returns the longest list. It has every other address from 10.0.0.0, and every other /64 from 2001:db8::.
 fn networks() -> Vec<String> {
     let pair = |number: u32| {
-        [Ipv4Addr::from_bits(0x0a00_0000 + 2 * number).to_string(), format!("2001:db8:0:{:x}::/64", 2 * number)]
+        [
+            Ipv4Addr::from_bits(0x0a00_0000 + 2 * number).to_string(),
+            format!("2001:db8:0:{:x}::/64", 2 * number),
+        ]
     };
     (0..MAX_NETWORKS / 2).flat_map(pair).collect()
 }
@@ -39,9 +42,21 @@ fn routes() -> Vec<String> {
         "spec": { "targetRefs": targets, "denyListConfigMap": "banned" },
     });
     vec![
-        ingress("annotated", "annotated.test", "/", &[("haptic.rs/deny-list-config-map", "banned")], "web"),
+        ingress(
+            "annotated",
+            "annotated.test",
+            "/",
+            &[("haptic.rs/deny-list-config-map", "banned")],
+            "web",
+        ),
         ingress("default", "default.test", "/", &[], "web"),
-        ingress("inline", "inline.test", "/", &[("haptic.rs/allow-list", &networks().join(","))], "web"),
+        ingress(
+            "inline",
+            "inline.test",
+            "/",
+            &[("haptic.rs/allow-list", &networks().join(","))],
+            "web",
+        ),
         route.to_string(),
         policy.to_string(),
     ]
@@ -66,7 +81,11 @@ async fn wait_for_status(shop: &Shop, host: &str, client: &str, expected: u16) {
 
 fn worker_id(haptic: &Haptic) -> Result<String> {
     let info = haptic.worker("show info")?;
-    Ok(info.lines().find_map(|line| line.strip_prefix("Pid: ")).context("no PID")?.to_owned())
+    Ok(info
+        .lines()
+        .find_map(|line| line.strip_prefix("Pid: "))
+        .context("no PID")?
+        .to_owned())
 }
 
 async fn edit_longest_list(haproxy: HaproxyBuild) -> Result<()> {

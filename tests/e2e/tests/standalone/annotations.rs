@@ -55,7 +55,11 @@ const TESTED_ELSEWHERE: [(&str, &str); 5] = [
 async fn cases_pass_as_written() -> Result<()> {
     let mut sources = case::load(ANNOTATION_CASES, &selection())?;
     sources.retain(|source| !source.case.oauth2_proxy && !source.mentions("gunicorn"));
-    ensure!(!sources.is_empty(), "HAPTIC_CASES={} selects no case that needs only HAProxy", selection());
+    ensure!(
+        !sources.is_empty(),
+        "HAPTIC_CASES={} selects no case that needs only HAProxy",
+        selection()
+    );
     let sources = sources.into_iter().map(Source::without_nginx).collect::<Result<_>>()?;
     run_sources(&builds(&["3.4"]).remove(0), sources, &[matrix::AS_WRITTEN]).await
 }
@@ -84,8 +88,11 @@ on_haproxy!(cases_pass_after_conversion:
 #[ignore = "make test-proxy"]
 async fn a_sample_of_cases_passes_after_conversion() -> Result<()> {
     let mut sources = conversion::load("ingress-nginx-")?;
-    let is_sampled =
-        |label: &str| ["auth", "limits", "paths"].iter().any(|file| label.contains(&format!("-{file}.yaml")));
+    let is_sampled = |label: &str| {
+        ["auth", "limits", "paths"]
+            .iter()
+            .any(|file| label.contains(&format!("-{file}.yaml")))
+    };
     sources.retain(|source| source.case.has_default_configuration() && is_sampled(&source.label));
     run_sources(&builds(&["3.4"]).remove(0), sources, matrix::first_variants(1)).await
 }
@@ -122,7 +129,10 @@ mod http3 {
 }
 
 async fn cases_pass(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| !source.case.oauth2_proxy).await
+    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| {
+        !source.case.oauth2_proxy
+    })
+    .await
 }
 
 async fn cases_pass_as_policies(haproxy: HaproxyBuild) -> Result<()> {
@@ -140,20 +150,32 @@ pub(crate) async fn gateway_cases_pass(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 async fn oauth2_proxy_signs_in(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| source.case.oauth2_proxy).await
+    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| {
+        source.case.oauth2_proxy
+    })
+    .await
 }
 
 #[test]
 fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
     let sources = case::load(ANNOTATION_CASES, "")?;
-    let cases = sources.iter().map(|source| &source.case).filter(|case| !case.requests.is_empty());
+    let cases = sources
+        .iter()
+        .map(|source| &source.case)
+        .filter(|case| !case.requests.is_empty());
     let tested: BTreeSet<_> = cases.flat_map(case::Case::keys).collect();
     let keys = vocabulary::keys()?;
     ensure!(!keys.is_empty(), "no library has a table of annotations");
-    let untested = keys.iter().filter(|key| key.names.iter().all(|name| !tested.contains(name.as_str())));
+    let untested = keys
+        .iter()
+        .filter(|key| key.names.iter().all(|name| !tested.contains(name.as_str())));
     let untested = untested.map(|key| key.names[0].as_str());
     let untested: Vec<_> = untested.filter(|key| !is_tested_elsewhere(key, key)).collect();
-    ensure!(untested.is_empty(), "add a case to tests/cases/annotations for each of:\n{}", untested.join("\n"));
+    ensure!(
+        untested.is_empty(),
+        "add a case to tests/cases/annotations for each of:\n{}",
+        untested.join("\n")
+    );
     Ok(())
 }
 
@@ -169,7 +191,11 @@ fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
         };
         let sets =
             |source: &&Source| !source.case.requests.is_empty() && source.case.policy_fields().any(|set| *set == field);
-        let is_on_a_route = translated.iter().chain(&written).filter(sets).any(|source| !source.case.routes.is_empty());
+        let is_on_a_route = translated
+            .iter()
+            .chain(&written)
+            .filter(sets)
+            .any(|source| !source.case.routes.is_empty());
         if translated.iter().find(sets).is_none() {
             untested.push(format!("{key} in a native case without `annotations_only`"));
         } else if !is_on_a_route && !translation::is_ingress_only(key) {
@@ -182,7 +208,9 @@ fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
 
 /// Returns whether the test for a key sets it under this name.
 fn is_tested_elsewhere(key: &str, name: &str) -> bool {
-    TESTED_ELSEWHERE.iter().any(|(start, test)| key.starts_with(start) && test.contains(&format!("\"{name}\"")))
+    TESTED_ELSEWHERE
+        .iter()
+        .any(|(start, test)| key.starts_with(start) && test.contains(&format!("\"{name}\"")))
 }
 
 fn selection() -> String {

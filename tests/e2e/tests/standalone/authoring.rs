@@ -36,7 +36,15 @@ fn validate_template(main: &str, plural: &str, arguments: &[&str]) -> Result<(Op
     workspace.write_manifest("config.json", &config(spec))?;
     workspace.write_manifest("widget.json", &widget("real").to_string())?;
     let mut command = Command::new(binary());
-    command.args(["validate", "--standalone", &workspace.path(MANIFESTS), "--haproxy", &haproxy()]).args(arguments);
+    command
+        .args([
+            "validate",
+            "--standalone",
+            &workspace.path(MANIFESTS),
+            "--haproxy",
+            &haproxy(),
+        ])
+        .args(arguments);
     let output = command.output()?;
     Ok((output.status.code(), String::from_utf8(output.stderr)?))
 }
@@ -45,7 +53,10 @@ fn validate_template(main: &str, plural: &str, arguments: &[&str]) -> Result<(Op
 #[ignore = "make test-proxy"]
 fn profile_and_trace_name_templates_and_objects_but_no_values() -> Result<()> {
     let (code, trace) = validate("widgets", &["--trace-templates"])?;
-    let lines: Vec<_> = trace.lines().filter_map(|line| Some(line.split_once(" ms  ")?.1)).collect();
+    let lines: Vec<_> = trace
+        .lines()
+        .filter_map(|line| Some(line.split_once(" ms  ")?.1))
+        .collect();
     let expected = [
         "HAProxyTemplateConfig haptic/test, haproxyConfig",
         "  HAProxyTemplateConfig haptic/test, snippet widget for Widget shop/real",
@@ -53,8 +64,14 @@ fn profile_and_trace_name_templates_and_objects_but_no_values() -> Result<()> {
     ];
     assert_eq!((code, lines), (Some(0), expected.to_vec()), "{trace}");
     let (_, both) = validate("widgets", &["--profile", "--trace-templates", "--test", "one"])?;
-    assert!(both.contains("for Widget shop/fixture") && !both.contains("shop/real"), "{both}");
-    assert!(both.contains(" 1  HAProxyTemplateConfig haptic/test, snippet token\n"), "{both}");
+    assert!(
+        both.contains("for Widget shop/fixture") && !both.contains("shop/real"),
+        "{both}"
+    );
+    assert!(
+        both.contains(" 1  HAProxyTemplateConfig haptic/test, snippet token\n"),
+        "{both}"
+    );
     assert!(!format!("{trace}{both}").contains("hunter2"));
     Ok(())
 }
@@ -64,7 +81,10 @@ fn profile_and_trace_name_templates_and_objects_but_no_values() -> Result<()> {
 fn misspelt_plural_fails_the_validation_and_points_at_the_unread_manifest() -> Result<()> {
     let (code, errors) = validate("widgts", &[])?;
     assert_eq!(code, Some(1), "{errors}");
-    assert!(errors.contains("watchedResources.widgets") && errors.contains("widget.json"), "{errors}");
+    assert!(
+        errors.contains("watchedResources.widgets") && errors.contains("widget.json"),
+        "{errors}"
+    );
     Ok(())
 }
 
@@ -88,8 +108,13 @@ async fn misspelt_resources(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     haptic.wait_for_message(0, &["watchedResources.pods"]).await;
     let metadata = json!({ "name": "late", "namespace": "shop" });
-    shop.apply("widget", &[json!({ "apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata })])?;
-    haptic.wait_for_message(0, &["watchedResources.widgets", "widget.yaml"]).await;
+    shop.apply(
+        "widget",
+        &[json!({ "apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata })],
+    )?;
+    haptic
+        .wait_for_message(0, &["watchedResources.widgets", "widget.yaml"])
+        .await;
     Ok(())
 }
 

@@ -20,7 +20,10 @@ async fn new_route(haproxy: HaproxyBuild) -> Result<()> {
 
     let printed = haptic.lines().len();
     shop.write("standalone/new.yaml", &shop.route("new", host))?;
-    eventually("the new route", async || get(shop.http(), host, "/").await.ok()?.served_by().map(|_| ())).await;
+    eventually("the new route", async || {
+        get(shop.http(), host, "/").await.ok()?.served_by().map(|_| ())
+    })
+    .await;
     for _ in 0..50 {
         let response = get(shop.http(), host, "/").await?;
         assert!(
@@ -30,12 +33,21 @@ async fn new_route(haproxy: HaproxyBuild) -> Result<()> {
     }
     load.wait_for_requests(600).await;
     let added = haptic.processes()?;
-    assert_eq!(added.reloads - before.reloads, reloads, "a new route on {}", haproxy.version);
+    assert_eq!(
+        added.reloads - before.reloads,
+        reloads,
+        "a new route on {}",
+        haproxy.version
+    );
     if reloads == 0 {
         assert_eq!(added.worker, before.worker);
     } else {
         let reasons = haptic.lines_with(printed, &["reload", "backend"]);
-        assert!(!reasons.is_empty(), "the reload reason must be logged:\n{}", haptic.lines()[printed..].join("\n"));
+        assert!(
+            !reasons.is_empty(),
+            "the reload reason must be logged:\n{}",
+            haptic.lines()[printed..].join("\n")
+        );
         assert!(
             haptic.status_text("pods").contains("backend"),
             "the status must give the reload reason: {}",
@@ -45,7 +57,11 @@ async fn new_route(haproxy: HaproxyBuild) -> Result<()> {
 
     shop.remove("standalone/new.yaml")?;
     eventually("the route to be removed", async || {
-        get(shop.http(), host, "/").await.ok().filter(|response| response.status == 404).map(|_| ())
+        get(shop.http(), host, "/")
+            .await
+            .ok()
+            .filter(|response| response.status == 404)
+            .map(|_| ())
     })
     .await;
     let expected_reloads = added.reloads + reloads;
@@ -54,8 +70,16 @@ async fn new_route(haproxy: HaproxyBuild) -> Result<()> {
     })
     .await;
     load.wait_for_requests(600).await;
-    assert_eq!(haptic.processes()?.reloads, expected_reloads, "reloads after removing a route on {}", haproxy.version);
-    assert!(!haptic.config()?.contains("shop_new"), "the removed route's backend must be gone");
+    assert_eq!(
+        haptic.processes()?.reloads,
+        expected_reloads,
+        "reloads after removing a route on {}",
+        haproxy.version
+    );
+    assert!(
+        !haptic.config()?.contains("shop_new"),
+        "the removed route's backend must be gone"
+    );
     load.finish().await.assert_clean();
     Ok(())
 }
@@ -158,10 +182,16 @@ async fn flapping(haproxy: HaproxyBuild) -> Result<()> {
     let slices = shop.read(SLICES)?;
     let pod = "\n    targetRef: {kind: Pod, namespace: shop, name: web-2}";
     for _ in 0..3 {
-        shop.edit(SLICES, &format!("{{ready: true}}{pod}"), &format!("{{ready: false}}{pod}"))?;
+        shop.edit(
+            SLICES,
+            &format!("{{ready: true}}{pod}"),
+            &format!("{{ready: false}}{pod}"),
+        )?;
         eventually("web-2 to be in maintenance with an open connection", async || {
             let stat = haptic.worker("show stat -1 4 -1").ok()?;
-            stat.lines().any(|line| line.contains(",web-2,0,0,1,") && line.contains(",MAINT,")).then_some(())
+            stat.lines()
+                .any(|line| line.contains(",web-2,0,0,1,") && line.contains(",MAINT,"))
+                .then_some(())
         })
         .await;
         shop.write(SLICES, &slices)?;
@@ -170,7 +200,11 @@ async fn flapping(haproxy: HaproxyBuild) -> Result<()> {
         })
         .await;
     }
-    assert_eq!(haptic.processes()?, before, "a pod that becomes ready again must not cause a reload");
+    assert_eq!(
+        haptic.processes()?,
+        before,
+        "a pod that becomes ready again must not cause a reload"
+    );
     assert!(!tunnels.iter().any(Connection::closed_while_idle));
     Ok(())
 }
@@ -191,10 +225,17 @@ async fn drift(haproxy: HaproxyBuild) -> Result<()> {
     let before = haptic.processes()?;
     let load = Load::start(shop.http(), &Shop::targets());
     load.wait_for_requests(500).await;
-    assert_eq!(haptic.processes()?, before, "a drift check without drift must not cause a reload");
+    assert_eq!(
+        haptic.processes()?,
+        before,
+        "a drift check without drift must not cause a reload"
+    );
 
-    let edits =
-        [("maps/path-prefix.map", Some("edited by hand\n")), ("general/503.http", None), ("maps/stray.map", Some(""))];
+    let edits = [
+        ("maps/path-prefix.map", Some("edited by hand\n")),
+        ("general/503.http", None),
+        ("maps/stray.map", Some("")),
+    ];
     for (name, content) in edits {
         let path = shop.state().join("haproxy").join(name);
         let skip = haptic.lines().len();
@@ -203,7 +244,9 @@ async fn drift(haproxy: HaproxyBuild) -> Result<()> {
             None => fs::remove_file(path)?,
         }
         // HAProxy reads whatever is on disk, so the next edit must not coincide with the reload that repairs this one.
-        haptic.wait_for_message(skip, &["drift prevention", r#""mode":"reload""#]).await;
+        haptic
+            .wait_for_message(skip, &["drift prevention", r#""mode":"reload""#])
+            .await;
         assert!(haptic.file_set()? == set, "{name} was not restored");
     }
     load.wait_for_requests(500).await;

@@ -36,13 +36,22 @@ fn with_own_address() -> Result<(Directory, Network)> {
     // Compiling the plugins would take longer than the rest of a test.
     let cache = scratch_path("plugin-cache");
     let link = format!("ln -s '{}' $state/plugin-cache", cache.display());
-    directory.ok(&format!("mkdir -p -m 700 '{}' a b && for state in a b; do {link}; done", cache.display()))?;
+    directory.ok(&format!(
+        "mkdir -p -m 700 '{}' a b && for state in a b; do {link}; done",
+        cache.display()
+    ))?;
     Ok((directory, network))
 }
 
 /// Waits for a line of a file that contains `text`, and returns it.
 async fn line_with(directory: &Directory, file: &str, text: &str) -> String {
-    let find = async || directory.read(file).lines().find(|line| line.contains(text)).map(str::to_owned);
+    let find = async || {
+        directory
+            .read(file)
+            .lines()
+            .find(|line| line.contains(text))
+            .map(str::to_owned)
+    };
     eventually(&format!("`{text}` in {file}"), find).await
 }
 
@@ -52,16 +61,30 @@ fn every_command_has_json_output_and_takes_its_input_as_a_plain_argument() -> Re
     let mut without_input = Vec::new();
     let commands = commands(&binary())?;
     // A command whose only usage is `NAME <COMMAND>` just groups others.
-    for command in commands.iter().filter(|command| !command.usage.iter().all(|usage| usage.ends_with("<COMMAND>"))) {
+    for command in commands
+        .iter()
+        .filter(|command| !command.usage.iter().all(|usage| usage.ends_with("<COMMAND>")))
+    {
         let output = command.arguments.iter().find(|argument| argument.has_flag("--output"));
         let has_json = output.is_some_and(|output| output.values.iter().any(|(value, _)| value == "json"));
-        assert!(has_json, "`{}` lacks `--output json`; add an `OutputOption`", command.name);
-        if command.arguments.iter().all(|argument| argument.flags().next().is_some()) {
+        assert!(
+            has_json,
+            "`{}` lacks `--output json`; add an `OutputOption`",
+            command.name
+        );
+        if command
+            .arguments
+            .iter()
+            .all(|argument| argument.flags().next().is_some())
+        {
             without_input.push(command.name.trim_start_matches("haptic ").to_owned());
         }
     }
     without_input.sort();
-    assert_eq!(without_input, WITHOUT_INPUT, "a command takes its input as a plain argument");
+    assert_eq!(
+        without_input, WITHOUT_INPUT,
+        "a command takes its input as a plain argument"
+    );
     Ok(())
 }
 
@@ -73,13 +96,25 @@ fn plain_arguments_mean_the_same_as_the_flags() -> Result<()> {
         "cp -r m n && sed -i 's/name: app$/name: other/' n/example.yaml && sed 's/9000/9001/' m/example.yaml >e.yaml",
     )?;
     for (plain, flags) in [
-        ("render m/config.yaml - <n/example.yaml", "render --standalone m/config.yaml --standalone n/example.yaml"),
+        (
+            "render m/config.yaml - <n/example.yaml",
+            "render --standalone m/config.yaml --standalone n/example.yaml",
+        ),
         ("render e.yaml m", "render --standalone e.yaml --standalone m"),
         ("diff n --from m", "diff --standalone n --from m"),
-        ("explain m --line 'backend default_app'", "explain --standalone m --line 'backend default_app'"),
-        ("preflight m/config.yaml --resources m", "preflight --config-file m/config.yaml --resources m"),
+        (
+            "explain m --line 'backend default_app'",
+            "explain --standalone m --line 'backend default_app'",
+        ),
+        (
+            "preflight m/config.yaml --resources m",
+            "preflight --config-file m/config.yaml --resources m",
+        ),
         ("rbac m", "rbac --config-dir m"),
-        ("webhook-configuration m/config.yaml", "webhook-configuration --config-file m/config.yaml"),
+        (
+            "webhook-configuration m/config.yaml",
+            "webhook-configuration --config-file m/config.yaml",
+        ),
     ] {
         let plain = directory.run(&format!("haptic {plain}"))?;
         let flags = directory.run(&format!("haptic {flags}"))?;
@@ -94,7 +129,10 @@ fn plain_arguments_mean_the_same_as_the_flags() -> Result<()> {
         "haptic migrate m --kubeconfig k",
     ] {
         let outcome = directory.run(script)?;
-        assert!(outcome.code == 2 && outcome.err.contains("Usage: "), "{script}: {outcome:?}");
+        assert!(
+            outcome.code == 2 && outcome.err.contains("Usage: "),
+            "{script}: {outcome:?}"
+        );
     }
     Ok(())
 }

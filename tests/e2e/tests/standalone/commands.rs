@@ -19,7 +19,12 @@ fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
 
 fn directories(shop: &Shop) -> Vec<String> {
     let directory = |name: &str| shop.manifests().join(name).to_string_lossy().into_owned();
-    vec!["--standalone".to_owned(), directory("common"), "--standalone".to_owned(), directory("standalone")]
+    vec![
+        "--standalone".to_owned(),
+        directory("common"),
+        "--standalone".to_owned(),
+        directory("standalone"),
+    ]
 }
 
 fn with<'a>(first: &'a str, directories: &'a [String], rest: &[&'a str]) -> Vec<&'a str> {
@@ -47,7 +52,11 @@ async fn validate_reports_the_same_errors_as_the_controller() -> Result<()> {
     )?;
     let bad = haptic(&with("validate", &directories, &[]))?;
     ensure!(bad.code == 1, "{}{}", bad.out, bad.err);
-    ensure!(bad.err.contains("config.yaml:") && bad.err.contains("nonsense"), "{}", bad.err);
+    ensure!(
+        bad.err.contains("config.yaml:") && bad.err.contains("nonsense"),
+        "{}",
+        bad.err
+    );
     Ok(())
 }
 
@@ -59,24 +68,41 @@ async fn explain_shows_object_template_and_route_but_no_secrets() -> Result<()> 
     let explain = |query: &[&str]| haptic(&with("explain", &directories, query));
     let line = explain(&["--line", "server web-1"])?;
     ensure!(line.code == 0, "{}{}", line.out, line.err);
-    for expected in
-        ["haproxy.cfg:", "in        backend shop_web_web_http", "object    Ingress shop/web (", "ingresses.yaml:"]
-    {
+    for expected in [
+        "haproxy.cfg:",
+        "in        backend shop_web_web_http",
+        "object    Ingress shop/web (",
+        "ingresses.yaml:",
+    ] {
         ensure!(line.out.contains(expected), "{expected}:\n{}", line.out);
     }
-    ensure!(line.out.contains("snippet ingress (") && line.out.contains("ingress.yaml:"), "{}", line.out);
+    ensure!(
+        line.out.contains("snippet ingress (") && line.out.contains("ingress.yaml:"),
+        "{}",
+        line.out
+    );
     let route = explain(&["--host", "https://api.shop.localhost/v1?x"])?;
     ensure!(
-        route.code == 0 && route.out.contains("goes to backend shop_api_api_80, which has 2 servers"),
+        route.code == 0
+            && route
+                .out
+                .contains("goes to backend shop_api_api_80, which has 2 servers"),
         "{}",
         route.out
     );
     let unrouted = explain(&["--host", "nobody.localhost", "--path", "/"])?;
-    ensure!(unrouted.code == 1 && unrouted.out.contains("no route"), "{}", unrouted.out);
+    ensure!(
+        unrouted.code == 1 && unrouted.out.contains("no route"),
+        "{}",
+        unrouted.out
+    );
     let key = explain(&["--line", "PRIVATE KEY"])?;
     ensure!(key.code == 1 && key.out.starts_with("no line contains"), "{}", key.out);
     ensure!(explain(&[])?.code == 2, "a query must be required");
-    ensure!(explain(&["--line", "1", "--host", "x"])?.code == 2, "only one query may be given");
+    ensure!(
+        explain(&["--line", "1", "--host", "x"])?.code == 2,
+        "only one query may be given"
+    );
 
     // A skipped object is a common reason for an empty result, so its finding is printed.
     shop.edit("common/ingresses.yaml", "host: shop.localhost", "host: SHOP.localhost")?;
@@ -100,21 +126,47 @@ async fn preflight_checks_a_configuration_against_a_resource_dump() -> Result<()
     let preflight = || haptic(&["preflight", "--config-dir", &config, "--resources", &config, &slices]);
     let good = preflight()?;
     ensure!(good.code == 0, "{}{}", good.out, good.err);
-    for line in ["HAProxy 3.4.", "ingresses: 2 objects (networking.k8s.io/v1)", "0 units skipped"] {
+    for line in [
+        "HAProxy 3.4.",
+        "ingresses: 2 objects (networking.k8s.io/v1)",
+        "0 units skipped",
+    ] {
         ensure!(good.out.contains(line), "{line}:\n{}", good.out);
     }
     // Without EndpointSlices the routes have no servers, which is not an error in the release.
     let empty = haptic(&["preflight", "--config-dir", &config, "--resources", &config])?;
-    ensure!(empty.code == 0 && empty.out.contains("endpoints"), "{}{}", empty.out, empty.err);
+    ensure!(
+        empty.code == 0 && empty.out.contains("endpoints"),
+        "{}{}",
+        empty.out,
+        empty.err
+    );
 
     shop.edit("common/ingresses.yaml", "host: shop.localhost", "host: SHOP.localhost")?;
     let skipped = preflight()?;
-    ensure!(skipped.code == 1 && skipped.out.contains("1 units skipped"), "{}{}", skipped.out, skipped.err);
-    ensure!(skipped.err.contains("Ingress shop/web") && skipped.err.contains("lower-case"), "{}", skipped.err);
+    ensure!(
+        skipped.code == 1 && skipped.out.contains("1 units skipped"),
+        "{}{}",
+        skipped.out,
+        skipped.err
+    );
+    ensure!(
+        skipped.err.contains("Ingress shop/web") && skipped.err.contains("lower-case"),
+        "{}",
+        skipped.err
+    );
     shop.edit(CONFIG, "  extraContext:\n", "  unknownField: 1\n  extraContext:\n")?;
     let rejected = preflight()?;
-    ensure!(rejected.code == 1 && rejected.err.contains("unknownField"), "{}{}", rejected.out, rejected.err);
-    ensure!(haptic(&["preflight", "--config-dir", &config])?.code == 2, "resources must be required");
+    ensure!(
+        rejected.code == 1 && rejected.err.contains("unknownField"),
+        "{}{}",
+        rejected.out,
+        rejected.err
+    );
+    ensure!(
+        haptic(&["preflight", "--config-dir", &config])?.code == 2,
+        "resources must be required"
+    );
     Ok(())
 }
 
@@ -127,13 +179,25 @@ async fn preflight_lists_the_servers_that_the_system_verifies() -> Result<()> {
     let ingress = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: vendor, namespace: shop, \
         annotations: {haptic.rs/backend-protocol: https}}, \
         spec: {ingressClassName: haptic, defaultBackend: {service: {name: vendor, port: {number: 443}}}}}";
-    fs::write(shop.manifests().join("common/vendor.yaml"), format!("{service}\n---\n{ingress}\n"))?;
+    fs::write(
+        shop.manifests().join("common/vendor.yaml"),
+        format!("{service}\n---\n{ingress}\n"),
+    )?;
 
     let config = shop.manifests().join("common").to_string_lossy().into_owned();
     let report = haptic(&["preflight", "--config-dir", &config, "--resources", &config])?;
 
-    ensure!(report.code == 0 && report.out.contains("api.vendor.test"), "{}{}", report.out, report.err);
-    ensure!(!report.err.contains("api.vendor.test"), "the list is no finding:\n{}", report.err);
+    ensure!(
+        report.code == 0 && report.out.contains("api.vendor.test"),
+        "{}{}",
+        report.out,
+        report.err
+    );
+    ensure!(
+        !report.err.contains("api.vendor.test"),
+        "the list is no finding:\n{}",
+        report.err
+    );
     Ok(())
 }
 
@@ -141,9 +205,15 @@ async fn preflight_lists_the_servers_that_the_system_verifies() -> Result<()> {
 fn without_numbers(text: &str) -> String {
     let word = |word: &str| match word.strip_prefix("profile-") {
         Some(_) => "profile-0".to_owned(),
-        None => word.split(|c: char| c.is_ascii_digit()).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("0"),
+        None => word
+            .split(|c: char| c.is_ascii_digit())
+            .filter(|part| !part.is_empty())
+            .collect::<Vec<_>>()
+            .join("0"),
     };
-    text.lines().map(|line| line.split(' ').map(word).collect::<Vec<_>>().join(" ") + "\n").collect()
+    text.lines()
+        .map(|line| line.split(' ').map(word).collect::<Vec<_>>().join(" ") + "\n")
+        .collect()
 }
 
 #[tokio::test]
@@ -163,7 +233,10 @@ async fn status_page_guide_matches_the_output_of_explain() -> Result<()> {
         let outcome = haptic(&with("explain", &directories(&shop), &query))?;
         ensure!(outcome.code == 0, "{}{}", outcome.out, outcome.err);
         let directory = format!("{}/", shop.manifests().display());
-        let actual = outcome.out.replace(&directory, "").replace(shop.address(11).trim_end_matches("11"), "127.0.0.");
+        let actual = outcome
+            .out
+            .replace(&directory, "")
+            .replace(shop.address(11).trim_end_matches("11"), "127.0.0.");
         ensure!(
             without_numbers(&actual) == without_numbers(expected),
             "the guide shows\n{expected}\nbut the command prints\n{actual}"
@@ -181,7 +254,11 @@ async fn failing_validation_test_is_reported_and_exits_with_1() -> Result<()> {
     let test = "  validationTests:\n    has-a-unicorn:\n      fixtures: {}\n      assertions:\n      \
                 - {type: contains, pattern: unicorn}\n  extraContext:\n";
     shop.edit(CONFIG, "  extraContext:\n", test)?;
-    let outcome = haptic(&with("validate", &directories(&shop), &["--test", "has-a-unicorn", "--output", "json"]))?;
+    let outcome = haptic(&with(
+        "validate",
+        &directories(&shop),
+        &["--test", "has-a-unicorn", "--output", "json"],
+    ))?;
     ensure!(outcome.code == 1, "{}{}", outcome.out, outcome.err);
     let results: serde_json::Value = serde_json::from_str(&outcome.out)?;
     ensure!(results["failedTests"] == 1, "{results}");
@@ -194,7 +271,12 @@ async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()
     let shop = Shop::open().await?;
     let directories = directories(&shop);
     let config = haptic(&with("render", &directories, &[]))?;
-    ensure!(config.code == 0 && config.out.contains("\nfrontend http from haptic\n"), "{}{}", config.out, config.err);
+    ensure!(
+        config.code == 0 && config.out.contains("\nfrontend http from haptic\n"),
+        "{}{}",
+        config.out,
+        config.err
+    );
     let map = haptic(&with("render", &directories, &["--file", "maps/path-prefix.map"]))?;
     ensure!(map.out.contains("shop.localhost/ "), "{}", map.out);
     let key = haptic(&with("render", &directories, &["--file", "ssl/default.pem"]))?;
@@ -212,21 +294,36 @@ async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()
 async fn diff_prints_the_verdict_first() -> Result<()> {
     let old = Shop::open().await?;
     let new = Shop::open().await?;
-    for (path, text) in [(CONFIG, old.read(CONFIG)?), (haptic_e2e::SLICES, old.read(haptic_e2e::SLICES)?)] {
+    for (path, text) in [
+        (CONFIG, old.read(CONFIG)?),
+        (haptic_e2e::SLICES, old.read(haptic_e2e::SLICES)?),
+    ] {
         new.write(path, &text)?;
     }
-    for file in ["common/generated/shop-tls.yaml", "common/generated/api-tls.yaml", "common/generated/default-tls.yaml"]
-    {
+    for file in [
+        "common/generated/shop-tls.yaml",
+        "common/generated/api-tls.yaml",
+        "common/generated/default-tls.yaml",
+    ] {
         new.write(file, &old.read(file)?)?;
     }
-    let from: Vec<String> = directories(&old).into_iter().map(|f| f.replace("--standalone", "--from")).collect();
+    let from: Vec<String> = directories(&old)
+        .into_iter()
+        .map(|f| f.replace("--standalone", "--from"))
+        .collect();
     let from: Vec<&str> = from.iter().map(String::as_str).collect();
     let same = haptic(&with("diff", &directories(&new), &from))?;
-    ensure!(same.code == 0 && same.out.starts_with("noop\n"), "{}{}", same.out, same.err);
+    ensure!(
+        same.code == 0 && same.out.starts_with("noop\n"),
+        "{}{}",
+        same.out,
+        same.err
+    );
     new.write("standalone/new.yaml", &new.route("new", "new.localhost"))?;
-    for (version, first, expected) in
-        [("3.4", "runtime\n", "run add backend"), ("3.2", "reload\n", "HAProxy 3.2 cannot add a backend at run time")]
-    {
+    for (version, first, expected) in [
+        ("3.4", "runtime\n", "run add backend"),
+        ("3.2", "reload\n", "HAProxy 3.2 cannot add a backend at run time"),
+    ] {
         let mut rest = from.clone();
         rest.extend(["--haproxy-version", version]);
         let outcome = haptic(&with("diff", &directories(&new), &rest))?;
@@ -245,7 +342,12 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
 async fn inspect_lists_contracts_and_rejects_other_files() -> Result<()> {
     let path = modules::plugin("policy");
     let policy = haptic(&["plugin", "inspect", &path.to_string_lossy()])?;
-    ensure!(policy.code == 0 && policy.out.contains("rendered-output validator"), "{}{}", policy.out, policy.err);
+    ensure!(
+        policy.code == 0 && policy.out.contains("rendered-output validator"),
+        "{}{}",
+        policy.out,
+        policy.err
+    );
     ensure!(policy.out.contains("sha256 "), "{}", policy.out);
     let text = haptic(&["plugin", "inspect", &repository_path("Cargo.toml").to_string_lossy()])?;
     ensure!(text.code == 1 && text.err.contains("is not a plugin"), "{}", text.err);
@@ -260,8 +362,19 @@ fn rbac_quotes_a_namespace_that_kubernetes_would_read_as_a_boolean() -> Result<(
         "{podSelector: {matchLabels: {app: a}}, credentialsSecretRef: {name: a}, haproxyConfig: {template: global}}";
     let head = "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyTemplateConfig\nmetadata: {name: a}";
     fs::write(&config, format!("{head}\nspec: {spec}\n"))?;
-    let rbac = haptic(&["rbac", "--namespace", "no", "--config-file", &config.path().to_string_lossy()])?;
-    ensure!(rbac.out.contains("namespace: 'no'\n") && !rbac.out.contains(": no\n"), "{}{}", rbac.out, rbac.err);
+    let rbac = haptic(&[
+        "rbac",
+        "--namespace",
+        "no",
+        "--config-file",
+        &config.path().to_string_lossy(),
+    ])?;
+    ensure!(
+        rbac.out.contains("namespace: 'no'\n") && !rbac.out.contains(": no\n"),
+        "{}{}",
+        rbac.out,
+        rbac.err
+    );
     Ok(())
 }
 
@@ -270,13 +383,26 @@ fn rbac_quotes_a_namespace_that_kubernetes_would_read_as_a_boolean() -> Result<(
 async fn prints_crds_functions_version_and_completions() -> Result<()> {
     let crds = haptic(&["crds"])?;
     ensure!(crds.out.contains("kind: HAProxyTemplateConfig\n"), "{}", crds.out);
-    ensure!(haptic(&["functions"])?.out.contains("map_entry(map, key, value"), "the functions must be listed");
-    ensure!(haptic(&["version"])?.out.starts_with("haptic 0."), "the version must be printed");
+    ensure!(
+        haptic(&["functions"])?.out.contains("map_entry(map, key, value"),
+        "the functions must be listed"
+    );
+    ensure!(
+        haptic(&["version"])?.out.starts_with("haptic 0."),
+        "the version must be printed"
+    );
     for shell in ["bash", "zsh", "fish"] {
         let script = haptic(&["completions", shell])?;
-        ensure!(script.code == 0 && script.out.contains("explain"), "{shell}: {}", script.err);
+        ensure!(
+            script.code == 0 && script.out.contains("explain"),
+            "{shell}: {}",
+            script.err
+        );
     }
-    ensure!(haptic(&["completions", "dos"])?.code == 2, "an unknown shell must be rejected");
+    ensure!(
+        haptic(&["completions", "dos"])?.code == 2,
+        "an unknown shell must be rejected"
+    );
     Ok(())
 }
 
@@ -284,7 +410,10 @@ async fn prints_crds_functions_version_and_completions() -> Result<()> {
 fn block(guide: &Path, heading: &str, language: &str) -> Result<String> {
     let text = fs::read_to_string(guide).with_context(|| format!("read {}", guide.display()))?;
     let after = text.split_once(heading).context("heading not found")?.1;
-    let block = after.split_once(&format!("```{language}\n")).context("code block not found")?.1;
+    let block = after
+        .split_once(&format!("```{language}\n"))
+        .context("code block not found")?
+        .1;
     Ok(block.split_once("```").context("unterminated code block")?.0.to_owned())
 }
 
@@ -296,30 +425,54 @@ async fn template_guide_examples_work() -> Result<()> {
     let records = block(&guide, "## Declarations", "jinja")?;
     let secret = "{% set s = resources.secrets.get_single('shop', 'shop-tls') %}\n\
                   {% set crt = s.data['tls.crt'] | b64decode %}\n{% set key = s.data['tls.key'] | b64decode %}\n";
-    let snippet: String = format!("{secret}{records}").lines().map(|line| format!("        {line}\n")).collect();
+    let snippet: String = format!("{secret}{records}")
+        .lines()
+        .map(|line| format!("        {line}\n"))
+        .collect();
     let snippet = format!("  templateSnippets:\n    backends/90-guide:\n      template: |\n{snippet}");
     shop.edit(CONFIG, "  templateSnippets:\n", &snippet)?;
-    let tests: String =
-        block(&guide, "## Validation tests", "yaml")?.lines().map(|line| format!("  {line}\n")).collect::<String>();
+    let tests: String = block(&guide, "## Validation tests", "yaml")?
+        .lines()
+        .map(|line| format!("  {line}\n"))
+        .collect::<String>();
     shop.edit(CONFIG, "  extraContext:\n", &format!("{tests}  extraContext:\n"))?;
     let outcome = haptic(&with("validate", &directories(&shop), &[]))?;
     // The guide's test has no Secret, although the guide's snippet needs one.
-    ensure!(outcome.out.contains("a-route-gets-its-backend"), "{}{}", outcome.out, outcome.err);
+    ensure!(
+        outcome.out.contains("a-route-gets-its-backend"),
+        "{}{}",
+        outcome.out,
+        outcome.err
+    );
     let config = haptic(&with("render", &directories(&shop), &[]))?;
-    ensure!(config.out.contains("server web-1 10.0.0.1:8080 weight 100 check"), "{}{}", config.out, config.err);
+    ensure!(
+        config.out.contains("server web-1 10.0.0.1:8080 weight 100 check"),
+        "{}{}",
+        config.out,
+        config.err
+    );
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "make test"]
 async fn documented_override_adds_rules_to_a_backend() -> Result<()> {
-    let documented = block(&repository_path("docs/routing/ingress.md"), "## Overriding a part", "yaml")?;
+    let documented = block(
+        &repository_path("docs/routing/ingress.md"),
+        "## Overriding a part",
+        "yaml",
+    )?;
     let indented: String = documented.lines().map(|line| format!("  {line}\n")).collect();
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  templateSnippets:\n", &indented)?;
 
     let config = haptic(&with("render", &directories(&shop), &[]))?;
-    ensure!(config.code == 0 && config.out.contains("timeout server 2m"), "{}{}", config.out, config.err);
+    ensure!(
+        config.code == 0 && config.out.contains("timeout server 2m"),
+        "{}{}",
+        config.out,
+        config.err
+    );
     Ok(())
 }
 
@@ -329,9 +482,19 @@ async fn probe_retries_and_reports_the_last_result() -> Result<()> {
     let shop = Shop::open().await?;
     let url = format!("http://{}:9001/path", shop.address(11));
     let good = haptic(&["probe", &url])?;
-    ensure!(good.code == 0 && good.out.contains("responded with 200"), "{}{}", good.out, good.err);
+    ensure!(
+        good.code == 0 && good.out.contains("responded with 200"),
+        "{}{}",
+        good.out,
+        good.err
+    );
     let other = haptic(&["probe", &url, "--status", "404", "--within", "1"])?;
-    ensure!(other.code == 1 && other.err.contains("unexpected status 200"), "{}{}", other.out, other.err);
+    ensure!(
+        other.code == 1 && other.err.contains("unexpected status 200"),
+        "{}{}",
+        other.out,
+        other.err
+    );
     let closed_port = format!("http://{}:9/", shop.address(11));
     let unreachable = haptic(&["probe", &closed_port, "--within", "1"])?;
     ensure!(
@@ -341,6 +504,11 @@ async fn probe_retries_and_reports_the_last_result() -> Result<()> {
         unreachable.err
     );
     let wrong = haptic(&["probe", "https://shop.localhost/"])?;
-    ensure!(wrong.code == 2 && wrong.err.contains("is not an http:// URL"), "{}{}", wrong.out, wrong.err);
+    ensure!(
+        wrong.code == 2 && wrong.err.contains("is not an http:// URL"),
+        "{}{}",
+        wrong.out,
+        wrong.err
+    );
     Ok(())
 }

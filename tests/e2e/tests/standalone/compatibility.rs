@@ -23,12 +23,19 @@ const SIXTH_RELEASE: &str = RELEASES[5];
 fn version_differs_from_every_release() -> anyhow::Result<()> {
     for release in RELEASES {
         let released = std::fs::read_to_string(fixture(release, "version"))?;
-        assert_ne!(released.trim(), env!("CARGO_PKG_VERSION"), "{release} has this version: run `make version`");
+        assert_ne!(
+            released.trim(),
+            env!("CARGO_PKG_VERSION"),
+            "{release} has this version: run `make version`"
+        );
     }
     Ok(())
 }
 
 /// Returns whether a release is `first` or a later one.
 fn is_since(release: &str, first: &str) -> bool {
-    RELEASES.iter().skip_while(|known| **known != first).any(|known| *known == release)
+    RELEASES
+        .iter()
+        .skip_while(|known| **known != first)
+        .any(|known| *known == release)
 }

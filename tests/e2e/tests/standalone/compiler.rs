@@ -28,14 +28,23 @@ fn plugin(name: &str) -> Result<Vec<u8>> {
 }
 
 fn load(host: &PluginHost, name: &str, module: &[u8]) -> Result<Arc<LoadedPlugin>, LoadErrorReason> {
-    host.load(name, module, None, &PluginSettings::default()).map_err(|error| error.reason)
+    host.load(name, module, None, &PluginSettings::default())
+        .map_err(|error| error.reason)
 }
 
 /// Checks that the host can still load a plugin and call its filter.
 fn assert_usable(host: &PluginHost) -> Result<()> {
     let plugin = load(host, "network", &plugin("network")?)?;
-    let set = PluginSet::new(vec![PluginUse { plugin, validators: Vec::new() }])?;
-    let call = FilterCall { filter: "ip_version", value: "\"::1\"", positional: &[], named: &[] };
+    let set = PluginSet::new(vec![PluginUse {
+        plugin,
+        validators: Vec::new(),
+    }])?;
+    let call = FilterCall {
+        filter: "ip_version",
+        value: "\"::1\"",
+        positional: &[],
+        named: &[],
+    };
     ensure!(set.session().call(call)? == "6");
     Ok(())
 }
@@ -44,7 +53,10 @@ fn assert_usable(host: &PluginHost) -> Result<()> {
 fn slow_module() -> Result<Vec<u8>> {
     let body = "local.get 0 i64.const 3 i64.mul local.tee 0 i64.popcnt local.set 0 ".repeat(60);
     let function = format!("(func (param i64) {body})");
-    Ok(wat::parse_str(format!("(component (core module {}))", function.repeat(60_000)))?)
+    Ok(wat::parse_str(format!(
+        "(component (core module {}))",
+        function.repeat(60_000)
+    ))?)
 }
 
 #[test]
@@ -52,14 +64,20 @@ fn slow_module() -> Result<Vec<u8>> {
 fn compiled_plugin_runs() -> Result<()> {
     let host = host(CompileLimits::default())?;
     assert_usable(&host)?;
-    ensure!(matches!(load(&host, "empty", b""), Err(LoadErrorReason::NotAComponent(_))));
+    ensure!(matches!(
+        load(&host, "empty", b""),
+        Err(LoadErrorReason::NotAComponent(_))
+    ));
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy"]
 fn reports_memory_limit_and_keeps_the_host_usable() -> Result<()> {
-    let host = host(CompileLimits { memory_bytes: 48 << 20, ..CompileLimits::default() })?;
+    let host = host(CompileLimits {
+        memory_bytes: 48 << 20,
+        ..CompileLimits::default()
+    })?;
     match load(&host, "bomb", &slow_module()?) {
         Err(LoadErrorReason::Compile(CompileFailure::Memory { limit_bytes })) => ensure!(limit_bytes == 48 << 20),
         other => ensure!(false, "{other:?}"),
@@ -71,7 +89,10 @@ fn reports_memory_limit_and_keeps_the_host_usable() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn reports_cpu_time_limit_and_keeps_the_host_usable() -> Result<()> {
     // The limit also applies to the real plugin below, which takes up to a second to compile.
-    let host = host(CompileLimits { processor_time: Duration::from_secs(3), ..CompileLimits::default() })?;
+    let host = host(CompileLimits {
+        processor_time: Duration::from_secs(3),
+        ..CompileLimits::default()
+    })?;
     match load(&host, "slow", &slow_module()?) {
         Err(LoadErrorReason::Compile(CompileFailure::ProcessorTime { limit_ms: 3000 })) => {}
         other => ensure!(false, "{other:?}"),
@@ -83,7 +104,10 @@ fn reports_cpu_time_limit_and_keeps_the_host_usable() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn drops_file_access_and_privileges_before_reading_input() -> Result<()> {
     let mut command = Command::new(binary());
-    command.arg("compile-plugin").stdin(Stdio::piped()).stdout(Stdio::piped());
+    command
+        .arg("compile-plugin")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     let mut child = command.spawn()?;
     let mut input = child.stdin.take().context("stdin is not piped")?;
     // This exceeds the pipe buffer, so the child has started reading when the write returns.
@@ -93,11 +117,21 @@ fn drops_file_access_and_privileges_before_reading_input() -> Result<()> {
     let status = fs::read_to_string(proc.join("status"))?;
     drop(input);
     let output = child.wait_with_output()?;
-    for limit in ["Max open files            3 ", "Max file size             0 ", "Max core file size        0 "] {
+    for limit in [
+        "Max open files            3 ",
+        "Max file size             0 ",
+        "Max core file size        0 ",
+    ] {
         ensure!(limits.contains(limit), "{limits}");
     }
     // Landlock, where available, requires `no_new_privs`.
-    ensure!(!fs::exists("/sys/kernel/security/landlock")? || status.contains("NoNewPrivs:\t1"), "{status}");
-    ensure!(output.status.success() && output.stdout.starts_with(b"R"), "zeros must be rejected: {output:?}");
+    ensure!(
+        !fs::exists("/sys/kernel/security/landlock")? || status.contains("NoNewPrivs:\t1"),
+        "{status}"
+    );
+    ensure!(
+        output.status.success() && output.stdout.starts_with(b"R"),
+        "zeros must be rejected: {output:?}"
+    );
     Ok(())
 }

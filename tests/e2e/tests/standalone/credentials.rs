@@ -70,7 +70,11 @@ async fn no_output_shows_a_credential() -> Result<()> {
     shop.add_libraries(&["annotations", "gateway"])?;
     shop.add_plugin("nginx")?;
     shop.add_gateway(9200)?;
-    shop.edit(CONFIG, "templateSnippets:\n", &format!("templateSnippets:\n    frontend/45-keys: {}\n", rules()))?;
+    shop.edit(
+        CONFIG,
+        "templateSnippets:\n",
+        &format!("templateSnippets:\n    frontend/45-keys: {}\n", rules()),
+    )?;
     let directory = tempfile::tempdir()?;
     let [old, new, out] = ["old.yaml", "new.yaml", "out"].map(|name| directory.path().join(name));
     fs::write(&old, objects("old"))?;
@@ -78,7 +82,12 @@ async fn no_output_shows_a_credential() -> Result<()> {
 
     let run = |arguments: &[&str]| -> Result<String> {
         let mut command = Command::new(binary());
-        command.args(arguments).arg("--haproxy").arg(&haproxy.path).arg(shop.manifests()).arg(&new);
+        command
+            .args(arguments)
+            .arg("--haproxy")
+            .arg(&haproxy.path)
+            .arg(shop.manifests())
+            .arg(&new);
         let output = command.output()?;
         Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
     };
@@ -89,7 +98,10 @@ async fn no_output_shows_a_credential() -> Result<()> {
     for format in ["text", "json"] {
         let [manifests, old] = [&shop.manifests(), &old].map(|path| path.to_string_lossy().into_owned());
         let difference = run(&["diff", "--from", &manifests, "--from", &old, "--output", format])?;
-        assert!(difference.contains("x-api-key:***"), "a changed credential is a change: {difference}");
+        assert!(
+            difference.contains("x-api-key:***"),
+            "a changed credential is a change: {difference}"
+        );
         shown.push(difference);
     }
     for arguments in [
@@ -103,18 +115,29 @@ async fn no_output_shows_a_credential() -> Result<()> {
         shown.push(run(arguments)?);
     }
 
-    let options = RunOptions { debug: Some(shop.debug()), ..RunOptions::default() };
+    let options = RunOptions {
+        debug: Some(shop.debug()),
+        ..RunOptions::default()
+    };
     shop.apply("planted", &[objects("new")])?;
     let mut haptic = Haptic::start(&shop, &haproxy, options)?;
     eventually("the status page has the routes", async || {
-        let response = get(shop.debug(), "localhost", "/debug/explain?host=place0.test").await.ok()?;
+        let response = get(shop.debug(), "localhost", "/debug/explain?host=place0.test")
+            .await
+            .ok()?;
         response.body.contains("x-api-key:***").then_some(())
     })
     .await;
-    let mut paths =
-        ["/", "/debug/vars", "/debug/events", "/debug/status", "/debug/haproxy.cfg", "/debug/explain?line=@"]
-            .map(str::to_owned)
-            .to_vec();
+    let mut paths = [
+        "/",
+        "/debug/vars",
+        "/debug/events",
+        "/debug/status",
+        "/debug/haproxy.cfg",
+        "/debug/explain?line=@",
+    ]
+    .map(str::to_owned)
+    .to_vec();
     for (index, _) in places() {
         let host = format!("place{index}.test");
         paths.extend([
@@ -130,14 +153,21 @@ async fn no_output_shows_a_credential() -> Result<()> {
         shown.push(response.body);
     }
     let search = get(shop.debug(), "localhost", "/debug/explain?line=hunter").await?;
-    assert!(!search.body.contains("\"file\""), "a credential cannot be guessed: {}", search.body);
+    assert!(
+        !search.body.contains("\"file\""),
+        "a credential cannot be guessed: {}",
+        search.body
+    );
     haptic.stop().await;
     shown.extend(haptic.lines());
 
     for (index, place) in places() {
         let forms = encoded_forms(&secret(index));
         for text in &shown {
-            assert!(forms.iter().all(|form| !text.contains(form)), "{place:?} is shown in: {text}");
+            assert!(
+                forms.iter().all(|form| !text.contains(form)),
+                "{place:?} is shown in: {text}"
+            );
         }
     }
     Ok(())
@@ -151,7 +181,10 @@ fn assert_planted(directory: &Path) -> Result<()> {
     }
 
     for (index, place) in VALID.iter().enumerate() {
-        assert!(encoded_forms(&secret(index)).iter().any(|form| loaded.contains(form)), "{place:?} has no effect");
+        assert!(
+            encoded_forms(&secret(index)).iter().any(|form| loaded.contains(form)),
+            "{place:?} has no effect"
+        );
     }
     Ok(())
 }
@@ -196,9 +229,13 @@ fn objects(version: &str) -> String {
         let host = format!("{name}.test");
         let manifest = match *place {
             Place::Annotation(key, value) => ingress(&name, &host, "/", &[(key, value)], "web"),
-            Place::Authentication(key, value) => {
-                ingress(&name, &host, "/", &[(key, value), ("haptic.rs/auth-url", "http://web.shop.svc/")], "web")
-            }
+            Place::Authentication(key, value) => ingress(
+                &name,
+                &host,
+                "/",
+                &[(key, value), ("haptic.rs/auth-url", "http://web.shop.svc/")],
+                "web",
+            ),
             Place::Filter(kind, field, value) => {
                 let filter = json!({ "type": kind, field: { "set": [{ "name": "X-Key", "value": value }] } });
                 http_route(&name, &host, json!({ "filters": [filter] }))

@@ -17,7 +17,15 @@ async fn engine_runs_with_a_noexec_run_directory() -> Result<()> {
         launcher.extend((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
         launcher.extend(["--mount", "sh", "-c", MOUNT, "sh"]);
         let environment = vec![("RUN", shop.state().join("run").display().to_string())];
-        let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { launcher, environment, ..RunOptions::default() })?;
+        let mut haptic = Haptic::start(
+            &shop,
+            &haproxy,
+            RunOptions {
+                launcher,
+                environment,
+                ..RunOptions::default()
+            },
+        )?;
         haptic.wait_until_served(&shop).await;
         assert!(haptic.config()?.contains(SCRIPT), "{}", haptic.lines().join("\n"));
         haptic.stop().await;
@@ -31,12 +39,18 @@ async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
     let shop = open().await?;
     let directory = Directory::new()?;
     assert!(directory.ok("haptic doctor")?.contains("ok   request engine: "));
-    let output =
-        directory.run(&format!("haptic render {} --out out && cd out && haproxy -c -f haproxy.cfg", paths(&shop)))?;
+    let output = directory.run(&format!(
+        "haptic render {} --out out && cd out && haproxy -c -f haproxy.cfg",
+        paths(&shop)
+    ))?;
     assert_eq!(output.code, 0, "{}", output.err);
     assert!(directory.read("out/haproxy.cfg").contains(SCRIPT));
     let output = directory.run("cd out && rm maps/routes.map && haproxy -c -f haproxy.cfg")?;
-    assert!(output.code != 0 && output.err.contains("<maps/routes.map>"), "{}", output.err);
+    assert!(
+        output.code != 0 && output.err.contains("<maps/routes.map>"),
+        "{}",
+        output.err
+    );
     Ok(())
 }
 
@@ -48,10 +62,15 @@ async fn a_corrupt_module_is_rejected_with_the_reason() -> Result<()> {
     let directory = Directory::new()?;
     // Renames the entry point in the embedded module's table of symbols.
     let rename = r"s/luaopen_haptic_engine\x00/luaopen_haptic_broken\x00/g";
-    directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"))?;
+    directory.ok(&format!(
+        "LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"
+    ))?;
 
     let report = directory.run("./broken doctor")?;
-    let has_failure = report.out.lines().any(|line| line.starts_with("FAIL request engine: ") && line.contains(REASON));
+    let has_failure = report
+        .out
+        .lines()
+        .any(|line| line.starts_with("FAIL request engine: ") && line.contains(REASON));
     assert!(report.code == 1 && has_failure, "{}", report.out);
 
     let output = directory.run(&format!("./broken validate --requests never {}", paths(&shop)))?;
@@ -59,7 +78,11 @@ async fn a_corrupt_module_is_rejected_with_the_reason() -> Result<()> {
 
     let launcher = vec!["sh", "-c", r#"exec "$BROKEN" "$@""#];
     let environment = vec![("BROKEN", directory.0.path().join("broken").display().to_string())];
-    let options = RunOptions { launcher, environment, ..RunOptions::default() };
+    let options = RunOptions {
+        launcher,
+        environment,
+        ..RunOptions::default()
+    };
     let haptic = Haptic::start(&shop, &builds(&["3.4"])[0], options)?;
     haptic.wait_for_message(0, &["waiting for a valid configuration"]).await;
     haptic.wait_for_message(0, &[REASON]).await;

@@ -28,7 +28,11 @@ async fn requests_run_once_on_a_live_pod(haproxy: HaproxyBuild) -> Result<()> {
 
     let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
     command.args(["faults", "--address", &shop.http().ip().to_string()]);
-    let mut table = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let mut table = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
     let mut input = table.stdin.take().context("no standard input")?;
     let mut output = BufReader::new(table.stdout.take().context("no standard output")?).lines();
 

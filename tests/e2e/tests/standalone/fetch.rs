@@ -37,8 +37,13 @@ fn configure(shop: &Shop, origin: &Origin, snippets: &[(&str, &str)]) -> Result<
 
 async fn wait_for_status(shop: &Shop, host: &str, status: u16) {
     let description = format!("status {status} from {host}");
-    eventually(&description, async || get(shop.http(), host, "/").await.ok().filter(|found| found.status == status))
-        .await;
+    eventually(&description, async || {
+        get(shop.http(), host, "/")
+            .await
+            .ok()
+            .filter(|found| found.status == status)
+    })
+    .await;
 }
 
 async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
@@ -54,7 +59,10 @@ async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
     origin.set("/list", text("192.0.2.0/24\n"));
     haptic.wait_until_served(&shop).await;
     let is_conditional = |head: &String| head.contains("if-none-match") && head.contains(TOKEN);
-    eventually("a conditional request", async || origin.requests("/list").into_iter().find(is_conditional)).await;
+    eventually("a conditional request", async || {
+        origin.requests("/list").into_iter().find(is_conditional)
+    })
+    .await;
 
     origin.set("/list", text("127.0.0.0/8\n"));
     wait_for_status(&shop, "shop.localhost", 403).await;
@@ -67,15 +75,28 @@ async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
     haptic.wait_for_message(0, &["last good content", "HTTP 500"]).await;
 
     // A new configuration takes over the content while the source is down.
-    configure(&shop, &origin, &[("frontend/04-mark", "http-after-response set-header X-Mark new\n")])?;
-    let is_marked =
-        async || get(shop.http(), "shop.localhost", "/").await.ok().filter(|r| r.header("x-mark").is_some());
+    configure(
+        &shop,
+        &origin,
+        &[("frontend/04-mark", "http-after-response set-header X-Mark new\n")],
+    )?;
+    let is_marked = async || {
+        get(shop.http(), "shop.localhost", "/")
+            .await
+            .ok()
+            .filter(|r| r.header("x-mark").is_some())
+    };
     assert_eq!(eventually("the new configuration", is_marked).await.status, 403);
     assert_eq!(haptic.processes()?.reloads, reloads + 1);
 
     origin.set("/list", text(""));
     wait_for_status(&shop, "shop.localhost", 200).await;
-    let output = [haptic.lines().concat(), haptic.status_text("config"), haptic.status_text("objects")].concat();
+    let output = [
+        haptic.lines().concat(),
+        haptic.status_text("config"),
+        haptic.status_text("objects"),
+    ]
+    .concat();
     assert!(!output.contains(TOKEN), "{output}");
     Ok(())
 }
@@ -91,10 +112,26 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
     configure(&shop, &origin, &[("note", unit), ("units/90-notes", each)])?;
     let address = shop.debug();
     let arguments = vec!["--metrics-listen".to_owned(), address.to_string()];
-    let mut haptic = Haptic::start(&shop, &builds(&["3.4"])[0], RunOptions { arguments, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &builds(&["3.4"])[0],
+        RunOptions {
+            arguments,
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
     let annotate = |name: &str, path: &str| {
-        shop.apply(name, &[ingress(name, &format!("{name}.localhost"), "/", &[("note", path)], "web")])
+        shop.apply(
+            name,
+            &[ingress(
+                name,
+                &format!("{name}.localhost"),
+                "/",
+                &[("note", path)],
+                "web",
+            )],
+        )
     };
     let wait_for_note = async |line: &str| {
         let notes = || std::fs::read_to_string(shop.state().join("haproxy/maps/notes.map")).ok();
@@ -127,7 +164,10 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
     shop.remove("common/one.yaml")?;
     shop.remove("common/slow.yaml")?;
     let scrape = eventually("the URLs to be dropped", async || {
-        Scrape::fetch(address).await.ok().filter(|scrape| scrape.sum("haptic_http_urls", &[]) < 1.0)
+        Scrape::fetch(address)
+            .await
+            .ok()
+            .filter(|scrape| scrape.sum("haptic_http_urls", &[]) < 1.0)
     })
     .await;
     assert!(scrape.sum("haptic_http_fetches_total", &[("result", "rejected")]) >= 1.0);
@@ -140,7 +180,14 @@ async fn refresh_follows_a_moved_redirect_and_honours_retry_after() -> Result<()
     const DELAY: Duration = Duration::from_secs(3);
     let shop = Shop::open().await?;
     let origin = Origin::start(None)?;
-    configure(&shop, &origin, &[("units/90-list", "{% set path = file('list', http.fetch(origin ~ '/list')) %}")])?;
+    configure(
+        &shop,
+        &origin,
+        &[(
+            "units/90-list",
+            "{% set path = file('list', http.fetch(origin ~ '/list')) %}",
+        )],
+    )?;
     origin.set("/v1", Reply::Dated("Wed, 01 Jan 2020 00:00:00 GMT", "first"));
     origin.set("/v2", Reply::Dated("Fri, 01 Jan 2021 00:00:00 GMT", "second"));
     origin.set("/list", Reply::Redirect("/v2".to_owned()));
@@ -158,7 +205,10 @@ async fn refresh_follows_a_moved_redirect_and_honours_retry_after() -> Result<()
     origin.set("/throttled", Reply::Raw(throttled.into_bytes()));
     let started = Instant::now();
     origin.set("/list", Reply::Redirect("/throttled".to_owned()));
-    eventually("a retry", async || (origin.requests("/throttled").len() >= 2).then_some(())).await;
+    eventually("a retry", async || {
+        (origin.requests("/throttled").len() >= 2).then_some(())
+    })
+    .await;
     assert!(started.elapsed() >= DELAY, "{:?}", started.elapsed());
     Ok(())
 }

@@ -29,8 +29,14 @@ impl Directory {
             std::os::unix::fs::symlink(builds(&["3.4"]).remove(0).path, programs.join("haproxy"))?;
         }
         let mut command = Command::new("bash");
-        command.args(["-c", script]).current_dir(&self.0).stdin(Stdio::null()).env_remove("NO_COLOR");
-        command.env("PATH", format!("{}:{}", programs.display(), search_path())).env("TERM", "xterm");
+        command
+            .args(["-c", script])
+            .current_dir(&self.0)
+            .stdin(Stdio::null())
+            .env_remove("NO_COLOR");
+        command
+            .env("PATH", format!("{}:{}", programs.display(), search_path()))
+            .env("TERM", "xterm");
         Ok(command)
     }
 
@@ -61,10 +67,14 @@ async fn serve_new_configuration(sources: &str) -> Result<()> {
     let directory = Directory::new()?;
     let network = Network::claim()?;
     let ip = network.address(1);
-    directory.ok(&format!("haptic init . && sed -i 's/127.0.0.1/{ip}/' config.yaml example.yaml"))?;
+    directory.ok(&format!(
+        "haptic init . && sed -i 's/127.0.0.1/{ip}/' config.yaml example.yaml"
+    ))?;
     let _backend = Echo::start("app", (ip, 9000).into()).await?;
     let script = format!("exec haptic run {sources} --state \"$PWD/state\" <config.yaml >.log 2>&1");
-    let mut haptic = tokio::process::Command::from(directory.shell(&script)?).kill_on_drop(true).spawn()?;
+    let mut haptic = tokio::process::Command::from(directory.shell(&script)?)
+        .kill_on_drop(true)
+        .spawn()?;
     let address = SocketAddr::from((ip, 8080));
     let response = eventually("a response", async || get(address, "localhost", "/").await.ok()).await;
     assert_eq!(response.body, "haptic is running\n");
@@ -72,7 +82,10 @@ async fn serve_new_configuration(sources: &str) -> Result<()> {
     // `sed -i` replaces the file by renaming another one, as editors do.
     for (from, to) in [("app.localhost", "one.localhost"), ("one.localhost", "two.localhost")] {
         directory.ok(&format!("sed -i s/{from}/{to}/ example.yaml"))?;
-        eventually("the new host", async || get(address, to, "/").await.ok()?.served_by().map(drop)).await;
+        eventually("the new host", async || {
+            get(address, to, "/").await.ok()?.served_by().map(drop)
+        })
+        .await;
     }
     let log = directory.read(".log");
     assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
@@ -81,10 +94,16 @@ async fn serve_new_configuration(sources: &str) -> Result<()> {
     let warnings = || directory.read(".log").matches("haptic.rs/rate-limt").count();
     eventually("the warning", async || (warnings() > 0).then_some(())).await;
     let reconciled = || directory.read(".log").matches("reconciled:").count();
-    for (from, to) in [("two.localhost", "three.localhost"), ("three.localhost", "four.localhost")] {
+    for (from, to) in [
+        ("two.localhost", "three.localhost"),
+        ("three.localhost", "four.localhost"),
+    ] {
         let before = reconciled();
         directory.ok(&format!("sed -i s/{from}/{to}/ example.yaml"))?;
-        eventually("the next reconciliation", async || (reconciled() > before).then_some(())).await;
+        eventually("the next reconciliation", async || {
+            (reconciled() > before).then_some(())
+        })
+        .await;
     }
     assert_eq!(warnings(), 1, "{}", directory.read(".log"));
     directory.ok("sed -i /rate-limt/d example.yaml")?;
@@ -123,8 +142,16 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
     }
     for (script, code, message) in [
         ("haptic validate --standalone -", 1, "no HAProxyTemplateConfig found"),
-        ("yes '# comment' | haptic validate --standalone -", 1, "exceeds the limit"),
-        ("haptic validate --standalone missing.yaml", 2, "failed to open `missing.yaml`"),
+        (
+            "yes '# comment' | haptic validate --standalone -",
+            1,
+            "exceeds the limit",
+        ),
+        (
+            "haptic validate --standalone missing.yaml",
+            2,
+            "failed to open `missing.yaml`",
+        ),
         ("haptic render --standalone m/config.yaml", 1, "add `bundled: true`"),
         (
             "sed 's/name: ssl/name: tls, bundled: true/' m/config.yaml | haptic render --standalone -",
@@ -133,7 +160,11 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
         ),
     ] {
         let outcome = directory.run(script)?;
-        assert!(outcome.code == code && outcome.err.contains(message), "{script}: {}", outcome.err);
+        assert!(
+            outcome.code == code && outcome.err.contains(message),
+            "{script}: {}",
+            outcome.err
+        );
     }
     Ok(())
 }
@@ -143,21 +174,39 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
 fn library_prints_the_packed_files_and_nothing_is_overwritten() -> Result<()> {
     let directory = Directory::new()?;
     let list = directory.ok("haptic library list")?;
-    assert!(list.lines().any(|line| line.split_whitespace().take(2).eq(["ingress", "1"])), "{list}");
+    assert!(
+        list.lines()
+            .any(|line| line.split_whitespace().take(2).eq(["ingress", "1"])),
+        "{list}"
+    );
     let packed: Value = serde_norway::from_str(&fs::read_to_string(repository_path("charts/libraries/ssl.yaml"))?)?;
     let shown: Value = serde_norway::from_str(&directory.ok("haptic library show ssl")?)?;
     assert_eq!(shown["spec"], packed["spec"]);
-    assert_eq!(shown["metadata"]["annotations"]["haptic.rs/copy-of"], concat!("ssl@", env!("CARGO_PKG_VERSION")));
-    assert!(directory.ok("haptic library show ssl --snippet global/50-ssl")?.starts_with("ssl-default-bind-options"));
+    assert_eq!(
+        shown["metadata"]["annotations"]["haptic.rs/copy-of"],
+        concat!("ssl@", env!("CARGO_PKG_VERSION"))
+    );
+    assert!(
+        directory
+            .ok("haptic library show ssl --snippet global/50-ssl")?
+            .starts_with("ssl-default-bind-options")
+    );
     directory.ok("echo mine | tee ssl.yaml >example.yaml")?;
     for (script, message) in [
         ("haptic library export . base ssl", "ssl.yaml already exists"),
         ("haptic init .", "example.yaml already exists"),
-        ("haptic library export . base nginx", "no library `nginx` is bundled; use one of base"),
+        (
+            "haptic library export . base nginx",
+            "no library `nginx` is bundled; use one of base",
+        ),
         ("haptic library show ssl --snippet x", "use one of frontends/50-https"),
     ] {
         let outcome = directory.run(script)?;
-        assert!(outcome.code == 2 && outcome.err.contains(message), "{script}: {}", outcome.err);
+        assert!(
+            outcome.code == 2 && outcome.err.contains(message),
+            "{script}: {}",
+            outcome.err
+        );
     }
     assert_eq!(directory.ok("ls; cat *")?, "example.yaml\nssl.yaml\nmine\nmine\n");
     Ok(())
@@ -181,15 +230,33 @@ error: Ingress default/app: unknown field `hosts` in spec.rules[0]: did you mean
   = next step: correct the field
 ";
     assert!(outcome.code == 1 && outcome.err.contains(expected), "{}", outcome.err);
-    assert!(outcome.err.contains("m/secret.yaml:5") && !outcome.err.contains("hunter2"), "{}", outcome.err);
+    assert!(
+        outcome.err.contains("m/secret.yaml:5") && !outcome.err.contains("hunter2"),
+        "{}",
+        outcome.err
+    );
     let piped = directory.run("haptic render --standalone m/config.yaml --standalone - <m/example.yaml")?;
-    assert!(piped.err.contains(&expected.replace("m/example.yaml", "<stdin>")), "{}", piped.err);
+    assert!(
+        piped.err.contains(&expected.replace("m/example.yaml", "<stdin>")),
+        "{}",
+        piped.err
+    );
 
-    let on_terminal = |prefix| directory.run(&format!("{prefix} script -qec 'haptic render --standalone m' /dev/null"));
+    let on_terminal = |prefix| {
+        directory.run(&format!(
+            "{prefix} script -qec 'haptic render --standalone m' /dev/null"
+        ))
+    };
     let coloured = on_terminal("")?.out;
     let plain = on_terminal("NO_COLOR=1")?.out;
-    assert!(coloured.contains("\x1b[91merror") && coloured.contains("reading the manifests"), "{coloured:?}");
-    assert!(plain.contains("error: Ingress") && !plain.contains("\x1b[0m"), "{plain:?}");
+    assert!(
+        coloured.contains("\x1b[91merror") && coloured.contains("reading the manifests"),
+        "{coloured:?}"
+    );
+    assert!(
+        plain.contains("error: Ingress") && !plain.contains("\x1b[0m"),
+        "{plain:?}"
+    );
     Ok(())
 }
 
@@ -208,11 +275,24 @@ fn doctor_reports_the_machine_and_how_to_install_haproxy() -> Result<()> {
     let outcome = directory.run(&format!("{without_haproxy} doctor --json"))?;
     let check = &serde_json::from_str::<Value>(&outcome.out)?["checks"][0];
     assert_eq!((outcome.code, check["status"].as_str()), (1, Some("failed")));
-    assert!(check["nextStep"].as_str().is_some_and(|step| step.contains("haptic docs binary#haproxy")), "{check}");
+    assert!(
+        check["nextStep"]
+            .as_str()
+            .is_some_and(|step| step.contains("haptic docs binary#haproxy")),
+        "{check}"
+    );
     let outcome = directory.run(&format!("{without_haproxy} run --standalone ."))?;
-    assert!(outcome.code == 2 && outcome.err.contains("haptic docs binary#haproxy"), "{}", outcome.err);
+    assert!(
+        outcome.code == 2 && outcome.err.contains("haptic docs binary#haproxy"),
+        "{}",
+        outcome.err
+    );
 
     let outcome = directory.run("haptic doctor --kubeconfig missing")?;
-    assert!(outcome.code == 1 && outcome.out.starts_with("FAIL API server: "), "{}", outcome.out);
+    assert!(
+        outcome.code == 1 && outcome.out.starts_with("FAIL API server: "),
+        "{}",
+        outcome.out
+    );
     Ok(())
 }

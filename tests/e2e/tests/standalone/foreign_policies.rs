@@ -75,7 +75,9 @@ fn workspace(settings: Value) -> Result<Workspace> {
 
 fn migrate(workspace: &Workspace, arguments: &[&str]) -> Result<(i32, Value)> {
     let mut command = Command::new(binary());
-    command.args(["migrate", "--output", "json", "--resources", &workspace.path(MANIFESTS)]).args(arguments);
+    command
+        .args(["migrate", "--output", "json", "--resources", &workspace.path(MANIFESTS)])
+        .args(arguments);
     let output = CommandOutput::capture(&mut command)?;
     Ok((output.code, serde_json::from_str(&output.out).context(output.err)?))
 }
@@ -94,7 +96,10 @@ fn validate_reports_the_policies_on_what_haptic_serves() -> Result<()> {
         let (severity, target) = finding.split_once(' ').context("the finding has no target")?;
         let start = format!("{severity} policies.yaml: {manifest}: ");
         let message = found.iter().find_map(|line| line.strip_prefix(&start));
-        assert!(message.is_some_and(|message| message.contains(target)), "{name}: {found:#?}");
+        assert!(
+            message.is_some_and(|message| message.contains(target)),
+            "{name}: {found:#?}"
+        );
     }
 
     let (code, found) = findings(&workspace(json!({ "unenforced_access_control": "serve" }))?)?;
@@ -109,15 +114,26 @@ fn migrate_reports_the_policies_and_extensions_of_a_gateway_class() -> Result<()
     let (code, report) = migrate(&workspace, &["--class", "other"])?;
     assert_eq!((code, items(&report["findings"]).len()), (1, 3), "{report:#}");
     for (object, place, field) in [
-        ("HTTPRoute default/theirs", "routes.yaml:8: spec.rules[0].filters[0]", "`authUrl`"),
+        (
+            "HTTPRoute default/theirs",
+            "routes.yaml:8: spec.rules[0].filters[0]",
+            "`authUrl`",
+        ),
         ("TrafficPolicy default/their-route", "policies.yaml:21", "`authUrl`"),
-        ("GCPBackendPolicy default/their-service", "policies.yaml:23", "`oidcIssuer`"),
+        (
+            "GCPBackendPolicy default/their-service",
+            "policies.yaml:23",
+            "`oidcIssuer`",
+        ),
     ] {
         let is_expected = |finding: &Value| {
             let [message, hint] = ["message", "hint"].map(|name| finding[name].as_str().unwrap_or_default());
             message.starts_with(object) && message.contains(place) && hint.contains(field)
         };
-        assert!(items(&report["findings"]).iter().any(is_expected), "{object}: {report:#}");
+        assert!(
+            items(&report["findings"]).iter().any(is_expected),
+            "{object}: {report:#}"
+        );
     }
     Ok(())
 }
@@ -131,7 +147,11 @@ fn verdict_changes_only_for_what_names_the_ingress() -> Result<()> {
         ("protected", "", "unsupported"),
         ("own-policy", "", "works"),
         ("broken-policy", "", "unsupported"),
-        ("login", "default-short@kubernetescrd, default-login@kubernetescrd", "unsupported"),
+        (
+            "login",
+            "default-short@kubernetescrd, default-login@kubernetescrd",
+            "unsupported",
+        ),
         ("short", "default-short@kubernetescrd", "differs"),
         ("unread", "login@file", "unsupported"),
     ];
@@ -160,12 +180,17 @@ fn verdict_changes_only_for_what_names_the_ingress() -> Result<()> {
 
     let (code, report) = migrate(&workspace, &["--class", "old"])?;
     for (name, _, verdict) in cases {
-        let ingress =
-            items(&report["ingresses"]).iter().find(|ingress| ingress["name"] == name).context("not reported")?;
+        let ingress = items(&report["ingresses"])
+            .iter()
+            .find(|ingress| ingress["name"] == name)
+            .context("not reported")?;
         assert_eq!(ingress["verdict"], verdict, "{ingress:#}");
     }
     // The policy on the Ingresses' Service is reported, and those on the Gateways are not.
     let others = report["findings"].to_string();
-    assert!(code == 1 && others.contains("default/proxy") && !others.contains("default/edge"), "{others}");
+    assert!(
+        code == 1 && others.contains("default/proxy") && !others.contains("default/edge"),
+        "{others}"
+    );
     Ok(())
 }

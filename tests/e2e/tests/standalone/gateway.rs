@@ -27,15 +27,27 @@ use serde_json::{Value, json};
 /// The port of the listener that [`open`] creates.
 const PORT: u16 = 9200;
 /// Services with one endpoint each, named after the backend that serves them.
-const SERVICES: [(&str, u8, u16); 4] =
-    [("web-1", 11, 9001), ("web-2", 12, 9001), ("new-1", 31, 9003), ("new-2", 32, 9003)];
+const SERVICES: [(&str, u8, u16); 4] = [
+    ("web-1", 11, 9001),
+    ("web-2", 12, 9001),
+    ("new-1", 31, 9003),
+    ("new-2", 32, 9003),
+];
 
 /// Opens the shop with the library, a GatewayClass, [`SERVICES`] and the Gateway `edge`.
 async fn open(listeners: Value) -> Result<Shop> {
     let shop = Shop::open().await?;
-    shop.edit(CONFIG, "  plugins:\n", "    - {name: gateway, bundled: true}\n  plugins:\n")?;
+    shop.edit(
+        CONFIG,
+        "  plugins:\n",
+        "    - {name: gateway, bundled: true}\n  plugins:\n",
+    )?;
     shop.edit(SLICES, "\n  name: web-1", "\n  name: web-all")?;
-    let mut class = object("GatewayClass", "haptic", json!({ "controllerName": "haptic.rs/gateway" }));
+    let mut class = object(
+        "GatewayClass",
+        "haptic",
+        json!({ "controllerName": "haptic.rs/gateway" }),
+    );
     class["metadata"] = json!({ "name": "haptic" });
     let mut objects = vec![class.to_string()];
     for (name, last, port) in SERVICES {
@@ -93,7 +105,10 @@ fn curl(shop: &Shop, host: &str, path: &str) -> Curl {
 async fn apply(shop: &Shop, name: &str, objects: &[Value]) -> Result<()> {
     for _ in 0..2 {
         let text = fastrand::u64(..).to_string();
-        let marker = route(name, json!([{ "filters": [label(&text)], "backendRefs": backends("web-1") }]));
+        let marker = route(
+            name,
+            json!([{ "filters": [label(&text)], "backendRefs": backends("web-1") }]),
+        );
         shop.apply(name, &[objects, &[marker]].concat())?;
         let request = format!("GET / HTTP/1.1\r\nHost: {name}.test\r\n\r\n");
         eventually(&format!("the manifest {name}"), async || {
@@ -111,9 +126,18 @@ async fn expect_condition(haptic: &Haptic, object: &str, pointer: &str, expected
         let file = haptic.status(&format!("statuses/{object}")).ok()?;
         let conditions = file.pointer(pointer)?["conditions"].as_array()?;
         let text = |condition: &Value, field: &str| condition[field].as_str().unwrap_or_default().to_owned();
-        let summary =
-            |found: &Value| format!("{}={}/{}", text(found, "type"), text(found, "status"), text(found, "reason"));
-        conditions.iter().find(|condition| summary(condition) == expected).cloned()
+        let summary = |found: &Value| {
+            format!(
+                "{}={}/{}",
+                text(found, "type"),
+                text(found, "status"),
+                text(found, "reason")
+            )
+        };
+        conditions
+            .iter()
+            .find(|condition| summary(condition) == expected)
+            .cloned()
     })
     .await
 }

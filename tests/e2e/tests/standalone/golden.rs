@@ -40,7 +40,10 @@ fn renders_match_their_snapshots() -> Result<()> {
                 differences(&base_parts, &split_parts(&rendered))
             }
             Some("snap") => {
-                ensure!(path.with_extension("yaml").exists(), "{name}.snap has no input: remove it");
+                ensure!(
+                    path.with_extension("yaml").exists(),
+                    "{name}.snap has no input: remove it"
+                );
                 continue;
             }
             _ => continue,
@@ -50,7 +53,10 @@ fn renders_match_their_snapshots() -> Result<()> {
             changed.push(name);
         }
     }
-    ensure!(changed.is_empty(), "the renders of {changed:?} differ: to accept them, set INSTA_UPDATE=always");
+    ensure!(
+        changed.is_empty(),
+        "the renders of {changed:?} differ: to accept them, set INSTA_UPDATE=always"
+    );
     Ok(())
 }
 
@@ -67,7 +73,10 @@ fn split_parts(rendered: &Rendered) -> Parts {
         if file.path.as_str() == CONFIG_PATH {
             add_sections(&mut parts, &text);
         } else {
-            parts.insert(file.path.to_string(), text.lines().map(|line| format!("{line}\n")).collect());
+            parts.insert(
+                file.path.to_string(),
+                text.lines().map(|line| format!("{line}\n")).collect(),
+            );
         }
     }
     parts.insert("findings".to_owned(), rendered.findings.iter().map(describe).collect());
@@ -78,18 +87,25 @@ fn split_parts(rendered: &Rendered) -> Parts {
 fn add_sections(parts: &mut Parts, config: &str) {
     let sections = split_sections(config);
     let profile_lines = |header: &str| {
-        let parent = header.split_once(" from ").map(|(_, parent)| format!("defaults {parent} "));
+        let parent = header
+            .split_once(" from ")
+            .map(|(_, parent)| format!("defaults {parent} "));
         let profile = parent.filter(|parent| parent.starts_with("defaults profile-"));
         let found = profile.and_then(|profile| sections.iter().find(|(header, _)| header.starts_with(&profile)));
         found.map_or(&[][..], |(_, lines)| lines)
     };
-    let usual = sections.keys().find(|header| header.starts_with(USUAL_BACKEND)).expect("the base has this backend");
+    let usual = sections
+        .keys()
+        .find(|header| header.starts_with(USUAL_BACKEND))
+        .expect("the base has this backend");
     let usual = profile_lines(usual);
     for (header, lines) in &sections {
         let name = header.split(" from profile-").next().unwrap_or_default();
         let inherited = profile_lines(header).iter().filter(|line| !usual.contains(line));
-        parts
-            .insert(format!("{CONFIG_PATH}: {name}"), inherited.chain(lines).map(|line| format!("{line}\n")).collect());
+        parts.insert(
+            format!("{CONFIG_PATH}: {name}"),
+            inherited.chain(lines).map(|line| format!("{line}\n")).collect(),
+        );
     }
 }
 
@@ -97,7 +113,10 @@ fn add_sections(parts: &mut Parts, config: &str) {
 fn split_sections(config: &str) -> BTreeMap<&str, Vec<&str>> {
     let mut sections = BTreeMap::<_, Vec<_>>::new();
     let mut header = "";
-    for line in config.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#')) {
+    for line in config
+        .lines()
+        .filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
+    {
         if line.starts_with(char::is_alphabetic) {
             header = line;
         } else {
@@ -109,9 +128,16 @@ fn split_sections(config: &str) -> BTreeMap<&str, Vec<&str>> {
 
 /// Omits the location, because that of a template moves with every edit.
 fn describe(finding: &Finding) -> String {
-    let reason = finding.reason.as_deref().map_or_else(|| format!("{:?}", finding.code), str::to_owned);
+    let reason = finding
+        .reason
+        .as_deref()
+        .map_or_else(|| format!("{:?}", finding.code), str::to_owned);
     let object = finding.object.as_ref().map(ToString::to_string).unwrap_or_default();
-    let hint = finding.hint.as_ref().map(|hint| format!("  hint: {hint}\n")).unwrap_or_default();
+    let hint = finding
+        .hint
+        .as_ref()
+        .map(|hint| format!("  hint: {hint}\n"))
+        .unwrap_or_default();
     format!("{:?} {reason} {object}: {}\n{hint}", finding.severity, finding.message)
 }
 
@@ -123,7 +149,9 @@ fn differences(before: &Parts, after: &Parts) -> String {
         if before != after {
             text += &format!("\n# {name}\n");
             let diff = TextDiff::from_lines(before, after);
-            let changes = diff.iter_all_changes().filter(|change| change.tag() != ChangeTag::Equal);
+            let changes = diff
+                .iter_all_changes()
+                .filter(|change| change.tag() != ChangeTag::Equal);
             text.extend(changes.map(|change| format!("{} {change}", change.tag())));
         }
     }

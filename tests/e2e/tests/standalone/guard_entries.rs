@@ -33,18 +33,27 @@ const TEMPLATES: &str = r#"  watchedResources:
 
 fn routes(shop: &Shop, data: &Value) -> Result<()> {
     let metadata = json!({ "namespace": "routes", "name": "access" });
-    shop.apply("access", &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data })])
+    shop.apply(
+        "access",
+        &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data })],
+    )
 }
 
 async fn wait_for_status(shop: &Shop, path: &str, status: u16) {
     eventually(&format!("status {status} for {path}"), async || {
-        get(shop.http(), HOST, path).await.ok().filter(|response| response.status == status)
+        get(shop.http(), HOST, path)
+            .await
+            .ok()
+            .filter(|response| response.status == status)
     })
     .await;
 }
 
 async fn status(connection: &mut Connection, path: &str) -> Result<u16> {
-    Ok(connection.request(&format!("GET {path} HTTP/1.1\r\nHost: {HOST}\r\n\r\n")).await?.status)
+    Ok(connection
+        .request(&format!("GET {path} HTTP/1.1\r\nHost: {HOST}\r\n\r\n"))
+        .await?
+        .status)
 }
 
 async fn never_open(haproxy: HaproxyBuild) -> Result<()> {
@@ -80,10 +89,22 @@ async fn never_open(haproxy: HaproxyBuild) -> Result<()> {
     tokio::try_join!(change, probe)?;
     assert_eq!(haptic.processes()?, before, "a guard must not cause a reload");
 
-    let [mut unrelated, mut guarded] = [Connection::open(shop.http()).await?, Connection::open(shop.http()).await?];
-    assert_eq!([status(&mut unrelated, "/kept").await?, status(&mut guarded, "/kept").await?], [200, 200]);
+    let [mut unrelated, mut guarded] = [
+        Connection::open(shop.http()).await?,
+        Connection::open(shop.http()).await?,
+    ];
+    assert_eq!(
+        [
+            status(&mut unrelated, "/kept").await?,
+            status(&mut guarded, "/kept").await?
+        ],
+        [200, 200]
+    );
     routes(&shop, &json!({ "kept": "open", "reload": "open" }))?;
-    eventually("the reload", async || haptic.processes().ok().filter(|now| now.reloads > before.reloads)).await;
+    eventually("the reload", async || {
+        haptic.processes().ok().filter(|now| now.reloads > before.reloads)
+    })
+    .await;
     wait_for_status(&shop, "/reload", 200).await;
     assert_eq!(status(&mut unrelated, "/kept").await?, 200);
     routes(&shop, &json!({ "kept": "deny", "reload": "open" }))?;

@@ -18,11 +18,17 @@ async fn a_relative_path_works_and_a_script_is_named_as_the_cause() -> Result<()
     let bin = directory.path().join("bin");
     fs::create_dir(&bin)?;
     symlink(&haproxy.path, bin.join("haproxy"))?;
-    fs::write(bin.join("script"), format!("#!/bin/sh\nexec {} \"$@\"\n", haproxy.path.display()))?;
+    fs::write(
+        bin.join("script"),
+        format!("#!/bin/sh\nexec {} \"$@\"\n", haproxy.path.display()),
+    )?;
     fs::set_permissions(bin.join("script"), fs::Permissions::from_mode(0o755))?;
     let validate = |program: &str| {
         let mut command = Command::new(binary());
-        command.arg("validate").arg(shop.manifests()).args(["--haproxy", program]);
+        command
+            .arg("validate")
+            .arg(shop.manifests())
+            .args(["--haproxy", program]);
         CommandOutput::capture(command.current_dir(&directory))
     };
 
@@ -31,6 +37,9 @@ async fn a_relative_path_works_and_a_script_is_named_as_the_cause() -> Result<()
     // A kernel without Landlock lets the script run.
     let output = validate("bin/script")?;
     let text = [output.out, output.err].concat();
-    assert!(output.code == 0 || text.contains("is a script") && !text.contains("renderGate"), "{text}");
+    assert!(
+        output.code == 0 || text.contains("is a script") && !text.contains("renderGate"),
+        "{text}"
+    );
     Ok(())
 }

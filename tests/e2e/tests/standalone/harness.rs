@@ -7,7 +7,10 @@ use haptic_e2e::{Echo, Load, Network, Target, eventually, exclusive, get};
 use tokio::{io::AsyncReadExt, net::TcpListener};
 
 fn target() -> [Target; 1] {
-    [Target { host: "shop.localhost".to_owned(), served_by: "web-".to_owned() }]
+    [Target {
+        host: "shop.localhost".to_owned(),
+        served_by: "web-".to_owned(),
+    }]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,7 +40,10 @@ async fn load_counts_a_wrong_backend() -> Result<()> {
     let load = Load::start(address, &target());
     eventually("a hundred requests", async || (echo.served() > 100).then_some(())).await;
     let report = load.finish().await;
-    assert_eq!(report.failed, report.requests, "every response came from the wrong backend");
+    assert_eq!(
+        report.failed, report.requests,
+        "every response came from the wrong backend"
+    );
     Ok(())
 }
 

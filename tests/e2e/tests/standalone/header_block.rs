@@ -22,11 +22,20 @@ const SNIPPET: &str = r#"  templateSnippets:
 
 async fn header_blocks(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.edit(CONFIG, "  templateSnippets:\n", &SNIPPET.replace("LENGTHS", &format!("{LENGTHS:?}")))?;
+    shop.edit(
+        CONFIG,
+        "  templateSnippets:\n",
+        &SNIPPET.replace("LENGTHS", &format!("{LENGTHS:?}")),
+    )?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let response = get(shop.http(), "shop.localhost", "/").await?;
     let values = |name: &str| -> Vec<&str> {
-        response.headers.iter().filter(|(found, _)| found == name).map(|(_, value)| value.as_str()).collect()
+        response
+            .headers
+            .iter()
+            .filter(|(found, _)| found == name)
+            .map(|(_, value)| value.as_str())
+            .collect()
     };
     for length in LENGTHS {
         assert_eq!(values(&format!("x-{length}")), ["v".repeat(length)]);

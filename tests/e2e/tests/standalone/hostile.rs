@@ -32,7 +32,10 @@ async fn hostile_ingress(haproxy: HaproxyBuild) -> Result<()> {
         for (part, manifest) in [
             ("path", ingress(&format!("path-{kind}"), &good, &path, &[], "web")),
             ("host", ingress(&format!("host-{kind}"), &host, "/", &[], "web")),
-            ("annotation", ingress(&format!("annotation-{kind}"), &good, "/", &annotation, "web")),
+            (
+                "annotation",
+                ingress(&format!("annotation-{kind}"), &good, "/", &annotation, "web"),
+            ),
         ] {
             shop.write(&format!("common/hostile/{part}-{kind}.yaml"), &manifest)?;
             names.push(format!("{part}-{kind}"));
@@ -49,18 +52,31 @@ async fn hostile_ingress(haproxy: HaproxyBuild) -> Result<()> {
     let host = "good.shop.localhost";
     assert_eq!(haptic.file_set()?, before, "skipped objects must not change any file");
     shop.write("common/good.yaml", &ingress("good", host, "/", &[], "web"))?;
-    eventually("the good route", async || get(shop.http(), host, "/").await.ok()?.served_by().map(|_| ())).await;
+    eventually("the good route", async || {
+        get(shop.http(), host, "/").await.ok()?.served_by().map(|_| ())
+    })
+    .await;
     for target in Shop::targets() {
         let response = get(shop.http(), &target.host, "/").await?;
         assert!(response.served_by().is_some(), "{}: {response:?}", target.host);
     }
     let after = haptic.file_set()?;
     for (path, content) in &after {
-        assert!(!String::from_utf8_lossy(content).contains(MARK), "{} contains a hostile value", path.display());
+        assert!(
+            !String::from_utf8_lossy(content).contains(MARK),
+            "{} contains a hostile value",
+            path.display()
+        );
     }
-    let old = directives(&String::from_utf8_lossy(&before["haproxy.cfg".as_ref() as &std::path::Path]));
+    let old = directives(&String::from_utf8_lossy(
+        &before["haproxy.cfg".as_ref() as &std::path::Path],
+    ));
     let new = directives(&haptic.config()?);
-    assert_eq!(new.difference(&old).collect::<Vec<_>>(), Vec::<&String>::new(), "no new directive may appear");
+    assert_eq!(
+        new.difference(&old).collect::<Vec<_>>(),
+        Vec::<&String>::new(),
+        "no new directive may appear"
+    );
     if haproxy.has_dynamic_backends() {
         assert_eq!(haptic.processes()?, processes);
     }
@@ -69,7 +85,11 @@ async fn hostile_ingress(haproxy: HaproxyBuild) -> Result<()> {
 
 /// Returns the first word of each line.
 fn directives(config: &str) -> BTreeSet<String> {
-    config.lines().filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
+    config
+        .lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .map(str::to_owned)
+        .collect()
 }
 
 on_haproxy!(hostile_ingress:
@@ -85,7 +105,10 @@ async fn bad_manifests(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let processes = haptic.processes()?;
 
-    shop.write("common/bad/syntax.yaml", "apiVersion: v1\nkind: Service\nmetadata: {name: [\n")?;
+    shop.write(
+        "common/bad/syntax.yaml",
+        "apiVersion: v1\nkind: Service\nmetadata: {name: [\n",
+    )?;
     haptic.wait_for_message(0, &["syntax.yaml:"]).await;
     shop.write("common/bad/field.yaml", UNKNOWN_FIELD)?;
     let message = haptic.wait_for_message(0, &["field.yaml:", "failurePolicyy"]).await;
@@ -97,18 +120,29 @@ async fn bad_manifests(haproxy: HaproxyBuild) -> Result<()> {
         "common/bad/kind.yaml",
         "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyTemplateConfigg\nmetadata: {name: x}\n",
     )?;
-    haptic.wait_for_message(0, &["kind.yaml:", "HAProxyTemplateConfigg"]).await;
+    haptic
+        .wait_for_message(0, &["kind.yaml:", "HAProxyTemplateConfigg"])
+        .await;
     // If two files define the same object, the first one wins.
-    shop.write("common/zz/twice.yaml", &ingress("web", "stolen.localhost", "/", &[], "api"))?;
+    shop.write(
+        "common/zz/twice.yaml",
+        &ingress("web", "stolen.localhost", "/", &[], "api"),
+    )?;
     haptic.wait_for_message(0, &["twice.yaml:", "web"]).await;
     assert_eq!(get(shop.http(), "stolen.localhost", "/").await?.status, 404);
-    let big =
-        format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: big}}\ndata:\n  text: {}\n", "x".repeat(10 << 20));
+    let big = format!(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: big}}\ndata:\n  text: {}\n",
+        "x".repeat(10 << 20)
+    );
     shop.write("common/bad/big.yaml", &big)?;
     haptic.wait_for_message(0, &["big.yaml"]).await;
     symlink(&directory, directory.join("loop"))?;
     haptic.wait_for_message(0, &["loop"]).await;
-    assert_eq!(haptic.processes()?, processes, "invalid manifests must not cause a reload");
+    assert_eq!(
+        haptic.processes()?,
+        processes,
+        "invalid manifests must not cause a reload"
+    );
     // Create and delete a file while it is being read. Re-adding a backend before the old one is fully removed needs a
     // reload, so reloads are allowed from here on.
     for round in 0..50 {
@@ -119,13 +153,24 @@ async fn bad_manifests(haproxy: HaproxyBuild) -> Result<()> {
     }
 
     // Changes are still applied after all of the above.
-    shop.write("common/good.yaml", &ingress("good", "good.shop.localhost", "/", &[], "web"))?;
+    shop.write(
+        "common/good.yaml",
+        &ingress("good", "good.shop.localhost", "/", &[], "web"),
+    )?;
     eventually("the good route", async || {
-        get(shop.http(), "good.shop.localhost", "/").await.ok()?.served_by().map(|_| ())
+        get(shop.http(), "good.shop.localhost", "/")
+            .await
+            .ok()?
+            .served_by()
+            .map(|_| ())
     })
     .await;
     eventually("the re-created route", async || {
-        get(shop.http(), "flicker.localhost", "/").await.ok()?.served_by().map(|_| ())
+        get(shop.http(), "flicker.localhost", "/")
+            .await
+            .ok()?
+            .served_by()
+            .map(|_| ())
     })
     .await;
     for target in Shop::targets() {

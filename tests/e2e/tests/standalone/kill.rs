@@ -38,25 +38,37 @@ async fn killed_at_every_step(haproxy: HaproxyBuild) -> Result<()> {
 
 /// Writes the change while haptic is stopped, so that the fault hits the first apply of the next process.
 async fn killed_at(haproxy: &HaproxyBuild, victim: Victim, step: &str, change: Change) -> Result<()> {
-    let scenario = format!("{victim:?} killed at {step} of a {change:?} change on {}", haproxy.version);
+    let scenario = format!(
+        "{victim:?} killed at {step} of a {change:?} change on {}",
+        haproxy.version
+    );
     let shop = Shop::open().await?;
     let first = Haptic::serve(&shop, haproxy).await?;
     // The next process diffs against the agent's stored plan. Without that plan, the change would not reach the step
     // under test.
     eventually("the stored plan", async || {
-        shop.state().join(format!("agent/plans/{}.json", first.deployed_plan()?)).exists().then_some(())
+        shop.state()
+            .join(format!("agent/plans/{}.json", first.deployed_plan()?))
+            .exists()
+            .then_some(())
     })
     .await;
     let before = first.processes()?;
     first.kill().await;
     change.write(&shop)?;
 
-    let run = RunOptions { environment: vec![victim.killed_at(step)], ..RunOptions::default() };
+    let run = RunOptions {
+        environment: vec![victim.killed_at(step)],
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(&shop, haproxy, run)?;
     match victim {
         Victim::Haptic => {
             let status = haptic.wait_for_exit().await;
-            ensure!(status.signal() == Some(9), "{scenario}: haptic exited with {status} instead");
+            ensure!(
+                status.signal() == Some(9),
+                "{scenario}: haptic exited with {status} instead"
+            );
             haptic.kill().await;
             haptic = Haptic::start(&shop, haproxy, RunOptions::default())?;
         }
@@ -64,13 +76,19 @@ async fn killed_at(haproxy: &HaproxyBuild, victim: Victim, step: &str, change: C
         Victim::Master => wait_for_exit(&scenario, before.master).await,
     }
     haptic.wait_until_served(&shop).await;
-    eventually(&format!("the change after {scenario}"), async || change.is_live(&shop, &haptic).await.then_some(()))
-        .await;
+    eventually(&format!("the change after {scenario}"), async || {
+        change.is_live(&shop, &haptic).await.then_some(())
+    })
+    .await;
 
     // The next change is applied normally.
     shop.write("standalone/next.yaml", &shop.route("next", "next.shop.localhost"))?;
     eventually(&format!("the next change after {scenario}"), async || {
-        get(shop.http(), "next.shop.localhost", "/").await.ok()?.served_by().map(|_| ())
+        get(shop.http(), "next.shop.localhost", "/")
+            .await
+            .ok()?
+            .served_by()
+            .map(|_| ())
     })
     .await;
     ensure!(change.is_live(&shop, &haptic).await, "{scenario}: the change was lost");
@@ -80,18 +98,28 @@ async fn killed_at(haproxy: &HaproxyBuild, victim: Victim, step: &str, change: C
     // The files on disk must equal those of a fresh start.
     std::fs::remove_dir_all(shop.state())?;
     let mut fresh = Haptic::serve(&shop, haproxy).await?;
-    ensure!(fresh.file_set()? == left, "{scenario}: the files differ from those of a fresh start");
+    ensure!(
+        fresh.file_set()? == left,
+        "{scenario}: the files differ from those of a fresh start"
+    );
     stop(&scenario, &mut fresh).await
 }
 
 async fn stop(scenario: &str, haptic: &mut Haptic) -> Result<()> {
     let status = haptic.stop().await;
-    ensure!(status.success(), "{scenario}: haptic exited with {status} on shutdown:\n{}", haptic.lines().join("\n"));
+    ensure!(
+        status.success(),
+        "{scenario}: haptic exited with {status} on shutdown:\n{}",
+        haptic.lines().join("\n")
+    );
     Ok(())
 }
 
 async fn wait_for_exit(scenario: &str, pid: i32) {
-    eventually(&format!("process {pid} to exit: {scenario}"), async || (!is_alive(pid)).then_some(())).await;
+    eventually(&format!("process {pid} to exit: {scenario}"), async || {
+        (!is_alive(pid)).then_some(())
+    })
+    .await;
 }
 
 // === impl Change ===
@@ -101,7 +129,11 @@ impl Change {
         match self {
             Self::Route => shop.write("standalone/new.yaml", &shop.route("new", "new.shop.localhost")),
             Self::Endpoint => shop.edit(SLICES, &shop.address(22), &shop.address(23)),
-            Self::Global => shop.edit(CONFIG, "  extraContext:\n", "  extraContext:\n    max_connections: 1234\n"),
+            Self::Global => shop.edit(
+                CONFIG,
+                "  extraContext:\n",
+                "  extraContext:\n    max_connections: 1234\n",
+            ),
         }
     }
 
@@ -110,10 +142,16 @@ impl Change {
             Self::Route => "new.shop.localhost",
             Self::Endpoint => "api.shop.localhost",
             Self::Global => {
-                return haptic.worker("show info").is_ok_and(|info| info.contains("\nMaxconn: 1234\n"));
+                return haptic
+                    .worker("show info")
+                    .is_ok_and(|info| info.contains("\nMaxconn: 1234\n"));
             }
         };
-        let wanted = if matches!(self, Self::Endpoint) { "api-3" } else { "new-" };
+        let wanted = if matches!(self, Self::Endpoint) {
+            "api-3"
+        } else {
+            "new-"
+        };
         // Requests are balanced round-robin across the Service's endpoints.
         for _ in 0..4 {
             let response = get(shop.http(), host, "/").await.ok();

@@ -50,10 +50,14 @@ pub(crate) fn add_tls_routes(shop: &Shop) -> Result<()> {
     for names in names.chunks(20) {
         let mut object: Value = serde_json::from_str(&ingress(&names[0], "", "/", &[], "web"))?;
         let paths = object["spec"]["rules"][0]["http"].take();
-        object["spec"]["rules"] =
-            names.iter().map(|name| json!({"host": format!("{name}.test"), "http": paths})).collect();
-        object["spec"]["tls"] =
-            names.iter().map(|name| json!({"hosts": [format!("{name}.test")], "secretName": name})).collect();
+        object["spec"]["rules"] = names
+            .iter()
+            .map(|name| json!({"host": format!("{name}.test"), "http": paths}))
+            .collect();
+        object["spec"]["tls"] = names
+            .iter()
+            .map(|name| json!({"hosts": [format!("{name}.test")], "secretName": name}))
+            .collect();
         manifests.push(object.to_string());
     }
     shop.apply("ballast", &manifests)
@@ -64,7 +68,11 @@ async fn serve(haproxy: &HaproxyBuild) -> Result<(Shop, Haptic)> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["annotations"])?;
     shop.write("common/raw.yaml", LIBRARY)?;
-    shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n  - {name: raw, revision: \"1\"}\n")?;
+    shop.edit(
+        CONFIG,
+        "  libraryRefs:\n",
+        "  libraryRefs:\n  - {name: raw, revision: \"1\"}\n",
+    )?;
     shop.edit(
         CONFIG,
         "\nspec:\n",
@@ -101,7 +109,10 @@ async fn statuses(shop: &Shop) -> Option<[u16; 2]> {
 }
 
 async fn wait_until_restricted(shop: &Shop) {
-    eventually("the restrictions", async || (statuses(shop).await? == [403, 404]).then_some(())).await;
+    eventually("the restrictions", async || {
+        (statuses(shop).await? == [403, 404]).then_some(())
+    })
+    .await;
 }
 
 /// Waits until `condition` holds, and asserts that every response has the restrictions meanwhile and afterwards.
@@ -117,7 +128,11 @@ async fn stay_restricted_until(shop: &Shop, description: &str, condition: impl F
 async fn kill_worker(shop: &Shop, haptic: &Haptic) -> Result<()> {
     // After a failed reload, the master lists the worker among the old ones.
     let info = haptic.worker("show info")?;
-    let worker = info.lines().find_map(|line| line.strip_prefix("Pid: ")).context("no PID")?.parse()?;
+    let worker = info
+        .lines()
+        .find_map(|line| line.strip_prefix("Pid: "))
+        .context("no PID")?
+        .parse()?;
     kill_process(Pid::from_raw(worker).context("invalid PID")?, Signal::KILL)?;
     stay_restricted_until(shop, "a new worker", || !is_alive(worker)).await;
     Ok(())
@@ -125,21 +140,37 @@ async fn kill_worker(shop: &Shop, haptic: &Haptic) -> Result<()> {
 
 /// If a scope lacks a file that the libraries load, every change falls back to a full check.
 async fn scoped_check(haproxy: HaproxyBuild) -> Result<()> {
-    for libraries in [&[][..], &["ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "tcp"]] {
+    for libraries in [
+        &[][..],
+        &["ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "tcp"],
+    ] {
         let shop = Shop::open().await?;
         shop.add_libraries(libraries)?;
         add_tls_routes(&shop)?;
         let environment = vec![("HAPTIC_LOG", "info,haptic_stages::render_gate=debug".to_owned())];
-        let haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
-        within(Duration::from_mins(1), "the first deployment", async || haptic.deployed_plan()).await;
+        let haptic = Haptic::start(
+            &shop,
+            &haproxy,
+            RunOptions {
+                environment,
+                ..RunOptions::default()
+            },
+        )?;
+        within(Duration::from_mins(1), "the first deployment", async || {
+            haptic.deployed_plan()
+        })
+        .await;
         // A change that comes after the pause gets a full check, and starts the next pause.
         let mut number = 0;
         eventually("a scoped check that passes", async || {
             number += 1;
             let plan = haptic.wait_until_deployed(None).await;
-            shop.apply("routes", &[routes(&[&format!("host-{number}.test")], &[])]).expect("the manifest is written");
+            shop.apply("routes", &[routes(&[&format!("host-{number}.test")], &[])])
+                .expect("the manifest is written");
             haptic.wait_until_deployed(Some(&plan)).await;
-            haptic.lines_with(0, &["checked the scope of a change", r#""rejected":false"#]).pop()
+            haptic
+                .lines_with(0, &["checked the scope of a change", r#""rejected":false"#])
+                .pop()
         })
         .await;
     }
@@ -159,7 +190,9 @@ async fn restart(haproxy: HaproxyBuild) -> Result<()> {
     shop.apply("routes", &[restricted()])?;
     let plan = haptic.wait_until_deployed(Some(&plan)).await;
     let validated = &haptic.status("config")?["validated"];
-    let is_checked = validated["message"].as_str().is_some_and(|message| message.contains(&plan[..8]));
+    let is_checked = validated["message"]
+        .as_str()
+        .is_some_and(|message| message.contains(&plan[..8]));
     assert!(validated["status"] == "Unknown" || is_checked, "{validated}");
     kill_worker(&shop, &haptic).await?;
 
@@ -190,29 +223,45 @@ async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
     eventually("a finding", async || is_blamed("shop/second").then_some(())).await;
     let plan = haptic.wait_until_deployed(None).await;
     shop.apply("later", &[ingress("later", "later.test", "/", &[], "web")])?;
-    eventually("a later route", async || get(shop.http(), "later.test", "/").await.ok()?.served_by().map(drop)).await;
+    eventually("a later route", async || {
+        get(shop.http(), "later.test", "/").await.ok()?.served_by().map(drop)
+    })
+    .await;
     haptic.wait_until_deployed(Some(&plan)).await;
 
     // The bad page is only written, in the same change as the restrictions.
     let printed = haptic.lines().len();
     shop.apply("routes", &[restricted(), raw("page", "page", "no response")])?;
     // HAProxy enforces the restrictions before the agent acknowledges them, and a crash in between fails the change.
-    haptic.wait_for_message(printed, &[r#""message":"applied""#, r#""mode":"runtime""#]).await;
+    haptic
+        .wait_for_message(printed, &[r#""message":"applied""#, r#""mode":"runtime""#])
+        .await;
     wait_until_restricted(&shop).await;
     let has_bad_page = || {
         std::fs::read_to_string(shop.state().join("haproxy/general/503.page"))
             .is_ok_and(|page| page.contains("no response"))
     };
     kill_worker(&shop, &haptic).await?;
-    let is_rejected = || haptic.status("config").is_ok_and(|config| config["validated"]["status"] == "False");
-    let is_serving = || haptic.status("pods").is_ok_and(|pods| pods["local"]["outcome"] == "serving");
+    let is_rejected = || {
+        haptic
+            .status("config")
+            .is_ok_and(|config| config["validated"]["status"] == "False")
+    };
+    let is_serving = || {
+        haptic
+            .status("pods")
+            .is_ok_and(|pods| pods["local"]["outcome"] == "serving")
+    };
     stay_restricted_until(&shop, "the revert", || is_rejected() && is_serving() && !has_bad_page()).await;
 
     let disabled = || haptic.worker("show stat").is_ok_and(|rows| rows.contains(",MAINT,"));
     let printed = haptic.lines().len();
     // The reload of the revert may still be running, and would undo the command before a drift check.
     eventually("a drift check to find the disabled server", async || {
-        if !haptic.lines_with(printed, &["differs from its plan", "api-1"]).is_empty() {
+        if !haptic
+            .lines_with(printed, &["differs from its plan", "api-1"])
+            .is_empty()
+        {
             return Some(());
         }
         let servers = haptic.worker("show servers state").ok().filter(|_| !disabled())?;

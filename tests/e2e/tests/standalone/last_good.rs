@@ -19,10 +19,19 @@ async fn assert_rejected(shop: &Shop, haptic: &Haptic, path: &str, broken: &str,
     shop.write(path, broken)?;
     let message = haptic.wait_for_message(printed, expected).await;
     ensure!(has_location(&message), "the error must give a line: {message}");
-    ensure!(message.contains("next step") || message.contains("hint"), "the error must give a next step: {message}");
+    ensure!(
+        message.contains("next step") || message.contains("hint"),
+        "the error must give a next step: {message}"
+    );
     load.wait_for_requests(300).await;
-    ensure!(haptic.file_set()? == before, "a rejected configuration must not write any file");
-    ensure!(haptic.processes()? == processes, "a rejected configuration must not cause a reload");
+    ensure!(
+        haptic.file_set()? == before,
+        "a rejected configuration must not write any file"
+    );
+    ensure!(
+        haptic.processes()? == processes,
+        "a rejected configuration must not cause a reload"
+    );
 
     shop.write(path, &good)?;
     let served = shop.backend("api-3").served();
@@ -32,19 +41,27 @@ async fn assert_rejected(shop: &Shop, haptic: &Haptic, path: &str, broken: &str,
     })
     .await;
     shop.edit(SLICES, &shop.address(23), &shop.address(22))?;
-    eventually("the original files", async || haptic.file_set().ok().filter(|files| *files == before)).await;
+    eventually("the original files", async || {
+        haptic.file_set().ok().filter(|files| *files == before)
+    })
+    .await;
     load.finish().await.assert_clean();
     Ok(())
 }
 
 /// Returns whether `text` contains a location such as `file:12`, with or without a column.
 fn has_location(text: &str) -> bool {
-    text.split(|c: char| c.is_whitespace() || "`\"(),".contains(c)).any(|word| {
-        let mut parts = word.trim_end_matches(':').split(':');
-        let named = parts.next().is_some_and(|file| file.contains(|c: char| c.is_alphabetic()));
-        let line = parts.next().is_some_and(|line| !line.is_empty() && line.bytes().all(|b| b.is_ascii_digit()));
-        named && line
-    })
+    text.split(|c: char| c.is_whitespace() || "`\"(),".contains(c))
+        .any(|word| {
+            let mut parts = word.trim_end_matches(':').split(':');
+            let named = parts
+                .next()
+                .is_some_and(|file| file.contains(|c: char| c.is_alphabetic()));
+            let line = parts
+                .next()
+                .is_some_and(|line| !line.is_empty() && line.bytes().all(|b| b.is_ascii_digit()));
+            named && line
+        })
 }
 
 async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
@@ -55,7 +72,14 @@ async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
     let config = shop.read(CONFIG)?;
     let template_error = config.replace("{{ network }} office", "{{ network | no_such_filter }} office");
     assert_ne!(template_error, config);
-    assert_rejected(&shop, &haptic, CONFIG, &template_error, &["networks.map", "no_such_filter"]).await?;
+    assert_rejected(
+        &shop,
+        &haptic,
+        CONFIG,
+        &template_error,
+        &["networks.map", "no_such_filter"],
+    )
+    .await?;
 
     let undefined = config.replace("{{ network }} office", "{{ netwrk.name }} office");
     assert_rejected(&shop, &haptic, CONFIG, &undefined, &["networks.map", "netwrk"]).await?;
@@ -65,15 +89,27 @@ async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
     assert_rejected(&shop, &haptic, CONFIG, &incomplete, &["503.http", "error-file"]).await?;
 
     let base = shop.read(&export)?;
-    let line =
-        base.lines().find(|line| line.trim() == "default-path config").context("base.yaml has no global section")?;
-    let forbidden =
-        base.replace(line, &line.replace("default-path config", "default-path config\n        insecure-fork-wanted"));
+    let line = base
+        .lines()
+        .find(|line| line.trim() == "default-path config")
+        .context("base.yaml has no global section")?;
+    let forbidden = base.replace(
+        line,
+        &line.replace(
+            "default-path config",
+            "default-path config\n        insecure-fork-wanted",
+        ),
+    );
     assert_rejected(&shop, &haptic, &export, &forbidden, &["insecure-fork-wanted", "policy"]).await?;
 
     // Only HAProxy itself rejects this one.
-    let unknown =
-        base.replace(line, &line.replace("default-path config", "default-path config\n        no-such-directive 1"));
+    let unknown = base.replace(
+        line,
+        &line.replace(
+            "default-path config",
+            "default-path config\n        no-such-directive 1",
+        ),
+    );
     assert_rejected(&shop, &haptic, &export, &unknown, &["no-such-directive"]).await?;
     Ok(())
 }
@@ -100,7 +136,11 @@ fn guest(name: &str, fault: &str, timeout: &str, policy: &str) -> Result<String>
 
 /// Adds a plugin that validates the shop's error page.
 fn add_validator(shop: &Shop, name: &str) -> Result<()> {
-    shop.edit(CONFIG, "    - name: network\n", &format!("    - name: network\n    - name: {name}\n"))?;
+    shop.edit(
+        CONFIG,
+        "    - name: network\n",
+        &format!("    - name: network\n    - name: {name}\n"),
+    )?;
     shop.edit(
         CONFIG,
         "  validators:\n",
@@ -110,7 +150,10 @@ fn add_validator(shop: &Shop, name: &str) -> Result<()> {
 
 async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
     // The second plugin must reach its memory limit before its deadline, also on a busy machine.
-    let plugins = [("looping", "loop", "100ms", "100 ms"), ("hungry", "memory-hog", "10s", "16777216 bytes")];
+    let plugins = [
+        ("looping", "loop", "100ms", "100 ms"),
+        ("hungry", "memory-hog", "10s", "16777216 bytes"),
+    ];
     for (name, fault, timeout, limit) in plugins {
         let shop = Shop::open().await?;
         shop.write("common/guest.yaml", &guest(name, fault, timeout, "Ignore")?)?;
@@ -120,10 +163,14 @@ async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
         haptic.wait_for_message(0, &[name, limit, "was stopped"]).await;
         let served = shop.backend("api-3").served();
         shop.edit(SLICES, &shop.address(22), &shop.address(23))?;
-        within(Duration::from_secs(10), "a change to be applied despite the failing plugin", async || {
-            get(shop.http(), "api.shop.localhost", "/").await.ok()?;
-            (shop.backend("api-3").served() > served).then_some(())
-        })
+        within(
+            Duration::from_secs(10),
+            "a change to be applied despite the failing plugin",
+            async || {
+                get(shop.http(), "api.shop.localhost", "/").await.ok()?;
+                (shop.backend("api-3").served() > served).then_some(())
+            },
+        )
         .await;
         // With `failurePolicy: Fail`, the plugin blocks the render and the last good configuration stays active.
         let printed = haptic.lines().len();
@@ -131,7 +178,11 @@ async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
         shop.write("common/guest.yaml", &guest(name, fault, timeout, "Fail")?)?;
         haptic.wait_for_message(printed, &[name, limit, "was stopped"]).await;
         for target in Shop::targets() {
-            assert!(get(shop.http(), &target.host, "/").await?.served_by().is_some(), "{}", target.host);
+            assert!(
+                get(shop.http(), &target.host, "/").await?.served_by().is_some(),
+                "{}",
+                target.host
+            );
         }
         assert_eq!(haptic.processes()?, processes);
     }

@@ -30,7 +30,11 @@ async fn endpoint_change(haproxy: HaproxyBuild) -> Result<()> {
         load.wait_for_requests(100).await;
         let left = shop.backend(removed).served();
         load.wait_for_requests(200).await;
-        assert_eq!(shop.backend(removed).served(), left, "{removed} was removed but still receives traffic");
+        assert_eq!(
+            shop.backend(removed).served(),
+            left,
+            "{removed} was removed but still receives traffic"
+        );
     }
 
     // Mark one endpoint as not ready, then restore it.
@@ -43,16 +47,26 @@ async fn endpoint_change(haproxy: HaproxyBuild) -> Result<()> {
     load.wait_for_requests(100).await;
     let left = shop.backend("web-2").served();
     load.wait_for_requests(200).await;
-    assert_eq!(shop.backend("web-2").served(), left, "web-2 is not ready but still receives traffic");
+    assert_eq!(
+        shop.backend("web-2").served(),
+        left,
+        "web-2 is not ready but still receives traffic"
+    );
     shop.write(SLICES, &slices)?;
-    within(MOVED_WITHIN, "traffic on web-2 again", async || (shop.backend("web-2").served() > left).then_some(()))
-        .await;
+    within(MOVED_WITHIN, "traffic on web-2 again", async || {
+        (shop.backend("web-2").served() > left).then_some(())
+    })
+    .await;
 
     load.wait_for_requests(100).await;
     let report = load.finish().await;
     report.assert_clean();
     report.assert_steady();
-    assert_eq!(haptic.processes()?, before, "an endpoint change must not cause a reload");
+    assert_eq!(
+        haptic.processes()?,
+        before,
+        "an endpoint change must not cause a reload"
+    );
     Ok(())
 }
 

@@ -75,7 +75,10 @@ impl Project {
     /// Runs a command on `new`.
     fn run(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
-        command.current_dir(self.0.path()).args(arguments).args(["--standalone", "new", "--haproxy"]);
+        command
+            .current_dir(self.0.path())
+            .args(arguments)
+            .args(["--standalone", "new", "--haproxy"]);
         CommandOutput::capture(command.arg(builds(&["3.4"]).remove(0).path))
     }
 
@@ -85,12 +88,21 @@ impl Project {
         let report: Value = serde_json::from_str(&outcome.out)?;
         let mut findings = report["findings"].as_array().into_iter().flatten();
         let finding = findings.find(|finding| finding.to_string().contains(needle));
-        Ok((outcome.code, finding.with_context(|| format!("no finding has `{needle}`: {outcome:?}"))?.clone()))
+        Ok((
+            outcome.code,
+            finding
+                .with_context(|| format!("no finding has `{needle}`: {outcome:?}"))?
+                .clone(),
+        ))
     }
 }
 
 fn location(finding: &Value) -> String {
-    format!("{}:{}", finding["location"]["file"].as_str().unwrap_or_default(), finding["location"]["line"])
+    format!(
+        "{}:{}",
+        finding["location"]["file"].as_str().unwrap_or_default(),
+        finding["location"]["line"]
+    )
 }
 
 #[test]
@@ -110,10 +122,19 @@ fn a_file_that_does_not_parse_fails_every_command_in_every_format() -> Result<()
         (&["render", "--out", "out"], ""),
     ] {
         let outcome = project.run(arguments)?;
-        ensure!(outcome.code == 1 && outcome.out.contains(needle), "{arguments:?}: {outcome:?}");
-        ensure!(outcome.err.contains("new/blog.yaml:6:1") && outcome.err.contains("`---`"), "{outcome:?}");
+        ensure!(
+            outcome.code == 1 && outcome.out.contains(needle),
+            "{arguments:?}: {outcome:?}"
+        );
+        ensure!(
+            outcome.err.contains("new/blog.yaml:6:1") && outcome.err.contains("`---`"),
+            "{outcome:?}"
+        );
     }
-    ensure!(!project.0.path().join("out").exists(), "an incomplete render was written");
+    ensure!(
+        !project.0.path().join("out").exists(),
+        "an incomplete render was written"
+    );
     Ok(())
 }
 
@@ -134,18 +155,40 @@ fn findings_about_an_object_point_at_the_line_of_its_manifest() -> Result<()> {
     for (from, to, needle, expected_code, line) in [
         ("host:", "hosts:", "did you mean `host`", 1, 16),
         ("{number: 8000}", "{number: '8000'}", "quoted", 1, 24),
-        ("networking.k8s.io/v1", "networking.k8s.io/v1beta1", "only as networking.k8s.io/v1", 1, 7),
-        ("networking.k8s.io/v1", "extensions/v1beta1", "only as networking.k8s.io/v1", 1, 7),
+        (
+            "networking.k8s.io/v1",
+            "networking.k8s.io/v1beta1",
+            "only as networking.k8s.io/v1",
+            1,
+            7,
+        ),
+        (
+            "networking.k8s.io/v1",
+            "extensions/v1beta1",
+            "only as networking.k8s.io/v1",
+            1,
+            7,
+        ),
         ("  rules:", "  drainPolicy: Slow\n  rules:", "drainPolicy", 0, 15),
         // Templates report these.
         ("\"5s\"", "soon", "haptic.rs/timeout-server", 1, 12),
         ("blog.example", "Blog.example", "Blog.example", 1, 16),
         ("path: /posts", "path: posts", "paths[0]", 1, 19),
-        ("                name: blog", "                name: wiki", "default/wiki", 0, 23),
+        (
+            "                name: blog",
+            "                name: wiki",
+            "default/wiki",
+            0,
+            23,
+        ),
     ] {
         project.edit_blog(from, to)?;
         let (code, finding) = project.finding(needle)?;
-        assert_eq!((code, location(&finding)), (expected_code, format!("new/blog.yaml:{line}")), "{finding}");
+        assert_eq!(
+            (code, location(&finding)),
+            (expected_code, format!("new/blog.yaml:{line}")),
+            "{finding}"
+        );
         assert_eq!(finding["object"]["kind"], "Ingress");
     }
     Ok(())
@@ -160,9 +203,10 @@ fn missing_service_is_not_confused_with_a_secret_of_the_same_name() -> Result<()
         .replace("                name: blog", "                name: web");
     project.write("new/blog.yaml", &blog)?;
 
-    for (kind, field, line) in
-        [("Secret", "spec.tls[0].secretName", 16), ("Service", "spec.rules[0].http.paths[0].backend.service.name", 25)]
-    {
+    for (kind, field, line) in [
+        ("Secret", "spec.tls[0].secretName", 16),
+        ("Service", "spec.rules[0].http.paths[0].backend.service.name", 25),
+    ] {
         let (_, finding) = project.finding(&format!("{kind} default/web"))?;
         assert_eq!(location(&finding), format!("new/blog.yaml:{line}"), "{finding}");
         assert_eq!(finding["field"], field);
@@ -179,7 +223,10 @@ fn render_and_diff_fail_when_a_template_rejects_an_object() -> Result<()> {
     project.edit_blog("blog.example", "Blog.example")?;
     for arguments in [&["render"][..], &["diff", "--from", "old"]] {
         let outcome = project.run(arguments)?;
-        ensure!(outcome.code == 1 && outcome.err.contains("new/blog.yaml:16"), "{outcome:?}");
+        ensure!(
+            outcome.code == 1 && outcome.err.contains("new/blog.yaml:16"),
+            "{outcome:?}"
+        );
         ensure!(!outcome.out.is_empty(), "the other objects still render: {outcome:?}");
     }
     Ok(())
@@ -229,7 +276,11 @@ spec:
     for (config, needle, line) in [(FILES, "error-file", 10), (SECTIONS, "nbthread", 14)] {
         project.write("new/config.yaml", config)?;
         let (code, finding) = project.finding(needle)?;
-        assert_eq!((code, location(&finding)), (1, format!("new/config.yaml:{line}")), "{finding}");
+        assert_eq!(
+            (code, location(&finding)),
+            (1, format!("new/config.yaml:{line}")),
+            "{finding}"
+        );
     }
     Ok(())
 }
@@ -240,13 +291,24 @@ async fn broken_file_across_a_restart(haproxy: HaproxyBuild) -> Result<()> {
     ensure!(haptic.stop().await.success());
     let ingresses = shop.read("common/ingresses.yaml")?;
     shop.write("common/ingresses.yaml", &format!("{ingresses}  broken: [\n"))?;
-    shop.write("common/later.yaml", &ingress("later", "later.localhost", "/", &[], "web"))?;
+    shop.write(
+        "common/later.yaml",
+        &ingress("later", "later.localhost", "/", &[], "web"),
+    )?;
 
     // The new route shows that the new process has deployed its own render.
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    eventually("the new route", async || get(shop.http(), "later.localhost", "/").await.ok()?.served_by().map(drop))
+    eventually("the new route", async || {
+        get(shop.http(), "later.localhost", "/")
+            .await
+            .ok()?
+            .served_by()
+            .map(drop)
+    })
+    .await;
+    haptic
+        .wait_for_message(0, &["ingresses.yaml:", "objects keep their last valid version"])
         .await;
-    haptic.wait_for_message(0, &["ingresses.yaml:", "objects keep their last valid version"]).await;
     for target in Shop::targets() {
         let response = get(shop.http(), &target.host, "/").await?;
         ensure!(response.served_by().is_some(), "{}: {response:?}", target.host);
@@ -259,7 +321,10 @@ async fn broken_file_across_a_restart(haproxy: HaproxyBuild) -> Result<()> {
     let beta = ingress("beta", "beta.localhost", "/", &[], "web").replace("networking.k8s.io/v1", "extensions/v1beta1");
     shop.write("common/beta.yaml", &beta)?;
     haptic.wait_for_message(0, &["beta.yaml:1", "extensions/v1beta1"]).await;
-    shop.write("common/upper.yaml", &ingress("upper", "UPPER.localhost", "/", &[], "web"))?;
+    shop.write(
+        "common/upper.yaml",
+        &ingress("upper", "UPPER.localhost", "/", &[], "web"),
+    )?;
     haptic.wait_for_message(0, &["upper.yaml:1", "UPPER.localhost"]).await;
     Ok(())
 }

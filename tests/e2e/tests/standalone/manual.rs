@@ -16,7 +16,12 @@ use crate::product::{haptic, read, root, sources::shipped_sources, workspace::fi
 
 /// Runs outside of the repository, so that only the embedded pages are available.
 fn docs(arguments: &[&str]) -> Result<Output> {
-    Command::new(binary()).arg("docs").args(arguments).current_dir("/").output().context("run haptic")
+    Command::new(binary())
+        .arg("docs")
+        .args(arguments)
+        .current_dir("/")
+        .output()
+        .context("run haptic")
 }
 
 fn text(topic: &str) -> Result<String> {
@@ -26,7 +31,9 @@ fn text(topic: &str) -> Result<String> {
 }
 
 fn json(arguments: &[&str]) -> Result<Value> {
-    Ok(serde_json::from_slice(&docs(&[arguments, &["--output", "json"]].concat())?.stdout)?)
+    Ok(serde_json::from_slice(
+        &docs(&[arguments, &["--output", "json"]].concat())?.stdout,
+    )?)
 }
 
 fn pages() -> Result<Vec<String>> {
@@ -41,8 +48,16 @@ fn pages() -> Result<Vec<String>> {
 fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
     let list = json(&[])?;
     let listed = list["pages"].as_array().context("no pages")?;
-    let column = |name: &str| listed.iter().filter_map(|page| page[name].as_str()).collect::<BTreeSet<_>>();
-    assert_eq!((column("topic").len(), column("path").len()), (listed.len(), listed.len()));
+    let column = |name: &str| {
+        listed
+            .iter()
+            .filter_map(|page| page[name].as_str())
+            .collect::<BTreeSet<_>>()
+    };
+    assert_eq!(
+        (column("topic").len(), column("path").len()),
+        (listed.len(), listed.len())
+    );
     let outside = [
         "CHANGELOG.md",
         "CONTRIBUTING.md",
@@ -59,8 +74,16 @@ fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
     let index = read(&root().join("docs/README.md"))?;
     let outside_in_index = index.matches("](../").count();
     let grouped = listed.iter().filter(|page| page["group"] != *last_group).count();
-    assert_eq!(grouped, pages()?.len() - 1 + outside_in_index, "the index and the binary have different pages");
-    assert!(haptic(&["docs"])?.lines().any(|line| line.starts_with("  recipes/oidc ")));
+    assert_eq!(
+        grouped,
+        pages()?.len() - 1 + outside_in_index,
+        "the index and the binary have different pages"
+    );
+    assert!(
+        haptic(&["docs"])?
+            .lines()
+            .any(|line| line.starts_with("  recipes/oidc "))
+    );
     Ok(())
 }
 
@@ -82,7 +105,10 @@ fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
     ] {
         let page = json(&[name])?;
         assert_eq!(page["path"], path, "{name}");
-        assert!(page["markdown"] == read(&root().join(path))?, "{name} differs from {path}");
+        assert!(
+            page["markdown"] == read(&root().join(path))?,
+            "{name} differs from {path}"
+        );
     }
     Ok(())
 }
@@ -91,12 +117,21 @@ fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
 #[ignore = "make test"]
 fn an_anchor_or_an_alert_selects_one_section() -> Result<()> {
     let section = text("docs/routing/ingress.md#backends")?;
-    assert!(section.starts_with("## Backends\n") && section.contains("\n### Protocols\n"), "{section}");
+    assert!(
+        section.starts_with("## Backends\n") && section.contains("\n### Protocols\n"),
+        "{section}"
+    );
     assert!(!section.contains("\n## "), "{section}");
-    assert_eq!(json(&["HapticNoLeader"])?["topic"], "operations/runbooks#hapticnoleader");
+    assert_eq!(
+        json(&["HapticNoLeader"])?["topic"],
+        "operations/runbooks#hapticnoleader"
+    );
     assert_eq!(json(&["ingress#class"])?["topic"], "routing/ingress#class");
     let with_links = text("troubleshooting")?;
-    assert!(with_links.contains("(haptic docs routing/ingress#class)") && !with_links.contains("]("), "{with_links}");
+    assert!(
+        with_links.contains("(haptic docs routing/ingress#class)") && !with_links.contains("]("),
+        "{with_links}"
+    );
     Ok(())
 }
 
@@ -107,7 +142,10 @@ fn a_code_or_reason_prints_only_its_entries() -> Result<()> {
     assert!(closed.starts_with("RouteClosed ") && closed.contains("\n  Cause: ") && closed.contains("\n  Fix: "));
     assert_eq!(closed.lines().count(), 3, "{closed}");
     let both = json(&["PluginFailed"])?;
-    assert!(both["entries"][0]["fix"].is_string() && both["entries"][1]["action"].is_string(), "{both}");
+    assert!(
+        both["entries"][0]["fix"].is_string() && both["entries"][1]["action"].is_string(),
+        "{both}"
+    );
     Ok(())
 }
 
@@ -119,14 +157,20 @@ fn an_unknown_topic_fails_with_suggestions() -> Result<()> {
         ("RouteClosd", "\n  haptic docs RouteClosed\n"),
         ("ingress#clas", "\n  haptic docs routing/ingress#class\n"),
         ("docs/recipes/oidcc.md", "\n  haptic docs recipes/oidc\n"),
-        ("KeepLast", "\n  haptic docs operations/validation#keeping-the-last-good-version\n"),
+        (
+            "KeepLast",
+            "\n  haptic docs operations/validation#keeping-the-last-good-version\n",
+        ),
         ("routes", "\n  haptic docs reference/routes\n"),
         ("", "run `haptic docs`"),
         ("\u{1b}[2Jqqqqqq", "`\\u{1b}[2Jqqqqqq`"),
     ] {
         let output = docs(&[topic])?;
         let error = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(2) && output.stdout.is_empty(), "{topic}: {output:?}");
+        assert!(
+            output.status.code() == Some(2) && output.stdout.is_empty(),
+            "{topic}: {output:?}"
+        );
         assert!(error.contains(expected), "{topic}: {error}");
     }
     assert!(json(&["anotations"])?["error"].is_string());
@@ -166,11 +210,18 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
         let paths = path.find_iter(&text).map(|found| found.as_str().to_owned());
         pointers.extend(commands.chain(paths).map(|topic| (topic, file.clone())));
     }
-    assert!(pointers.contains_key("docs/operations/runbooks.md#hapticnoleader"), "{pointers:?}");
+    assert!(
+        pointers.contains_key("docs/operations/runbooks.md#hapticnoleader"),
+        "{pointers:?}"
+    );
     assert!(pointers.contains_key("authentication#passwords"), "{pointers:?}");
     for page in pages()?.into_iter().chain(["README.md".to_owned()]) {
         let text = read(&root().join(&page))?;
-        pointers.extend(command.captures_iter(&text).map(|found| (found[1].to_owned(), page.clone().into())));
+        pointers.extend(
+            command
+                .captures_iter(&text)
+                .map(|found| (found[1].to_owned(), page.clone().into())),
+        );
     }
     let mut broken = Vec::new();
     for (topic, file) in &pointers {
@@ -191,13 +242,20 @@ fn messages_name_the_command_instead_of_a_file() -> Result<()> {
     let is_checked = |file: &Path| !exempt.iter().any(|prefix| file.starts_with(prefix));
     // A path after a slash or a dot is part of a link or of `include_str!`.
     let path = Regex::new(r#"[ "'(]docs/[\w/-]+\.md"#)?;
-    let is_comment =
-        |line: &str| ["//", "#", "{#", "--", "{{/*", "{{- /*"].iter().any(|marker| line.trim().starts_with(marker));
+    let is_comment = |line: &str| {
+        ["//", "#", "{#", "--", "{{/*", "{{- /*"]
+            .iter()
+            .any(|marker| line.trim().starts_with(marker))
+    };
     let mut found = Vec::new();
     for (file, text) in shipped_sources()?.iter().filter(|(file, _)| is_checked(file)) {
         let lines = text.lines().filter(|line| path.is_match(line) && !is_comment(line));
         found.extend(lines.map(|line| format!("{}: {}", file.display(), line.trim())));
     }
-    assert!(found.is_empty(), "write `haptic docs TOPIC` in these messages:\n{}", found.join("\n"));
+    assert!(
+        found.is_empty(),
+        "write `haptic docs TOPIC` in these messages:\n{}",
+        found.join("\n")
+    );
     Ok(())
 }

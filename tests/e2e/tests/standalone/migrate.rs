@@ -22,7 +22,10 @@ fn run(files: &[&[Value]], arguments: &[&str]) -> Result<CommandOutput> {
         fs::write(directory.path().join(format!("{number}.json")), list.to_string())?;
     }
     let mut command = Command::new(binary());
-    command.args(["migrate", "--resources"]).arg(directory.path()).args(arguments);
+    command
+        .args(["migrate", "--resources"])
+        .arg(directory.path())
+        .args(arguments);
     CommandOutput::capture(command.env("PATH", "").env("HAPTIC_HAPROXY_DIR", directory.path()))
 }
 
@@ -35,7 +38,13 @@ fn report(objects: &[Value], arguments: &[&str], code: i32) -> Result<Value> {
 
 /// Returns an Ingress of the class `nginx`. A key without a prefix gets that of ingress-nginx.
 fn ingress(name: &str, host: &str, path: &str, annotations: Annotations<'_>) -> Value {
-    let full = |key: &str| if key.contains('/') { key.to_owned() } else { format!("{NGINX}{key}") };
+    let full = |key: &str| {
+        if key.contains('/') {
+            key.to_owned()
+        } else {
+            format!("{NGINX}{key}")
+        }
+    };
     let annotations: Value = annotations.iter().map(|(key, text)| (full(key), *text)).collect();
     let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
     json!({
@@ -79,12 +88,17 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn find<'a>(list: &'a Value, field: &str, text: &str) -> &'a Value {
-    items(list).find(|item| item[field] == text).unwrap_or_else(|| panic!("no {field} is {text} in {list:#}"))
+    items(list)
+        .find(|item| item[field] == text)
+        .unwrap_or_else(|| panic!("no {field} is {text} in {list:#}"))
 }
 
 /// Returns a field of every item, separated by spaces.
 fn column(list: &Value, field: &str) -> String {
-    items(list).filter_map(|item| item[field].as_str()).collect::<Vec<_>>().join(" ")
+    items(list)
+        .filter_map(|item| item[field].as_str())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Returns the ids of an Ingress's differences.
@@ -95,10 +109,21 @@ fn ids(report: &Value, name: &str) -> String {
 #[test]
 #[ignore = "make test-proxy"]
 fn counts_the_routes_that_access_annotations_of_the_go_haptic_close() -> Result<()> {
-    let password = [("haproxy-haptic.org/auth-secret", "users"), ("haproxy-haptic.org/auth-type", "basic")];
+    let password = [
+        ("haproxy-haptic.org/auth-secret", "users"),
+        ("haproxy-haptic.org/auth-type", "basic"),
+    ];
     let harmless = [("haproxy-haptic.org/request-id", "true")];
-    let report = report(&[on_own_host("protected", &password), on_own_host("open", &harmless)], &[], 1)?;
-    assert_eq!(find(&report["ingresses"], "name", "protected")["closed"], true, "{report:#}");
+    let report = report(
+        &[on_own_host("protected", &password), on_own_host("open", &harmless)],
+        &[],
+        1,
+    )?;
+    assert_eq!(
+        find(&report["ingresses"], "name", "protected")["closed"],
+        true,
+        "{report:#}"
+    );
     assert_eq!(report["summary"]["closed"], 1, "{report:#}");
     Ok(())
 }
@@ -112,36 +137,101 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
         ("plain", &[("cert-manager.io/issuer", "ca")], "works", ""),
         ("supported", &[("proxy-body-size", "8m")], "works", "supported"),
         ("unchecked", &password, "works", "supported supported"),
-        ("overridden", &[("haptic.rs/max-body-size", "1k"), ("proxy-body-size", "8m")], "works", "supported skipped"),
-        ("harmless", &[("enable-modsecurity", "false"), ("typo", "1")], "works", "no-effect unknown"),
-        ("twin", &[("ingress.kubernetes.io/app-root", "/a"), ("app-root", "/b")], "works", "skipped supported"),
-        ("old-prefix", &[("ingress.kubernetes.io/app-root", "/a")], "works", "unknown"),
+        (
+            "overridden",
+            &[("haptic.rs/max-body-size", "1k"), ("proxy-body-size", "8m")],
+            "works",
+            "supported skipped",
+        ),
+        (
+            "harmless",
+            &[("enable-modsecurity", "false"), ("typo", "1")],
+            "works",
+            "no-effect unknown",
+        ),
+        (
+            "twin",
+            &[("ingress.kubernetes.io/app-root", "/a"), ("app-root", "/b")],
+            "works",
+            "skipped supported",
+        ),
+        (
+            "old-prefix",
+            &[("ingress.kubernetes.io/app-root", "/a")],
+            "works",
+            "unknown",
+        ),
         ("approximated", &[("load-balance", "ewma")], "differs", "approximated"),
         ("unsupported", &[("ssl-ciphers", "ALL")], "unsupported", "unsupported"),
-        ("bad-value", &[("proxy-body-size", "lots")], "unsupported", "unsupported"),
-        ("snippet", &[("configuration-snippet", "add_header A b;\nsub_filter a b;")], "unsupported", "unsupported"),
-        ("closed", &[("allowlist-source-range", "office")], "unsupported", "unsupported"),
-        ("also-bad", &[password[0], password[1], ("limit-rps", "x")], "unsupported", "supported supported unsupported"),
+        (
+            "bad-value",
+            &[("proxy-body-size", "lots")],
+            "unsupported",
+            "unsupported",
+        ),
+        (
+            "snippet",
+            &[("configuration-snippet", "add_header A b;\nsub_filter a b;")],
+            "unsupported",
+            "unsupported",
+        ),
+        (
+            "closed",
+            &[("allowlist-source-range", "office")],
+            "unsupported",
+            "unsupported",
+        ),
+        (
+            "also-bad",
+            &[password[0], password[1], ("limit-rps", "x")],
+            "unsupported",
+            "supported supported unsupported",
+        ),
     ];
-    let report = report(&cases.map(|(name, annotations, ..)| on_own_host(name, annotations)), &[], 1)?;
+    let report = report(
+        &cases.map(|(name, annotations, ..)| on_own_host(name, annotations)),
+        &[],
+        1,
+    )?;
     for (name, _, verdict, classes) in cases {
         let found = find(&report["ingresses"], "name", name);
-        assert_eq!((&found["verdict"], &*column(&found["keys"], "class")), (&json!(verdict), classes), "{found:#}");
+        assert_eq!(
+            (&found["verdict"], &*column(&found["keys"], "class")),
+            (&json!(verdict), classes),
+            "{found:#}"
+        );
         assert_eq!(found["closed"], name == "closed", "{found:#}");
     }
     let ingress_report = |name| find(&report["ingresses"], "name", name);
     assert!(column(&ingress_report("approximated")["keys"], "detail").contains("ewma"));
     let untranslated =
         find(&ingress_report("snippet")["findings"], "reason", "UntranslatedSnippet")["message"].to_string();
-    assert!(untranslated.contains("line 2") && untranslated.contains("sub_filter"), "{untranslated}");
-    assert_eq!(items(&report["notes"]).filter(|note| note.to_string().contains("not checked")).count(), 1);
+    assert!(
+        untranslated.contains("line 2") && untranslated.contains("sub_filter"),
+        "{untranslated}"
+    );
+    assert_eq!(
+        items(&report["notes"])
+            .filter(|note| note.to_string().contains("not checked"))
+            .count(),
+        1
+    );
 
     let summary = &report["summary"];
-    let totals =
-        ["ingresses", "works", "differs", "unsupported", "closed", "annotated", "keys"].map(|field| &summary[field]);
+    let totals = [
+        "ingresses",
+        "works",
+        "differs",
+        "unsupported",
+        "closed",
+        "annotated",
+        "keys",
+    ]
+    .map(|field| &summary[field]);
     assert_eq!(json!(totals), json!([13, 7, 1, 5, 1, 12, 18]));
-    let counts: Value =
-        items(&summary["classes"]).map(|class| json!([class["class"], class["ingresses"], class["keys"]])).collect();
+    let counts: Value = items(&summary["classes"])
+        .map(|class| json!([class["class"], class["ingresses"], class["keys"]]))
+        .collect();
     let expected = json!([
         ["supported", 2, 7],
         ["approximated", 1, 1],
@@ -161,7 +251,11 @@ fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<(
     let mut objects = vec![
         on_own_host(
             "shared",
-            &[password("vault/users")[..].to_vec(), vec![("default-backend", "pages/errors")]].concat(),
+            &[
+                password("vault/users")[..].to_vec(),
+                vec![("default-backend", "pages/errors")],
+            ]
+            .concat(),
         ),
         on_own_host("missing", &password("absent")),
         on_own_host("broken", &password("broken")),
@@ -173,7 +267,13 @@ fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<(
             "stringData",
             json!({ "auth": "hunter:$apr1$hunter$wJnVVU1KXdBrb0Ls7wGbI/" }),
         ),
-        object("Secret", "shop", "broken", "stringData", json!({ "auth": "hunter hunter\nme:{hunter}hunter" })),
+        object(
+            "Secret",
+            "shop",
+            "broken",
+            "stringData",
+            json!({ "auth": "hunter hunter\nme:{hunter}hunter" }),
+        ),
         service("shop", "web"),
         service("pages", "errors"),
     ];
@@ -182,16 +282,31 @@ fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<(
         json!({ "tls_passthrough": true, "shared_secrets": ["vault/users"], "shared_services": ["pages/errors"] });
     assert_eq!(shared["values"]["config"]["extraContext"], expected);
     for name in ["shared", "tls"] {
-        assert_eq!(find(&shared["ingresses"], "name", name)["verdict"], "works", "{shared:#}");
+        assert_eq!(
+            find(&shared["ingresses"], "name", name)["verdict"],
+            "works",
+            "{shared:#}"
+        );
     }
-    assert_eq!(find(&shared["ingresses"], "name", "missing")["closed"], true, "{shared:#}");
+    assert_eq!(
+        find(&shared["ingresses"], "name", "missing")["closed"],
+        true,
+        "{shared:#}"
+    );
     assert!(!shared.to_string().contains("hunter"), "{shared:#}");
 
     let denied = json!({ "allow-cross-namespace-resources": "false" });
     objects.push(config_map("edge", "ingress-nginx-controller", denied));
     let denied = report(&objects, &[], 1)?;
-    assert_eq!(denied["values"]["config"]["extraContext"]["shared_secrets"], Value::Null);
-    assert_eq!(find(&denied["ingresses"], "name", "shared")["closed"], true, "{denied:#}");
+    assert_eq!(
+        denied["values"]["config"]["extraContext"]["shared_secrets"],
+        Value::Null
+    );
+    assert_eq!(
+        find(&denied["ingresses"], "name", "shared")["closed"],
+        true,
+        "{denied:#}"
+    );
     Ok(())
 }
 
@@ -223,8 +338,16 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
         on_own_host("web", &[("edge.example.com/proxy-body-size", "1g")]),
         workload("edge", &flags),
         config_map("edge", "settings", data.clone()),
-        config_map("edge", "headers", json!({ "X-Frame-Options": "DENY", "X-Id": "$req_id" })),
-        config_map("edge", "tcp", json!({ "22": "shop/git:ssh::PROXY", "5432": "shop/db:5432" })),
+        config_map(
+            "edge",
+            "headers",
+            json!({ "X-Frame-Options": "DENY", "X-Id": "$req_id" }),
+        ),
+        config_map(
+            "edge",
+            "tcp",
+            json!({ "22": "shop/git:ssh::PROXY", "5432": "shop/db:5432" }),
+        ),
         certificate,
     ];
     let report = report(&objects, &[], 0)?;
@@ -283,7 +406,11 @@ fn skips_a_bad_setting_unless_that_would_open_routes() -> Result<()> {
     });
     let objects = [on_own_host("web", &[]), config_map("edge", "nginx-configuration", data)];
     let report = report(&objects, &[], 1)?;
-    assert_eq!(column(&report["settings"], "class"), ["unsupported"; 6].join(" "), "{report:#}");
+    assert_eq!(
+        column(&report["settings"], "class"),
+        ["unsupported"; 6].join(" "),
+        "{report:#}"
+    );
     let kept = json!({ "default_annotations": { format!("{NGINX}whitelist-source-range"): "office" } });
     assert_eq!(report["values"]["config"]["extraContext"], kept);
     Ok(())
@@ -301,7 +428,14 @@ fn selects_the_ingresses_and_the_installation_by_class() -> Result<()> {
         internal,
         classless,
         workload("a", &["--configmap=a/settings"]),
-        workload("b", &["--configmap=b/settings", "--ingress-class=internal", "--watch-ingress-without-class"]),
+        workload(
+            "b",
+            &[
+                "--configmap=b/settings",
+                "--ingress-class=internal",
+                "--watch-ingress-without-class",
+            ],
+        ),
         config_map("a", "settings", json!({})),
         config_map("b", "settings", json!({})),
     ];
@@ -315,7 +449,11 @@ fn selects_the_ingresses_and_the_installation_by_class() -> Result<()> {
         (&["--configmap", "settings"], "NAMESPACE/NAME"),
     ] {
         let outcome = run(&[&objects], arguments)?;
-        assert!(outcome.code == 2 && outcome.err.contains(next_step), "{arguments:?}: {}", outcome.err);
+        assert!(
+            outcome.code == 2 && outcome.err.contains(next_step),
+            "{arguments:?}: {}",
+            outcome.err
+        );
     }
     Ok(())
 }
@@ -327,7 +465,11 @@ fn fails_if_an_ingress_of_the_dump_was_not_checked() -> Result<()> {
     invalid["spec"]["rules"] = "none".into();
     let mut outdated = on_own_host("outdated", &[]);
     outdated["apiVersion"] = "networking.k8s.io/v1beta1".into();
-    for (name, other) in [("web", on_own_host("web", &[])), ("invalid", invalid), ("outdated", outdated)] {
+    for (name, other) in [
+        ("web", on_own_host("web", &[])),
+        ("invalid", invalid),
+        ("outdated", outdated),
+    ] {
         let outcome = run(&[&[on_own_host("web", &[])], &[other]], &[])?;
         let is_named = outcome.out.contains(&format!("Ingress shop/{name}: ")) && outcome.out.contains("  error ");
         assert!(outcome.code == 1 && is_named, "{name}: {}{}", outcome.out, outcome.err);
@@ -339,11 +481,17 @@ fn fails_if_an_ingress_of_the_dump_was_not_checked() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn no_format_prints_control_characters() -> Result<()> {
     let hostile = "x\u{1b}[2J\u{9b}\u{202e}\r\nIngress shop/forged: works";
-    let mut web = on_own_host("web", &[("proxy-body-size", hostile), ("configuration-snippet", hostile)]);
+    let mut web = on_own_host(
+        "web",
+        &[("proxy-body-size", hostile), ("configuration-snippet", hostile)],
+    );
     web["spec"]["ingressClassName"] = Value::Null;
     web["metadata"]["annotations"]["kubernetes.io/ingress.class"] = hostile.into();
     let data = json!({ "proxy-cookie-path": hostile, "add-headers": hostile, "ssl-ciphers": hostile });
-    let objects = [web, workload("edge", &["--configmap=edge/settings", &format!("--{hostile}")])];
+    let objects = [
+        web,
+        workload("edge", &["--configmap=edge/settings", &format!("--{hostile}")]),
+    ];
     let objects = [&objects[..], &[config_map("edge", "settings", data)]].concat();
     for format in ["text", "json", "values"] {
         let CommandOutput { code, out, err } = run(&[&objects], &["--output", format])?;
@@ -371,7 +519,10 @@ fn loads_only_the_vocabularies_that_the_objects_use() -> Result<()> {
         let mut web = on_own_host("web", &[(key, "true")]);
         web["spec"]["ingressClassName"] = "haproxy".into();
         let report = report(&[web], &[], 0)?;
-        assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", library]));
+        assert_eq!(
+            report["values"]["libraries"],
+            json!(["base", "ssl", "ingress", library])
+        );
         let class = column(&report["ingresses"][0]["keys"], "class");
         assert!(class == "supported" || class == "approximated", "{report:#}");
     }

@@ -21,11 +21,22 @@ pub(crate) fn findings(workspace: &Workspace) -> Result<(Option<i32>, Vec<String
         let path = text("/location/file");
         let line = finding["location"]["line"].as_u64().unwrap_or_default();
         let source = std::fs::read_to_string(path).unwrap_or_default();
-        let (_, source) = (1..).zip(source.lines()).find(|(number, _)| *number == line).unwrap_or_default();
+        let (_, source) = (1..)
+            .zip(source.lines())
+            .find(|(number, _)| *number == line)
+            .unwrap_or_default();
         let file = path.rsplit('/').next().unwrap_or_default();
         format!("{} {file}: {}: {}", text("/severity"), source.trim(), text("/message"))
     };
-    Ok((code, report["findings"].as_array().into_iter().flatten().map(describe).collect()))
+    Ok((
+        code,
+        report["findings"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(describe)
+            .collect(),
+    ))
 }
 
 /// Returns a workspace with the Gateway API libraries, the GatewayClass `haptic` and its Gateway `edge`.
@@ -44,7 +55,9 @@ pub(crate) fn gateway_workspace(settings: Value) -> Result<Workspace> {
 }
 
 fn libraries() -> Value {
-    ["base", "ssl", "ingress", "metrics"].map(|name| json!({ "name": name, "bundled": true })).into()
+    ["base", "ssl", "ingress", "metrics"]
+        .map(|name| json!({ "name": name, "bundled": true }))
+        .into()
 }
 
 #[test]
@@ -52,7 +65,14 @@ fn libraries() -> Value {
 fn only_unused_settings_and_snippets_get_a_warning() -> Result<()> {
     let own = "{% include 'part' %}{% include 'tier/' ~ tier %}{{ hook('mine') }}# {{ extraContext.team }}\n";
     let mut snippets = json!({ "global/90-own": { "template": own } });
-    for name in ["part", "tier/gold", "mine/10-x", "fronted/10-x", "frontend-10-x", "acces-log"] {
+    for name in [
+        "part",
+        "tier/gold",
+        "mine/10-x",
+        "fronted/10-x",
+        "frontend-10-x",
+        "acces-log",
+    ] {
         snippets[name] = json!({ "template": "# nothing\n" });
     }
     let settings = json!({ "https_redirct": true, "tier": "gold", "team": "a", "leftover": 1, "gateway_ports": {} });
@@ -68,7 +88,12 @@ fn only_unused_settings_and_snippets_get_a_warning() -> Result<()> {
         ("acces-log", "did you mean `access-log`?"),
     ] {
         let start = format!("warning config.json: \"{name}\"");
-        assert!(found.iter().any(|line| line.starts_with(&start) && line.ends_with(ending)), "{name}: {found:#?}");
+        assert!(
+            found
+                .iter()
+                .any(|line| line.starts_with(&start) && line.ends_with(ending)),
+            "{name}: {found:#?}"
+        );
     }
     Ok(())
 }
@@ -79,9 +104,14 @@ fn two_frontends_cannot_share_a_port() -> Result<()> {
     for (settings, expected) in [
         (json!({ "http_port": 8080, "https_port": 8080 }), Some("\"https_port\"")),
         (json!({ "metrics_port": 8080 }), Some("\"metrics_port\"")),
-        (json!({ "metrics_port": 8080, "metrics_address": "127.0.0.2", "bind_address": "127.0.0.1" }), None),
+        (
+            json!({ "metrics_port": 8080, "metrics_address": "127.0.0.2", "bind_address": "127.0.0.1" }),
+            None,
+        ),
     ] {
-        let (code, found) = findings(&with_config(json!({ "libraryRefs": libraries(), "extraContext": settings }))?)?;
+        let (code, found) = findings(&with_config(
+            json!({ "libraryRefs": libraries(), "extraContext": settings }),
+        )?)?;
         assert_eq!(code, Some(expected.is_some().into()), "{settings}: {found:#?}");
         let is_named =
             |key| found[0].starts_with(&format!("error config.json: {key}")) && found[0].contains("port 8080");
@@ -98,17 +128,42 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
     // The type, the only line of `spec`, and the start and another part of the finding.
     let cases = [
         (ROUTE, "parentRefs: [{name: egde}]", "warning parentRefs", "`egde`"),
-        (ROUTE, "parentRefs: [{name: edge, namespace: other}]", "warning parentRefs", "namespace other"),
-        (ROUTE, "useDefaultGateways: All", "warning apiVersion", "useDefaultGateways"),
+        (
+            ROUTE,
+            "parentRefs: [{name: edge, namespace: other}]",
+            "warning parentRefs",
+            "namespace other",
+        ),
+        (
+            ROUTE,
+            "useDefaultGateways: All",
+            "warning apiVersion",
+            "useDefaultGateways",
+        ),
         (ROUTE, "hostnames: [a.example]", "warning apiVersion", "no parent"),
         (ROUTE, "parentRefs: [{name: theirs}]", "", ""),
         (ROUTE, "parentRefs: [{group: '', kind: Service, name: mesh}]", "", ""),
         ([ROUTE[0], "Gateway"], "gatewayClassName: other", "", ""),
-        ([ROUTE[0], "ListenerSet"], "parentRef: {name: egde}", "warning parentRef", "`egde`"),
+        (
+            [ROUTE[0], "ListenerSet"],
+            "parentRef: {name: egde}",
+            "warning parentRef",
+            "`egde`",
+        ),
         (ROUTE, "hostname: [a.example]", "error hostname", "`hostnames`"),
         (ROUTE, "rules: [{filter: []}]", "error rules", "`filters`"),
-        (ROUTE, "rules: [{filters: [{externalAuth: {http: {allowHeaders: []}}}]}]", "error rules", "`allowedHeaders`"),
-        (ROUTE, "rules: [{sessionPersistence: {cookieConfig: {lifetime_type: a}}}]", "error rules", "`lifetimeType`"),
+        (
+            ROUTE,
+            "rules: [{filters: [{externalAuth: {http: {allowHeaders: []}}}]}]",
+            "error rules",
+            "`allowedHeaders`",
+        ),
+        (
+            ROUTE,
+            "rules: [{sessionPersistence: {cookieConfig: {lifetime_type: a}}}]",
+            "error rules",
+            "`lifetimeType`",
+        ),
         (POLICY, "allowList: [10.0.0.0/8, '2001:DB8::/32']", "", ""),
         (POLICY, "authMethod: GET", "", ""),
         (POLICY, "alowList: [10.0.0.0/8]", "error alowList", "alowList"),
@@ -117,14 +172,28 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
         (POLICY, "cors: 'yes'", "error cors", "cors"),
         (POLICY, "maxBodySize: lots", "error maxBodySize", "maxBodySize"),
         (POLICY, "checkInterval: 1ms", "error checkInterval", "checkInterval"),
-        ([POLICY[0], "RoutePolcy"], "cors: true", "error apiVersion", "RoutePolcy"),
+        (
+            [POLICY[0], "RoutePolcy"],
+            "cors: true",
+            "error apiVersion",
+            "RoutePolcy",
+        ),
         (["haptic.rs/v1", POLICY[1]], "cors: true", "error apiVersion", POLICY[0]),
-        (["haptic.io/v1alpha1", POLICY[1]], "cors: true", "error apiVersion", "haptic.io"),
+        (
+            ["haptic.io/v1alpha1", POLICY[1]],
+            "cors: true",
+            "error apiVersion",
+            "haptic.io",
+        ),
         ([ROUTE[0], POLICY[1]], "cors: true", "error apiVersion", "not applied"),
     ];
     let workspace = gateway_workspace(json!({}))?;
     for (number, ([api_version, kind], spec, ..)) in cases.iter().enumerate() {
-        let name = if *kind == "Gateway" { "theirs".to_owned() } else { format!("case-{number}") };
+        let name = if *kind == "Gateway" {
+            "theirs".to_owned()
+        } else {
+            format!("case-{number}")
+        };
         let manifest =
             format!("apiVersion: {api_version}\nkind: {kind}\nmetadata: {{name: {name}}}\nspec:\n  {spec}\n");
         workspace.write_manifest(&format!("{number}.yaml"), &manifest)?;
@@ -132,14 +201,26 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
     let (code, found) = findings(&workspace)?;
     assert_eq!(code, Some(1));
     // None of the policies has a target.
-    let (unused, found): (Vec<_>, Vec<_>) = found.into_iter().partition(|line| line.contains("policy has no effect"));
-    assert_eq!(unused.len(), cases.iter().filter(|case| case.0 == POLICY).count(), "{unused:#?}");
+    let (unused, found): (Vec<_>, Vec<_>) = found
+        .into_iter()
+        .partition(|line| line.contains("policy has no effect"));
+    assert_eq!(
+        unused.len(),
+        cases.iter().filter(|case| case.0 == POLICY).count(),
+        "{unused:#?}"
+    );
     for (number, (_, spec, start, part)) in cases.iter().enumerate() {
         let file = format!(" {number}.yaml: ");
-        let own: Vec<_> =
-            found.iter().filter(|line| line.contains(&file)).map(|line| line.replace(&file, " ")).collect();
+        let own: Vec<_> = found
+            .iter()
+            .filter(|line| line.contains(&file))
+            .map(|line| line.replace(&file, " "))
+            .collect();
         let is_expected = |line: &String| line.starts_with(start) && line.contains(part);
-        assert!(own.len() == usize::from(!start.is_empty()) && own.iter().all(is_expected), "{spec}: {found:#?}");
+        assert!(
+            own.len() == usize::from(!start.is_empty()) && own.iter().all(is_expected),
+            "{spec}: {found:#?}"
+        );
     }
     Ok(())
 }

@@ -67,10 +67,18 @@ impl Run {
 
     async fn round(&mut self, steps: u64, fault: Option<Fault>) -> Result<()> {
         // A reload would hide a wrong runtime command, so many rounds have only changes that must not reload.
-        let changes = if self.random.u8(..3) == 0 { Changes::Any } else { Changes::RuntimeOnly };
+        let changes = if self.random.u8(..3) == 0 {
+            Changes::Any
+        } else {
+            Changes::RuntimeOnly
+        };
         let before = self.haptic().processes()?;
         let printed = self.haptic().lines().len();
-        let fault_at = if fault.is_some_and(Fault::comes_first) { 0 } else { self.random.u64(..steps) };
+        let fault_at = if fault.is_some_and(Fault::comes_first) {
+            0
+        } else {
+            self.random.u64(..steps)
+        };
         let mut ticks = tokio::time::interval(STEP_INTERVAL);
         for step in 0..steps {
             ticks.tick().await;
@@ -86,17 +94,29 @@ impl Run {
         deployed::converge(self).await?;
         self.traffic.check()?;
         if fault.is_none() && changes == Changes::RuntimeOnly {
-            ensure!(self.haptic().processes()? == before, "changes that HAProxy takes at run time caused a reload");
+            ensure!(
+                self.haptic().processes()? == before,
+                "changes that HAProxy takes at run time caused a reload"
+            );
         }
-        let printed = if fault.is_some_and(Fault::restarts_haptic) { 0 } else { printed };
+        let printed = if fault.is_some_and(Fault::restarts_haptic) {
+            0
+        } else {
+            printed
+        };
         let drift = self.haptic().lines_with(printed, &[DRIFT]);
-        ensure!(fault == Some(Fault::TamperWithMap) || drift.is_empty(), "haptic itself caused drift: {drift:#?}");
+        ensure!(
+            fault == Some(Fault::TamperWithMap) || drift.is_empty(),
+            "haptic itself caused drift: {drift:#?}"
+        );
         Ok(())
     }
 }
 
 fn setting(name: &str, default: u64) -> Result<u64> {
-    std::env::var(name).map_or(Ok(default), |text| text.parse().with_context(|| format!("{name} must be a number")))
+    std::env::var(name).map_or(Ok(default), |text| {
+        text.parse().with_context(|| format!("{name} must be a number"))
+    })
 }
 
 async fn with_ingresses(haproxy: HaproxyBuild) -> Result<()> {
@@ -120,8 +140,16 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
     let world = World::create(&shop, &mut random, libraries).await?;
     restart::add_plugin(&shop)?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
-    let mut run =
-        Run { haptic, traffic: Traffic::start(shop.http()), kept: None, world, shop, haproxy, random, comparisons: 0 };
+    let mut run = Run {
+        haptic,
+        traffic: Traffic::start(shop.http()),
+        kept: None,
+        world,
+        shop,
+        haproxy,
+        random,
+        comparisons: 0,
+    };
     deployed::converge(&mut run).await?;
 
     let started = Instant::now();
@@ -134,9 +162,13 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
         let printed = run.haptic().lines().len();
         if let Err(error) = run.round(count, fault).await {
             let lines = run.haptic().lines();
-            let log =
-                lines[printed.min(lines.len().saturating_sub(20)).max(lines.len().saturating_sub(80))..].join("\n");
-            return Err(error.context(format!("{log}\nseed {seed}, round {rounds} after step {done}, fault {fault:?}")));
+            let log = lines[printed
+                .min(lines.len().saturating_sub(20))
+                .max(lines.len().saturating_sub(80))..]
+                .join("\n");
+            return Err(error.context(format!(
+                "{log}\nseed {seed}, round {rounds} after step {done}, fault {fault:?}"
+            )));
         }
         done += count;
         rounds += 1;

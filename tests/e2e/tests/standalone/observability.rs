@@ -31,7 +31,11 @@ fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
     metrics.extend(documented("Metrics of the agent")?);
     metrics.extend(documented("Metrics of certificates")?);
     metrics.extend(documented_for_request_host()?);
-    assert!(metrics.len() > 70, "too few documented metrics found: {}", metrics.len());
+    assert!(
+        metrics.len() > 70,
+        "too few documented metrics found: {}",
+        metrics.len()
+    );
     let mut seen = 0;
     for query in queries()? {
         for selector in query.selectors {
@@ -44,10 +48,21 @@ fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
                 .filter_map(|part| selector.metric.strip_suffix(part))
                 .find(|base| metrics.get(*base).is_some_and(|metric| metric.kind == "histogram"));
             let (name, part) = base.map_or((selector.metric.as_str(), None), |base| (base, Some("le".to_owned())));
-            let metric = metrics.get(name).with_context(|| format!("{}: `{name}` is not documented", query.place))?;
-            assert!(metric.kind != "histogram" || part.is_some(), "{}: `{name}` is a histogram", query.place);
-            let known: BTreeSet<_> =
-                metric.labels.iter().cloned().chain(part).chain(TARGET.map(str::to_owned)).collect();
+            let metric = metrics
+                .get(name)
+                .with_context(|| format!("{}: `{name}` is not documented", query.place))?;
+            assert!(
+                metric.kind != "histogram" || part.is_some(),
+                "{}: `{name}` is a histogram",
+                query.place
+            );
+            let known: BTreeSet<_> = metric
+                .labels
+                .iter()
+                .cloned()
+                .chain(part)
+                .chain(TARGET.map(str::to_owned))
+                .collect();
             let unknown: Vec<_> = selector.labels.difference(&known).collect();
             assert!(unknown.is_empty(), "{}: `{name}` has no label {unknown:?}", query.place);
         }
@@ -60,7 +75,11 @@ fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn every_alert_has_a_runbook_and_every_runbook_an_alert() -> Result<()> {
     let page = page()?;
-    let runbooks: BTreeSet<_> = page.lines().filter_map(|line| line.strip_prefix("### ")).map(str::to_owned).collect();
+    let runbooks: BTreeSet<_> = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("### "))
+        .map(str::to_owned)
+        .collect();
     assert_eq!(alerts()?, runbooks);
     Ok(())
 }
@@ -69,8 +88,15 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
     let sink = OtlpSink::start().await?;
     let shop = Shop::open().await?;
     shop.write("common/planted.yaml", PLANTED)?;
-    shop.edit(CONFIG, "  templateSnippets:\n", &format!("  templateSnippets:\n{USERS}"))?;
-    let run = RunOptions { arguments: vec!["--otlp-endpoint".to_owned(), sink.endpoint()], ..RunOptions::default() };
+    shop.edit(
+        CONFIG,
+        "  templateSnippets:\n",
+        &format!("  templateSnippets:\n{USERS}"),
+    )?;
+    let run = RunOptions {
+        arguments: vec!["--otlp-endpoint".to_owned(), sink.endpoint()],
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(&shop, &haproxy, run)?;
     haptic.wait_until_served(&shop).await;
     let served = shop.backend("api-3").served();
@@ -81,9 +107,14 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
         (shop.backend("api-3").served() > served).then_some(())
     })
     .await;
-    let line = haptic.wait_for_message(lines, &["reconciled: EndpointSlice", "api"]).await;
+    let line = haptic
+        .wait_for_message(lines, &["reconciled: EndpointSlice", "api"])
+        .await;
     let line: serde_json::Value = serde_json::from_str(&line)?;
-    let correlation = line["correlation"].as_str().context("the log line has no correlation ID")?.to_owned();
+    let correlation = line["correlation"]
+        .as_str()
+        .context("the log line has no correlation ID")?
+        .to_owned();
 
     let trace = eventually("the trace of the change", async || {
         let spans = sink.received().spans;
@@ -93,10 +124,21 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
         all.iter().any(|span| span.name == "check").then_some((root, all))
     });
     let (root, all) = trace.await;
-    assert_eq!((root.service.as_str(), root.name.as_str(), &root.parent), ("haptic", "change", &None));
+    assert_eq!(
+        (root.service.as_str(), root.name.as_str(), &root.parent),
+        ("haptic", "change", &None)
+    );
     assert_eq!(root.attribute("haptic.outcome"), Some("acknowledged"));
-    assert!(root.attribute("haptic.cause").is_some_and(|cause| cause.contains("EndpointSlice")), "{root:?}");
-    let named = |name: &str| all.iter().find(|span| span.name == name).with_context(|| format!("{name} in {all:#?}"));
+    assert!(
+        root.attribute("haptic.cause")
+            .is_some_and(|cause| cause.contains("EndpointSlice")),
+        "{root:?}"
+    );
+    let named = |name: &str| {
+        all.iter()
+            .find(|span| span.name == name)
+            .with_context(|| format!("{name} in {all:#?}"))
+    };
     for (name, parent) in [
         ("watch", "change"),
         ("render", "change"),
@@ -118,13 +160,26 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
     assert!(ends.is_sorted(), "{all:#?}");
     let apply = named("apply")?;
     assert_eq!(apply.attribute("haptic.mode"), Some("runtime"));
-    assert!(apply.attribute("haptic.agent.ops_us").is_some_and(|micros| micros != "0"), "{apply:?}");
+    assert!(
+        apply
+            .attribute("haptic.agent.ops_us")
+            .is_some_and(|micros| micros != "0"),
+        "{apply:?}"
+    );
     // The agent logs the same correlation ID.
-    haptic.wait_for_message(lines, &["\"message\":\"applied\"", &format!("\"correlation\":\"{correlation}\"")]).await;
+    haptic
+        .wait_for_message(
+            lines,
+            &["\"message\":\"applied\"", &format!("\"correlation\":\"{correlation}\"")],
+        )
+        .await;
     assert_eq!(haptic.stop().await.code(), Some(0));
     let received = sink.received();
     assert!(received.errors.is_empty(), "{:?}", received.errors);
-    assert!(haptic.config()?.contains(PASSWORD), "the password must be in the configuration");
+    assert!(
+        haptic.config()?.contains(PASSWORD),
+        "the password must be in the configuration"
+    );
     for text in received.raw.iter().chain(&haptic.lines()) {
         assert!(!text.contains(PASSWORD) && !text.contains("PRIVATE KEY"), "{text}");
     }
@@ -139,15 +194,27 @@ on_haproxy!(a_change_is_a_trace:
 async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let ingress = "    - name: ingress\n      revision: \"1\"\n";
-    shop.edit(CONFIG, ingress, &format!("{ingress}    - name: metrics\n      revision: \"1\"\n"))?;
+    shop.edit(
+        CONFIG,
+        ingress,
+        &format!("{ingress}    - name: metrics\n      revision: \"1\"\n"),
+    )?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let mut address = shop.http();
     address.set_port(8404);
-    assert_eq!(get(address, "anything", "/").await?.status, 404, "the port must serve only metrics");
+    assert_eq!(
+        get(address, "anything", "/").await?.status,
+        404,
+        "the port must serve only metrics"
+    );
     let scrape = Scrape::fetch(address).await?;
     assert!(scrape.sum("haproxy_frontend_http_requests_total", &[("proxy", "http")]) > 0.0);
     for query in queries()? {
-        for selector in query.selectors.iter().filter(|selector| selector.metric.starts_with("haproxy_")) {
+        for selector in query
+            .selectors
+            .iter()
+            .filter(|selector| selector.metric.starts_with("haproxy_"))
+        {
             let known: BTreeSet<_> = scrape
                 .samples(&selector.metric)
                 .filter(|sample| {
@@ -159,9 +226,19 @@ async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
                 .flat_map(|sample| sample.labels.keys().cloned())
                 .chain(TARGET.map(str::to_owned))
                 .collect();
-            assert!(scrape.samples(&selector.metric).next().is_some(), "{}: no {}", query.place, selector.metric);
+            assert!(
+                scrape.samples(&selector.metric).next().is_some(),
+                "{}: no {}",
+                query.place,
+                selector.metric
+            );
             let unknown: Vec<_> = selector.labels.difference(&known).collect();
-            assert!(unknown.is_empty(), "{}: `{}` has no label {unknown:?}", query.place, selector.metric);
+            assert!(
+                unknown.is_empty(),
+                "{}: `{}` has no label {unknown:?}",
+                query.place,
+                selector.metric
+            );
         }
     }
     Ok(())

@@ -24,15 +24,31 @@ pub(crate) fn render(paths: Vec<PathBuf>) -> Result<OfflineRender> {
     let failed = |findings| anyhow!("the manifests do not render: {findings:#?}");
     let loaded = Manifests::new(paths).load()?.map_err(failed)?;
     let (rendered, prepared) = loaded.render(MinorVersion::new(3, 4))?.map_err(failed)?;
-    Ok(OfflineRender { loaded, prepared, rendered })
+    Ok(OfflineRender {
+        loaded,
+        prepared,
+        rendered,
+    })
 }
 
 fn built_modules() -> BuiltinModules {
     let plugins = modules::builtin_plugins().iter();
     BuiltinModules {
         plugins: plugins
-            .map(|plugin| (plugin.name, EmbeddedModule { module: plugin.module, image: plugin.image }))
+            .map(|plugin| {
+                (
+                    plugin.name,
+                    EmbeddedModule {
+                        module: plugin.module,
+                        image: plugin.image,
+                    },
+                )
+            })
             .collect(),
-        request_engine: EngineModule::new(fs::read(modules::request_engine()).expect("the module is readable").leak()),
+        request_engine: EngineModule::new(
+            fs::read(modules::request_engine())
+                .expect("the module is readable")
+                .leak(),
+        ),
     }
 }

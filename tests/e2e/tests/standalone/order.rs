@@ -5,8 +5,12 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::Result;
 use haptic_e2e::{HaproxyBuild, Haptic, Shop, eventually, get, on_haproxy};
 
-const SOURCES: [&str; 4] =
-    ["common/services.yaml", "common/ingresses.yaml", "common/plugins.yaml", "standalone/endpointslices.yaml"];
+const SOURCES: [&str; 4] = [
+    "common/services.yaml",
+    "common/ingresses.yaml",
+    "common/plugins.yaml",
+    "standalone/endpointslices.yaml",
+];
 
 async fn file_order(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -21,7 +25,10 @@ async fn file_order(haproxy: HaproxyBuild) -> Result<()> {
     }
     for (number, document) in documents.iter().enumerate() {
         let directory = if number % 2 == 0 { "common/a" } else { "standalone/z" };
-        shop.write(&format!("{directory}/{:03}.yaml", documents.len() - number), &format!("{document}\n"))?;
+        shop.write(
+            &format!("{directory}/{:03}.yaml", documents.len() - number),
+            &format!("{document}\n"),
+        )?;
     }
     let shuffled = rendered(&shop, &haproxy).await?;
 
@@ -38,7 +45,11 @@ async fn file_order(haproxy: HaproxyBuild) -> Result<()> {
 async fn rendered(shop: &Shop, haproxy: &HaproxyBuild) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
     let mut haptic = Haptic::serve(shop, haproxy).await?;
     eventually("the third route", async || {
-        get(shop.http(), "new.shop.localhost", "/").await.ok()?.served_by().map(|_| ())
+        get(shop.http(), "new.shop.localhost", "/")
+            .await
+            .ok()?
+            .served_by()
+            .map(|_| ())
     })
     .await;
     let set = haptic.file_set()?;

@@ -17,8 +17,14 @@ const DEFAULTS: &str = "defaults\nmode http\ntimeout connect 5s\ntimeout client 
 
 /// Returns the first YAML block under a heading.
 fn example<'a>(page: &'a str, heading: &str) -> Result<&'a str> {
-    let (_, section) = page.split_once(&format!("## {heading}\n")).context("the heading is missing")?;
-    Ok(section.split_once("```yaml\n").and_then(|(_, rest)| rest.split_once("```")).context("the block is missing")?.0)
+    let (_, section) = page
+        .split_once(&format!("## {heading}\n"))
+        .context("the heading is missing")?;
+    Ok(section
+        .split_once("```yaml\n")
+        .and_then(|(_, rest)| rest.split_once("```"))
+        .context("the block is missing")?
+        .0)
 }
 
 fn manifest(spec: &Value) -> String {
@@ -28,15 +34,28 @@ fn manifest(spec: &Value) -> String {
 }
 
 fn bundled(names: &[&str]) -> Value {
-    names.iter().map(|name| json!({ "name": name, "bundled": true })).collect()
+    names
+        .iter()
+        .map(|name| json!({ "name": name, "bundled": true }))
+        .collect()
 }
 
 /// Replaces the shop's configuration, and waits until it is deployed. `bind :PORT` gets the shop's address.
 async fn serve(shop: &Shop, haproxy: &HaproxyBuild, spec: &Value) -> Result<Haptic> {
-    shop.write(CONFIG, &manifest(spec).replace("bind :", &format!("bind {}:", shop.address(1))))?;
+    shop.write(
+        CONFIG,
+        &manifest(spec).replace("bind :", &format!("bind {}:", shop.address(1))),
+    )?;
     let environment = vec![("HOSTNAME", format!("pod-{}", shop.address(1)))];
-    let haptic =
-        Haptic::start(shop, haproxy, RunOptions { debug: Some(shop.debug()), environment, ..RunOptions::default() })?;
+    let haptic = Haptic::start(
+        shop,
+        haproxy,
+        RunOptions {
+            debug: Some(shop.debug()),
+            environment,
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_deployed(None).await;
     Ok(haptic)
 }

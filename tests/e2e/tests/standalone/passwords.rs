@@ -31,7 +31,11 @@ spec:
 async fn password_hashes(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.write("common/password.yaml", PLUGIN)?;
-    shop.edit(CONFIG, "    - name: network\n", "    - name: network\n    - name: password\n")?;
+    shop.edit(
+        CONFIG,
+        "    - name: network\n",
+        "    - name: network\n    - name: password\n",
+    )?;
     let users: String = USERS
         .iter()
         .map(|(user, filter, _)| format!("          user {user} password {{{{ secret | {filter} }}}}\n"))
@@ -51,7 +55,10 @@ async fn password_hashes(haproxy: HaproxyBuild) -> Result<()> {
     shop.edit(CONFIG, "  templateSnippets:\n", &snippets)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let config = haptic.config()?;
-    assert!(!config.contains(PASSWORD), "haproxy.cfg must not contain the plaintext password");
+    assert!(
+        !config.contains(PASSWORD),
+        "haproxy.cfg must not contain the plaintext password"
+    );
     for (user, _, start) in USERS {
         // `$` is escaped, because HAProxy would expand it inside quotes.
         let start = start.replace('$', r"\x24");
@@ -59,10 +66,22 @@ async fn password_hashes(haproxy: HaproxyBuild) -> Result<()> {
             config.contains(&format!("user {user} password {start}")),
             "haproxy.cfg must contain the hash for {user}:\n{config}"
         );
-        assert_eq!(status(&shop, Some((user, PASSWORD))).await?, 200, "{user} with the correct password");
-        assert_eq!(status(&shop, Some((user, "correct horse"))).await?, 401, "{user} with a wrong password");
+        assert_eq!(
+            status(&shop, Some((user, PASSWORD))).await?,
+            200,
+            "{user} with the correct password"
+        );
+        assert_eq!(
+            status(&shop, Some((user, "correct horse"))).await?,
+            401,
+            "{user} with a wrong password"
+        );
     }
-    assert_eq!(status(&shop, Some(("nobody", PASSWORD))).await?, 401, "a user that does not exist");
+    assert_eq!(
+        status(&shop, Some(("nobody", PASSWORD))).await?,
+        401,
+        "a user that does not exist"
+    );
     assert_eq!(status(&shop, None).await?, 401, "no credentials");
     Ok(())
 }
@@ -76,7 +95,10 @@ on_haproxy!(password_hashes:
 
 async fn status(shop: &Shop, credentials: Option<(&str, &str)>) -> Result<u16> {
     let authorization = credentials.map_or_else(String::new, |(user, password)| {
-        format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode(format!("{user}:{password}")))
+        format!(
+            "Authorization: Basic {}\r\n",
+            BASE64_STANDARD.encode(format!("{user}:{password}"))
+        )
     });
     let mut connection = Connection::open(shop.http()).await?;
     let request =

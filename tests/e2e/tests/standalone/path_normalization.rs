@@ -33,7 +33,12 @@ async fn haproxy_and_the_normaliser_agree_on_every_short_path() -> Result<()> {
     let socket = directory.path().join("http.sock");
     let listener = OwnedFd::from(UnixListener::bind(&socket)?);
     let haproxy = builds(&["3.4"]).remove(0);
-    let _process = Command::new(&haproxy.path).arg("-f").arg(&config).stdin(listener).kill_on_drop(true).spawn()?;
+    let _process = Command::new(&haproxy.path)
+        .arg("-f")
+        .arg(&config)
+        .stdin(listener)
+        .kill_on_drop(true)
+        .spawn()?;
 
     for path in short_paths() {
         let echoed = timeout(Duration::from_secs(30), echo(&socket, &path)).await??;
@@ -45,7 +50,9 @@ async fn haproxy_and_the_normaliser_agree_on_every_short_path() -> Result<()> {
 /// Returns a configuration that applies the snippet's steps, and responds with the resulting path.
 fn echo_config() -> Result<String> {
     let snippet = fs::read_to_string(repository().join(SNIPPET))?;
-    let steps = snippet.lines().find_map(|line| line.strip_prefix("{% for step in ")?.strip_suffix(" %}"));
+    let steps = snippet
+        .lines()
+        .find_map(|line| line.strip_prefix("{% for step in ")?.strip_suffix(" %}"));
     let steps: Vec<String> = serde_json::from_str(steps.context("the snippet has no list of steps")?)?;
 
     let mut config = String::from("global\nexpose-experimental-directives\nmaxconn 10\n");
@@ -71,7 +78,9 @@ fn short_paths() -> Vec<String> {
 
 async fn echo(socket: &Path, path: &str) -> Result<String> {
     let mut stream = UnixStream::connect(socket).await?;
-    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("GET {path} HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n").as_bytes())
+        .await?;
 
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;

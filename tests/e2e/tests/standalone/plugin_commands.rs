@@ -16,7 +16,11 @@ use tempfile::TempDir;
 /// Runs `haptic plugin …` in `directory`, which also holds the cache.
 fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<CommandOutput> {
     let mut command = Command::new(binary());
-    command.arg("plugin").args(arguments).current_dir(directory).env("XDG_CACHE_HOME", directory.path().join("cache"));
+    command
+        .arg("plugin")
+        .args(arguments)
+        .current_dir(directory)
+        .env("XDG_CACHE_HOME", directory.path().join("cache"));
     CommandOutput::capture(&mut command)
 }
 
@@ -31,7 +35,10 @@ fn project() -> Result<TempDir> {
     copy(&cases, &directory.path().join("cases"))?;
     fs::create_dir(directory.path().join("dist"))?;
     fs::copy(module(), directory.path().join("dist/error-file.wasm"))?;
-    fs::write(directory.path().join("plugin.yaml"), "name: error-file\nlanguage: rust\n")?;
+    fs::write(
+        directory.path().join("plugin.yaml"),
+        "name: error-file\nlanguage: rust\n",
+    )?;
     Ok(directory)
 }
 
@@ -54,7 +61,10 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 fn runs_all_checks_in_the_current_project() -> Result<()> {
     let project = project()?;
     // With an empty custom section, the module differs from the built-in one, which needs no compilation.
-    fs::write(project.path().join("dist/error-file.wasm"), [&fs::read(module())?[..], b"\0\x02\x01x"].concat())?;
+    fs::write(
+        project.path().join("dist/error-file.wasm"),
+        [&fs::read(module())?[..], b"\0\x02\x01x"].concat(),
+    )?;
     let tested = plugin(&project, &["test"])?;
     let failed: Vec<_> = tested.out.lines().filter(|line| line.starts_with("  FAIL")).collect();
     ensure!(tested.code == 0, "{failed:#?}\n{}{}", tested.out, tested.err);
@@ -72,11 +82,21 @@ fn tests_a_directory_without_a_manifest_if_a_module_is_given() -> Result<()> {
     let project = project()?;
     fs::remove_file(project.path().join("plugin.yaml"))?;
     let rejected = plugin(&project, &["test", "--quick"])?;
-    ensure!(rejected.code == 2 && rejected.err.contains("contains no `plugin.yaml`"), "{}", rejected.err);
-    let tested = plugin(&project, &["test", ".", "--quick", "--module", &module(), "--output", "json"])?;
+    ensure!(
+        rejected.code == 2 && rejected.err.contains("contains no `plugin.yaml`"),
+        "{}",
+        rejected.err
+    );
+    let tested = plugin(
+        &project,
+        &["test", ".", "--quick", "--module", &module(), "--output", "json"],
+    )?;
     ensure!(tested.code == 0, "{}{}", tested.out, tested.err);
     let report: Value = serde_json::from_str(&tested.out)?;
-    ensure!(report["summary"]["failed"] == 0 && report["module"]["generation"] == "1.2.0", "{report}");
+    ensure!(
+        report["summary"]["failed"] == 0 && report["module"]["generation"] == "1.2.0",
+        "{report}"
+    );
     Ok(())
 }
 
@@ -91,14 +111,30 @@ fn failing_case_exits_with_1_in_every_output_format() -> Result<()> {
     fs::write(&case, changed)?;
     let only = ["test", "--filter", "empty"];
     let tested = plugin(&project, &only)?;
-    ensure!(tested.code == 1 && tested.out.contains("FAIL  empty"), "{}{}", tested.out, tested.err);
-    ensure!(tested.out.contains("- error general/errors/503.http:9"), "{}", tested.out);
+    ensure!(
+        tested.code == 1 && tested.out.contains("FAIL  empty"),
+        "{}{}",
+        tested.out,
+        tested.err
+    );
+    ensure!(
+        tested.out.contains("- error general/errors/503.http:9"),
+        "{}",
+        tested.out
+    );
     let report = project.path().join("report.xml");
     let junit = ["--output", "junit", "--report", "report.xml"];
     let tested = plugin(&project, &[&only[..], &junit[..]].concat())?;
-    ensure!(tested.code == 1 && tested.out.contains("FAIL  empty"), "stdout must have the text report: {}", tested.out);
+    ensure!(
+        tested.code == 1 && tested.out.contains("FAIL  empty"),
+        "stdout must have the text report: {}",
+        tested.out
+    );
     let xml = fs::read_to_string(report)?;
-    ensure!(xml.contains("<testsuite name=\"error-file cases\"") && xml.contains("<failure"), "{xml}");
+    ensure!(
+        xml.contains("<testsuite name=\"error-file cases\"") && xml.contains("<failure"),
+        "{xml}"
+    );
 
     let blessed = plugin(&project, &["test", "--bless"])?;
     ensure!(blessed.code == 0, "{}{}", blessed.out, blessed.err);
@@ -110,15 +146,30 @@ fn failing_case_exits_with_1_in_every_output_format() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn setup_errors_exit_with_2_and_give_the_next_step() -> Result<()> {
     let project = project()?;
-    fs::write(project.path().join("plugin.yaml"), "name: error-file\nlanguage: rust\nlimits:\n  tmeout: 1s\n")?;
+    fs::write(
+        project.path().join("plugin.yaml"),
+        "name: error-file\nlanguage: rust\nlimits:\n  tmeout: 1s\n",
+    )?;
     let rejected = plugin(&project, &["test"])?;
     ensure!(rejected.code == 2, "{}", rejected.err);
-    ensure!(rejected.err.contains("plugin.yaml: limits: unknown field `tmeout`"), "{}", rejected.err);
+    ensure!(
+        rejected.err.contains("plugin.yaml: limits: unknown field `tmeout`"),
+        "{}",
+        rejected.err
+    );
     fs::write(project.path().join("plugin.yaml"), "name: other\nlanguage: rust\n")?;
     let rejected = plugin(&project, &["test"])?;
-    ensure!(rejected.code == 2 && rejected.err.contains("haptic plugin build"), "{}", rejected.err);
+    ensure!(
+        rejected.code == 2 && rejected.err.contains("haptic plugin build"),
+        "{}",
+        rejected.err
+    );
     let rejected = plugin(&project, &["test", "nowhere"])?;
-    ensure!(rejected.code == 2 && rejected.err.contains("nowhere is not a directory"), "{}", rejected.err);
+    ensure!(
+        rejected.code == 2 && rejected.err.contains("nowhere is not a directory"),
+        "{}",
+        rejected.err
+    );
     Ok(())
 }
 
@@ -132,12 +183,23 @@ fn new_pull_and_inspect_print_json() -> Result<()> {
     };
     let created = json(&["new", "pages", "--language", "go"])?;
     let files = created["files"].as_array().context("the result has no files")?;
-    ensure!(created["directory"] == "pages" && files.contains(&"plugin.yaml".into()), "{created}");
+    ensure!(
+        created["directory"] == "pages" && files.contains(&"plugin.yaml".into()),
+        "{created}"
+    );
     let unbuilt = json(&["inspect", "pages"])?;
-    ensure!(unbuilt["error"].as_str().is_some_and(|error| error.contains("`haptic plugin build pages`")), "{unbuilt}");
+    ensure!(
+        unbuilt["error"]
+            .as_str()
+            .is_some_and(|error| error.contains("`haptic plugin build pages`")),
+        "{unbuilt}"
+    );
     fs::create_dir(directory.path().join("pages/dist"))?;
     let pulled = json(&["pull", "error-file", "--out", "pages/dist/pages.wasm"])?;
-    ensure!(pulled["manifest"]["kind"] == "HAProxyPlugin" && pulled["signatureVerified"] == false, "{pulled}");
+    ensure!(
+        pulled["manifest"]["kind"] == "HAProxyPlugin" && pulled["signatureVerified"] == false,
+        "{pulled}"
+    );
     ensure!(json(&["inspect", "pages"])? == pulled["module"], "{pulled}");
     Ok(())
 }
@@ -146,7 +208,10 @@ fn new_pull_and_inspect_print_json() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn a_builtin_handler_has_its_own_grants() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let ran = plugin(&directory, &["run", "ban", "--request", "http://a/", "--limits", "timeout=5s"])?;
+    let ran = plugin(
+        &directory,
+        &["run", "ban", "--request", "http://a/", "--limits", "timeout=5s"],
+    )?;
     ensure!(ran.code == 0 && ran.out.starts_with("continue"), "{ran:?}");
     let pulled = plugin(&directory, &["pull", "ban"])?;
     ensure!(pulled.out.contains("state: true"), "{pulled:?}");
@@ -159,16 +224,40 @@ fn bench_prints_a_table_or_json() -> Result<()> {
     let project = project()?;
     let benched = plugin(&project, &["bench"])?;
     ensure!(benched.code == 0, "{}", benched.err);
-    for row in ["compile ", "load from the cache ", "start, auxiliary file ", "check a file, 5 MiB "] {
+    for row in [
+        "compile ",
+        "load from the cache ",
+        "start, auxiliary file ",
+        "check a file, 5 MiB ",
+    ] {
         ensure!(benched.out.contains(row), "{}", benched.out);
     }
-    ensure!(benched.out.contains("wasmtime"), "the versions must be printed: {}", benched.out);
-    let input = project.path().join("cases/complete-response/files/general/errors/503.http");
-    let one = ["bench", &module(), "--output", "json", "--input", &input.to_string_lossy()];
+    ensure!(
+        benched.out.contains("wasmtime"),
+        "the versions must be printed: {}",
+        benched.out
+    );
+    let input = project
+        .path()
+        .join("cases/complete-response/files/general/errors/503.http");
+    let one = [
+        "bench",
+        &module(),
+        "--output",
+        "json",
+        "--input",
+        &input.to_string_lossy(),
+    ];
     let benched = plugin(&project, &one)?;
     let costs: Value = serde_json::from_str(&benched.out)?;
-    let last = costs["rows"].as_array().and_then(|rows| rows.last()).context("the report has no rows")?;
-    ensure!(last["ended"] == "valid" && last["medianMicros"].as_f64() > Some(0.0), "{costs}");
+    let last = costs["rows"]
+        .as_array()
+        .and_then(|rows| rows.last())
+        .context("the report has no rows")?;
+    ensure!(
+        last["ended"] == "valid" && last["medianMicros"].as_f64() > Some(0.0),
+        "{costs}"
+    );
     Ok(())
 }
 
@@ -177,12 +266,21 @@ fn bench_prints_a_table_or_json() -> Result<()> {
 fn a_large_module_is_announced_only_before_it_is_compiled() -> Result<()> {
     let project = project()?;
     let module = project.path().join("dist/error-file.wasm");
-    ensure!(!plugin(&project, &["inspect"])?.err.contains("compiling"), "a small module needs no hint");
+    ensure!(
+        !plugin(&project, &["inspect"])?.err.contains("compiling"),
+        "a small module needs no hint"
+    );
     // A custom section of 4 MiB with an empty name adds no code.
-    fs::write(&module, [fs::read(&module)?, vec![0, 0x80, 0x80, 0x80, 2], vec![0; 4 << 20]].concat())?;
+    fs::write(
+        &module,
+        [fs::read(&module)?, vec![0, 0x80, 0x80, 0x80, 2], vec![0; 4 << 20]].concat(),
+    )?;
     let first = plugin(&project, &["inspect"])?;
     let second = plugin(&project, &["inspect"])?;
-    ensure!(first.code == 0 && first.err.contains("compiling a module of 4 MB"), "{first:?}");
+    ensure!(
+        first.code == 0 && first.err.contains("compiling a module of 4 MB"),
+        "{first:?}"
+    );
     ensure!(second.code == 0 && second.err.is_empty(), "{second:?}");
     Ok(())
 }

@@ -51,7 +51,11 @@ impl Stage {
 
     async fn open_with(haproxy: &HaproxyBuild, namespaces: &[String], settings: &Value) -> Result<Self> {
         let shop = Shop::open().await?;
-        shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {minDeploymentInterval: 200ms}\n")?;
+        shop.edit(
+            CONFIG,
+            "\nspec:\n",
+            "\nspec:\n  deployment: {minDeploymentInterval: 200ms}\n",
+        )?;
         shop.add_libraries(&["gateway", "ingress-nginx"])?;
         shop.add_plugin("nginx")?;
         // With one thread, a request that stalls it stalls every tenant.
@@ -70,11 +74,24 @@ impl Stage {
             }
             let manifest = service(name, address, None);
             let in_namespace = |namespace: &str| manifest.replace("\"shop\"", &format!("\"{namespace}\""));
-            services.extend(namespaces.iter().map(String::as_str).chain(["marker"]).map(in_namespace));
+            services.extend(
+                namespaces
+                    .iter()
+                    .map(String::as_str)
+                    .chain(["marker"])
+                    .map(in_namespace),
+            );
         }
         shop.apply("tenant-services", &services)?;
         let haptic = Haptic::start(&shop, haproxy, RunOptions::default())?;
-        let mut stage = Self { haptic, shop, changes: 0, plan: Value::Null, mocks, _echoes: echoes };
+        let mut stage = Self {
+            haptic,
+            shop,
+            changes: 0,
+            plan: Value::Null,
+            mocks,
+            _echoes: echoes,
+        };
         stage.deploy(Vec::new(), Apply::AtRuntimeIfPossible).await?;
         Ok(stage)
     }
@@ -85,13 +102,26 @@ impl Stage {
         self.changes += 1;
         let name = format!("change-{:05}", self.changes);
         let host = format!("{name}.marker.test");
-        let mut marker =
-            ingress("marker", "marker", &host, &["/"], "open", json!({ "haptic.rs/https-redirect": "false" }));
+        let mut marker = ingress(
+            "marker",
+            "marker",
+            &host,
+            &["/"],
+            "open",
+            json!({ "haptic.rs/https-redirect": "false" }),
+        );
         marker["spec"]["tls"] = json!([{ "hosts": ["tls.marker.test"], "secretName": name }]);
         objects.push(marker);
         if matches!(apply, Apply::WithReload) {
             let timeout = json!({ "haptic.rs/timeout-server": format!("{}s", 60 + self.changes) });
-            objects.push(ingress("marker", "reload", "reload.marker.test", &["/"], "open", timeout));
+            objects.push(ingress(
+                "marker",
+                "reload",
+                "reload.marker.test",
+                &["/"],
+                "open",
+                timeout,
+            ));
         }
         self.shop.apply("tenants", &objects)?;
         let deployed = async || {
@@ -99,7 +129,9 @@ impl Stage {
             let is_reported = plan != self.plan && self.haptic.status_text("objects").contains(&name);
             (is_reported && get(self.shop.http(), &host, "/").await.ok()?.status == 200).then_some(plan)
         };
-        self.plan = within(DEPLOY_TIMEOUT, &format!("the deployment of {name}"), deployed).await.0;
+        self.plan = within(DEPLOY_TIMEOUT, &format!("the deployment of {name}"), deployed)
+            .await
+            .0;
         Ok(())
     }
 }
@@ -108,8 +140,10 @@ fn ingress(namespace: &str, name: &str, host: &str, paths: &[&str], service: &st
     let is_pattern = annotations.get("haptic.rs/path-type").is_some();
     let backend = json!({ "service": { "name": service, "port": { "number": 80 } } });
     let path_type = if is_pattern { "ImplementationSpecific" } else { "Prefix" };
-    let paths: Value =
-        paths.iter().map(|path| json!({ "path": path, "pathType": path_type, "backend": backend })).collect();
+    let paths: Value = paths
+        .iter()
+        .map(|path| json!({ "path": path, "pathType": path_type, "backend": backend }))
+        .collect();
     json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata(namespace, name, annotations),
         "spec": { "ingressClassName": "haptic", "rules": [{ "host": host, "http": { "paths": paths } }] },
@@ -118,7 +152,11 @@ fn ingress(namespace: &str, name: &str, host: &str, paths: &[&str], service: &st
 
 /// Makes the object named `open` the oldest, so that it wins every conflict with a protected one.
 fn metadata(namespace: &str, name: &str, annotations: Value) -> Value {
-    let created = if name == "open" { "2026-01-01T00:00:00Z" } else { "2026-02-01T00:00:00Z" };
+    let created = if name == "open" {
+        "2026-01-01T00:00:00Z"
+    } else {
+        "2026-02-01T00:00:00Z"
+    };
     let mut metadata = json!({ "namespace": namespace, "name": name, "creationTimestamp": created });
     metadata["annotations"] = annotations;
     metadata

@@ -30,7 +30,10 @@ fn signal(pid: i32, signal: Signal) -> Result<()> {
 
 /// Writes an Ingress for `HOST.localhost`. Changing the host of an existing Ingress needs no reload on any version.
 fn set_host(shop: &Shop, name: &str, host: &str) -> Result<()> {
-    shop.write(&format!("standalone/{name}.yaml"), &ingress(name, &format!("{host}.localhost"), "/", &[], "web"))
+    shop.write(
+        &format!("standalone/{name}.yaml"),
+        &ingress(name, &format!("{host}.localhost"), "/", &[], "web"),
+    )
 }
 
 fn add_host(shop: &Shop, name: &str) -> Result<()> {
@@ -52,7 +55,10 @@ async fn wait_for_status(shop: &Shop, name: &str, status: u16) {
 async fn wait_for_drift_checks(haptic: &Haptic) {
     for _ in 0..3 {
         let before = haptic.status_text("config");
-        eventually("a drift check", async || (haptic.status_text("config") != before).then_some(())).await;
+        eventually("a drift check", async || {
+            (haptic.status_text("config") != before).then_some(())
+        })
+        .await;
     }
 }
 
@@ -68,7 +74,9 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
     let rotated = shop.issue("shop-tls", "shop.localhost")?;
     wait_for_status(&shop, "added", 200).await;
     eventually("the rotated certificate", async || {
-        let (_, leaf) = tls::get(shop.https(), Sni::Name("shop.localhost"), "shop.localhost").await.ok()?;
+        let (_, leaf) = tls::get(shop.https(), Sni::Name("shop.localhost"), "shop.localhost")
+            .await
+            .ok()?;
         (leaf == rotated.der).then_some(())
     })
     .await;
@@ -76,23 +84,50 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(haptic.processes()?, before, "{}", haptic.lines().join("\n"));
 
     let servers = haptic.worker("show servers state")?;
-    let row = servers.lines().find(|row| row.contains(" web-1 ")).context("server web-1 not found")?;
+    let row = servers
+        .lines()
+        .find(|row| row.contains(" web-1 "))
+        .context("server web-1 not found")?;
     let backend = row.split(' ').nth(1).context("the row has no backend")?;
     for (command, named, reloads) in [
-        ("clear map maps/path-prefix.map".to_owned(), "maps/path-prefix.map", false),
-        ("add ssl crt-list ssl/https.crtlist ssl/default.pem".to_owned(), "https.crtlist", true),
+        (
+            "clear map maps/path-prefix.map".to_owned(),
+            "maps/path-prefix.map",
+            false,
+        ),
+        (
+            "add ssl crt-list ssl/https.crtlist ssl/default.pem".to_owned(),
+            "https.crtlist",
+            true,
+        ),
         (format!("set server {backend}/web-1 state maint"), "web-1", false),
-        (format!("set server {backend}/web-1 addr {}", shop.address(31)), "web-1", false),
-        (format!("add server {backend}/stray {}:9003;enable server {backend}/stray", shop.address(31)), "stray", true),
+        (
+            format!("set server {backend}/web-1 addr {}", shop.address(31)),
+            "web-1",
+            false,
+        ),
+        (
+            format!(
+                "add server {backend}/stray {}:9003;enable server {backend}/stray",
+                shop.address(31)
+            ),
+            "stray",
+            true,
+        ),
     ] {
         // The previous repair must be complete, or its reload could undo this change before a check sees it.
         wait_for_drift_checks(&haptic).await;
         let printed = haptic.lines().len();
         let worker = haptic.processes()?.worker;
         haptic.worker(&command)?;
-        haptic.wait_for_message(printed, &["differs from its plan", named]).await;
+        haptic
+            .wait_for_message(printed, &["differs from its plan", named])
+            .await;
         if reloads {
-            eventually(&format!("the repair of `{command}`"), async || (!is_alive(worker)).then_some(())).await;
+            eventually(&format!("the repair of `{command}`"), async || {
+                (!is_alive(worker)).then_some(())
+            })
+            .await;
         } else {
             wait_for_drift_checks(&haptic).await;
             assert_eq!(haptic.processes()?.worker, worker, "{command}");
@@ -100,12 +135,19 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
         }
         for _ in 0..4 {
             let response = get(shop.http(), "added.localhost", "/").await?;
-            assert!(response.served_by().is_some_and(|name| name.starts_with("web-")), "{command}: {response:?}");
+            assert!(
+                response.served_by().is_some_and(|name| name.starts_with("web-")),
+                "{command}: {response:?}"
+            );
         }
     }
     let repaired = haptic.processes()?;
     wait_for_drift_checks(&haptic).await;
-    assert_eq!(haptic.processes()?, repaired, "a repaired worker must not be reloaded again");
+    assert_eq!(
+        haptic.processes()?,
+        repaired,
+        "a repaired worker must not be reloaded again"
+    );
     Ok(())
 }
 
@@ -123,7 +165,10 @@ async fn stopped_worker(haproxy: HaproxyBuild) -> Result<()> {
     let worker = haptic.processes()?.worker;
     let outcome = async |wanted: &str| {
         let wanted = format!("outcome: {wanted}");
-        eventually(&wanted, async || haptic.status_text("pods").contains(&wanted).then_some(())).await;
+        eventually(&wanted, async || {
+            haptic.status_text("pods").contains(&wanted).then_some(())
+        })
+        .await;
     };
     outcome("serving").await;
     signal(worker, Signal::STOP)?;
@@ -157,12 +202,18 @@ async fn paused_worker(haproxy: HaproxyBuild) -> Result<()> {
     add_host(&shop, "meanwhile")?;
     // If the worker responded before the controller has read the agent's state, that state would be known again.
     let agent = agent(&shop);
-    let is_busy = async || tokio::time::timeout(Duration::from_millis(500), agent.state(false)).await.err();
+    let is_busy = async || {
+        tokio::time::timeout(Duration::from_millis(500), agent.state(false))
+            .await
+            .err()
+    };
     eventually("the reload to wait for the worker", is_busy).await;
     signal(before.worker, Signal::CONT)?;
     haptic.wait_until_deployed(Some(&plan)).await;
     wait_for_status(&shop, "meanwhile", 200).await;
-    haptic.wait_for_message(0, &["the running configuration is unknown"]).await;
+    haptic
+        .wait_for_message(0, &["the running configuration is unknown"])
+        .await;
     let reloaded = async || haptic.processes().ok().filter(|after| after.reloads > before.reloads);
     assert_eq!(eventually("a reload", reloaded).await.master, before.master);
     Ok(())
@@ -196,15 +247,25 @@ async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
         // The first promotion may be of a check that began before these changes.
         for _ in 0..3 {
             let promoted = agent.state(false).await?.lkg_plan;
-            eventually("a promotion", async || (agent.state(false).await.ok()?.lkg_plan != promoted).then_some(()))
-                .await;
+            eventually("a promotion", async || {
+                (agent.state(false).await.ok()?.lkg_plan != promoted).then_some(())
+            })
+            .await;
         }
-        assert_eq!(haptic.processes()?, before, "the promotions must not come from a reload");
+        assert_eq!(
+            haptic.processes()?,
+            before,
+            "the promotions must not come from a reload"
+        );
 
         signal(before.worker, Signal::KILL)?;
         add_host(&shop, "newest")?;
         eventually("the newest route in a new worker", async || {
-            assert_ne!(host_status(&shop, "deleted").await, Some(200), "a deleted route is back");
+            assert_ne!(
+                host_status(&shop, "deleted").await,
+                Some(200),
+                "a deleted route is back"
+            );
             assert_ne!(host_status(&shop, "live").await, Some(404), "a live route is lost");
             (host_status(&shop, "newest").await? == 200).then_some(())
         })
@@ -243,7 +304,10 @@ const PORT_SNIPPETS: &str = r#"  templateSnippets:
 fn request_busy_port(shop: &Shop, name: &str) -> Result<(TcpListener, SocketAddr)> {
     let holder = TcpListener::bind((shop.http().ip(), 0))?;
     let address = holder.local_addr()?;
-    let metadata = format!("{{name: {name}, namespace: shop, annotations: {{port: \"{}\"}}}}", address.port());
+    let metadata = format!(
+        "{{name: {name}, namespace: shop, annotations: {{port: \"{}\"}}}}",
+        address.port()
+    );
     let service = format!("apiVersion: v1\nkind: Service\nmetadata: {metadata}\nspec: {{ports: [{{port: 80}}]}}\n");
     shop.write(&format!("standalone/{name}.yaml"), &service)?;
     Ok((holder, address))
@@ -267,7 +331,10 @@ async fn busy_port(haproxy: HaproxyBuild) -> Result<()> {
     }
 
     drop(first_holder);
-    eventually("the freed port", async || (get(first, "any", "/").await.ok()?.status == 204).then_some(())).await;
+    eventually("the freed port", async || {
+        (get(first, "any", "/").await.ok()?.status == 204).then_some(())
+    })
+    .await;
     eventually("only the second finding", async || {
         let status = haptic.status_text("objects");
         (!status.contains("shop/first") && status.contains("shop/second")).then_some(())

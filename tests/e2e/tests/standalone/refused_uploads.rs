@@ -37,13 +37,18 @@ on_haproxy!(refused_upload_gets_its_error_page:
 async fn refused_upload_gets_its_error_page(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open().await?;
     let uploads = Arc::new(AtomicUsize::new(0));
-    let backend = tokio::spawn(serve(TcpListener::bind((shop.address(31), BACKEND_PORT)).await?, uploads.clone()));
+    let backend = tokio::spawn(serve(
+        TcpListener::bind((shop.address(31), BACKEND_PORT)).await?,
+        uploads.clone(),
+    ));
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
 
     for (name, _) in ROUTES {
         for path in ["/refuse", "/die"] {
             for _ in 0..TRIES {
-                let head = upload(shop.http(), name, path).await.with_context(|| format!("{name} {path}"))?;
+                let head = upload(shop.http(), name, path)
+                    .await
+                    .with_context(|| format!("{name} {path}"))?;
                 assert!(head.starts_with("HTTP/1.1 418"), "{name} {path}: {head}");
             }
             assert_eq!(uploads.swap(0, Ordering::Relaxed), TRIES, "{name} {path}");
@@ -66,7 +71,11 @@ async fn open() -> Result<Shop> {
     });
     let mut objects = vec![service.to_string(), endpoints.to_string()];
     for (name, option) in ROUTES {
-        let annotations = [("haptic.rs/fallback-service", "early"), ("haptic.rs/error-statuses", "413, 502"), option];
+        let annotations = [
+            ("haptic.rs/fallback-service", "early"),
+            ("haptic.rs/error-statuses", "413, 502"),
+            option,
+        ];
         objects.push(ingress(name, &format!("{name}.test"), "/", &annotations, "early"));
     }
     shop.apply("early", &objects)?;
@@ -77,7 +86,9 @@ async fn open() -> Result<Shop> {
 async fn serve(listener: TcpListener, uploads: Arc<AtomicUsize>) -> Result<()> {
     loop {
         let (mut connection, _) = listener.accept().await?;
-        let Ok(head) = read_head(&mut connection).await else { continue };
+        let Ok(head) = read_head(&mut connection).await else {
+            continue;
+        };
         let is_upload = head.starts_with("POST ");
         uploads.fetch_add(usize::from(is_upload), Ordering::Relaxed);
         if !head.starts_with("POST /die ") {

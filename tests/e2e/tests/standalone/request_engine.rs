@@ -55,18 +55,36 @@ impl Request {
         let host = format!("{host}.test");
         let target = target.to_owned();
         let client = "10.1.2.3".to_owned();
-        Self { host, method: "GET", target, client, is_forwarded: false, headers: Vec::new() }
+        Self {
+            host,
+            method: "GET",
+            target,
+            client,
+            is_forwarded: false,
+            headers: Vec::new(),
+        }
     }
 
     /// Returns the Lua actions that have run, and the response without them.
     async fn send(&self, shop: &Shop) -> Result<(String, HttpResponse)> {
-        let Self { host, method, target, client, is_forwarded, headers } = self;
+        let Self {
+            host,
+            method,
+            target,
+            client,
+            is_forwarded,
+            headers,
+        } = self;
         let mut address = shop.http();
         if host.starts_with("gateway") {
             address.set_port(GATEWAY_PORT);
         }
         let peer = if *is_forwarded { "203.0.113.1" } else { client };
-        let (family, own) = if peer.contains(':') { ("TCP6", "::1") } else { ("TCP4", "127.0.0.1") };
+        let (family, own) = if peer.contains(':') {
+            ("TCP6", "::1")
+        } else {
+            ("TCP4", "127.0.0.1")
+        };
         let headers: String = headers.iter().flat_map(|line| [line, "\r\n"]).collect();
         let text = format!(
             "PROXY {family} {peer} {own} 1024 80\r\n{method} {target} HTTP/1.1\r\nHost: {host}\r\n\
@@ -104,8 +122,10 @@ fn canary(main: &str, weight: &str) -> Result<Value> {
 }
 
 fn http_route(name: &str, path: &str, filters: &Value, backends: &[(&str, u32)]) -> Value {
-    let backends: Vec<_> =
-        backends.iter().map(|(name, weight)| json!({ "name": name, "port": 80, "weight": weight })).collect();
+    let backends: Vec<_> = backends
+        .iter()
+        .map(|(name, weight)| json!({ "name": name, "port": 80, "weight": weight }))
+        .collect();
     let rule = json!({ "matches": [{ "path": { "value": path } }], "filters": filters, "backendRefs": backends });
     json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": name, "namespace": "shop" },
@@ -132,12 +152,37 @@ fn common_routes() -> Result<Vec<Value>> {
     Ok(vec![
         route("allow", "/", own, &[("allow-list", list), ("rewrite-target", "/new")])?,
         route("deny", "/", NGINX, &[("denylist-source-range", list)])?,
-        route("rewrite", "/app(/|$)(.*)", NGINX, &[("rewrite-target", "/$2"), ("use-regex", "true")])?,
+        route(
+            "rewrite",
+            "/app(/|$)(.*)",
+            NGINX,
+            &[("rewrite-target", "/$2"), ("use-regex", "true")],
+        )?,
         route("prefix", "/app", own, &[("replace-prefix", "/v1")])?,
-        route("haproxytech", "/app", "haproxy.org/", &[("path-rewrite", r"/app/(.*) /\1"), ("allow-list", list)])?,
-        route("haproxy-ingress", "/app", "haproxy-ingress.github.io/", &[("rewrite-target", "/")])?,
-        route("redirect", "/", NGINX, &[("permanent-redirect", "https://other.test$request_uri")])?,
-        route("https", "/", NGINX, &[("force-ssl-redirect", "true"), ("whitelist-source-range", list)])?,
+        route(
+            "haproxytech",
+            "/app",
+            "haproxy.org/",
+            &[("path-rewrite", r"/app/(.*) /\1"), ("allow-list", list)],
+        )?,
+        route(
+            "haproxy-ingress",
+            "/app",
+            "haproxy-ingress.github.io/",
+            &[("rewrite-target", "/")],
+        )?,
+        route(
+            "redirect",
+            "/",
+            NGINX,
+            &[("permanent-redirect", "https://other.test$request_uri")],
+        )?,
+        route(
+            "https",
+            "/",
+            NGINX,
+            &[("force-ssl-redirect", "true"), ("whitelist-source-range", list)],
+        )?,
         route("root", "/", own, &[("app-root", "/app")])?,
         route("cors", "/", NGINX, &[("enable-cors", "true")])?,
         route("weights", "/", NGINX, &[])?,
@@ -166,7 +211,10 @@ async fn assert_common_routes_need_few_actions(shop: &Shop, haproxy: &str) -> Re
         ("gateway-cors", 200, "https://a.test"),
         ("gateway-allow", 200, "GET /x?a "),
     ] {
-        let request = Request { headers: vec!["Origin: https://a.test".to_owned()], ..Request::new(host, "/app/x?a") };
+        let request = Request {
+            headers: vec!["Origin: https://a.test".to_owned()],
+            ..Request::new(host, "/app/x?a")
+        };
         let (actions, response) = request.send(shop).await?;
         let expected = match (status, haproxy) {
             (403, _) => "decide,set_reply_status,",
@@ -211,8 +259,14 @@ async fn open(objects: &[Value]) -> Result<Shop> {
         let metadata = json!({ "name": name, "namespace": "shop" });
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }).to_string()
     };
-    let secrets = [secret("users", json!({ "auth": "ann:{PLAIN}secret" })), secret("keys", json!({ "bob": "a-key" }))];
-    shop.apply("services", &[[service("one", 31)?, service("two", 32)?], secrets].concat())?;
+    let secrets = [
+        secret("users", json!({ "auth": "ann:{PLAIN}secret" })),
+        secret("keys", json!({ "bob": "a-key" })),
+    ];
+    shop.apply(
+        "services",
+        &[[service("one", 31)?, service("two", 32)?], secrets].concat(),
+    )?;
     shop.apply("routes", objects)?;
     Ok(shop)
 }
@@ -263,7 +317,10 @@ async fn equals_the_previous_release(haproxy: HaproxyBuild) -> Result<()> {
 
     let current = collect_responses(&shop, &haproxy, RunOptions::default(), &requests).await?;
     let statuses: BTreeSet<_> = current.iter().map(|response| response.status).collect();
-    assert!(statuses.is_superset(&[200, 204, 301, 400, 401, 403, 404].into()), "seed {seed} gives only {statuses:?}");
+    assert!(
+        statuses.is_superset(&[200, 204, 301, 400, 401, 403, 404].into()),
+        "seed {seed} gives only {statuses:?}"
+    );
 
     let released = collect_responses(&shop, &haproxy, RunOptions::previous_release(), &requests).await?;
     let mut differences = Vec::new();
@@ -273,7 +330,11 @@ async fn equals_the_previous_release(haproxy: HaproxyBuild) -> Result<()> {
         }
     }
     let count = differences.len();
-    assert!(count == 0, "seed {seed} has {count} differences:\n{}", differences[..count.min(8)].join("\n"));
+    assert!(
+        count == 0,
+        "seed {seed} has {count} differences:\n{}",
+        differences[..count.min(8)].join("\n")
+    );
     Ok(())
 }
 
@@ -295,7 +356,9 @@ const HARMFUL_RULES: &str = r"  templateSnippets:
 ";
 
 async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: HaproxyBuild) -> Result<()> {
-    let networks: Vec<_> = (0..800).map(|index| format!("10.{}.{}.0/24", index / 128, index % 128 * 2)).collect();
+    let networks: Vec<_> = (0..800)
+        .map(|index| format!("10.{}.{}.0/24", index / 128, index % 128 * 2))
+        .collect();
     // Unlike an allow list, the exemptions stay in the policy at any length.
     let options = [
         ("limit-exempt", &*networks.join(",")),
@@ -312,11 +375,24 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
     // The facts have the path twice, and the policy or the route beside it.
     let long = format!("/{}%7E", "a".repeat(18_000));
     let padding = format!("X-Padding: {}", "b".repeat(13_000));
-    let large = Request { headers: vec![padding, "X-Last: end".to_owned()], ..Request::new("large", &long) };
+    let large = Request {
+        headers: vec![padding, "X-Last: end".to_owned()],
+        ..Request::new("large", &long)
+    };
     let (actions, response) = large.send(&shop).await?;
     assert_eq!((&*actions, response.status), ("decide,decide,decide,decide,", 200));
     assert!(response.body.contains("x-copy: end"), "the last header is lost");
-    assert_eq!(Request { client: "10.1.3.3".to_owned(), ..large }.send(&shop).await?.1.status, 403);
+    assert_eq!(
+        Request {
+            client: "10.1.3.3".to_owned(),
+            ..large
+        }
+        .send(&shop)
+        .await?
+        .1
+        .status,
+        403
+    );
 
     for (target, client, status) in [
         ("/a%0A0:%0Ab", "10.1.3.3", 403),
@@ -325,7 +401,10 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
         ("/unreadable", "10.1.2.3", 500),
         ("/a", "10.1.2.3", 200),
     ] {
-        let request = Request { client: client.to_owned(), ..Request::new("large", target) };
+        let request = Request {
+            client: client.to_owned(),
+            ..Request::new("large", target)
+        };
         assert_eq!(request.send(&shop).await?.1.status, status, "{target} from {client}");
     }
     Ok(())

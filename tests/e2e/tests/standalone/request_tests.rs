@@ -28,7 +28,11 @@ on_haproxy!(features:
 );
 
 fn validate(command: &mut Command, directory: impl AsRef<Path>, haproxy: impl AsRef<Path>) -> Result<(Output, Value)> {
-    command.args(["--output", "json", "--standalone"]).arg(directory.as_ref()).arg("--haproxy").arg(haproxy.as_ref());
+    command
+        .args(["--output", "json", "--standalone"])
+        .arg(directory.as_ref())
+        .arg("--haproxy")
+        .arg(haproxy.as_ref());
     let output = command.output().context("run haptic validate")?;
     let report = serde_json::from_slice(&output.stdout).with_context(|| format!("parse the report of {output:?}"))?;
     Ok((output, report))
@@ -42,16 +46,26 @@ fn haptic(requests: &str) -> Command {
 
 /// Returns the error of each assertion of a test, or an empty string if it passed.
 fn errors<'a>(report: &'a Value, name: &str) -> Vec<&'a str> {
-    let test = report["tests"].as_array().into_iter().flatten().find(|test| test["testName"] == name);
-    let assertions = test.and_then(|test| test["assertions"].as_array()).into_iter().flatten();
-    assertions.map(|assertion| assertion["error"].as_str().unwrap_or_default()).collect()
+    let test = report["tests"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|test| test["testName"] == name);
+    let assertions = test
+        .and_then(|test| test["assertions"].as_array())
+        .into_iter()
+        .flatten();
+    assertions
+        .map(|assertion| assertion["error"].as_str().unwrap_or_default())
+        .collect()
 }
 
 /// Writes the configuration, with a port and a directory that belong to this test.
 fn workspace(port: u16) -> Result<Workspace> {
     let workspace = Workspace::new()?;
-    let config =
-        LUA_AND_SOCKETS.replace("OUTSIDE_PORT", &port.to_string()).replace("OUTSIDE", &workspace.path("outside"));
+    let config = LUA_AND_SOCKETS
+        .replace("OUTSIDE_PORT", &port.to_string())
+        .replace("OUTSIDE", &workspace.path("outside"));
     workspace.write_manifest("config.yaml", &config)?;
     Ok(workspace)
 }
@@ -68,8 +82,14 @@ async fn features(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(errors(&report, "is-confined"), [""; 4], "{report:#}");
     tcp.set_nonblocking(true)?;
     unix.set_nonblocking(true)?;
-    assert_eq!(tcp.accept().err().map(|error| error.kind()), Some(ErrorKind::WouldBlock));
-    assert_eq!(unix.accept().err().map(|error| error.kind()), Some(ErrorKind::WouldBlock));
+    assert_eq!(
+        tcp.accept().err().map(|error| error.kind()),
+        Some(ErrorKind::WouldBlock)
+    );
+    assert_eq!(
+        unix.accept().err().map(|error| error.kind()),
+        Some(ErrorKind::WouldBlock)
+    );
 
     let expected = [
         "the status is 200, expected 404",
@@ -84,7 +104,11 @@ async fn features(haproxy: HaproxyBuild) -> Result<()> {
         "this Lua action fails",
     ];
     let found = errors(&report, "fails");
-    assert_eq!((output.status.code(), found.len()), (Some(1), expected.len()), "{report:#}");
+    assert_eq!(
+        (output.status.code(), found.len()),
+        (Some(1), expected.len()),
+        "{report:#}"
+    );
     for (found, expected) in found.iter().zip(expected) {
         assert!(found.contains(expected), "`{expected}` is missing from: {found}");
     }
@@ -108,11 +132,21 @@ fn skipped_requests_are_reported_and_fail_only_if_required() -> Result<()> {
     };
     for (command, warnings) in [(haptic("never"), 0), (without_namespaces("auto"), 1)] {
         let (output, report) = run(command)?;
-        assert!(output.status.success() && report["skippedAssertions"] == 7, "{report:#}");
-        assert_eq!(String::from_utf8_lossy(&output.stderr).matches("were skipped").count(), warnings, "{output:?}");
+        assert!(
+            output.status.success() && report["skippedAssertions"] == 7,
+            "{report:#}"
+        );
+        assert_eq!(
+            String::from_utf8_lossy(&output.stderr).matches("were skipped").count(),
+            warnings,
+            "{output:?}"
+        );
     }
     let (output, report) = run(without_namespaces("always"))?;
-    assert!(!output.status.success() && errors(&report, "passes")[0].contains("namespaces"), "{report:#}");
+    assert!(
+        !output.status.success() && errors(&report, "passes")[0].contains("namespaces"),
+        "{report:#}"
+    );
     Ok(())
 }
 
@@ -155,8 +189,15 @@ async fn requests_run_beside_the_live_haproxy_and_the_load_gate_skips_them() -> 
     let live = Haptic::serve(&shop, &haproxy).await?;
     live.wait_for_message(0, &["load gate skips request assertions"]).await;
     let mut command = haptic("always");
-    let (output, report) = validate(command.args(["--test", "routes"]), shop.manifests().join("common"), haproxy.path)?;
-    assert!(output.status.success() && errors(&report, "routes") == [""], "{report:#}");
+    let (output, report) = validate(
+        command.args(["--test", "routes"]),
+        shop.manifests().join("common"),
+        haproxy.path,
+    )?;
+    assert!(
+        output.status.success() && errors(&report, "routes") == [""],
+        "{report:#}"
+    );
     assert_eq!(shop.backend("new-1").served(), 0);
     Ok(())
 }

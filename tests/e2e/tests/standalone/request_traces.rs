@@ -32,13 +32,29 @@ struct Forwarded {
 
 async fn forwarded(request: Curl) -> Result<Forwarded> {
     let received = request.header(&format!("tracestate: {STATE}")).reflect().await?;
-    let values: Vec<_> = received.headers.iter().filter(|(name, _)| name == "traceparent").collect();
-    let [(_, value)] = values[..] else { panic!("not one traceparent: {received:?}") };
-    let ["00", trace, span, flags] = value.split('-').collect::<Vec<_>>()[..] else { panic!("{value}") };
+    let values: Vec<_> = received
+        .headers
+        .iter()
+        .filter(|(name, _)| name == "traceparent")
+        .collect();
+    let [(_, value)] = values[..] else {
+        panic!("not one traceparent: {received:?}")
+    };
+    let ["00", trace, span, flags] = value.split('-').collect::<Vec<_>>()[..] else {
+        panic!("{value}")
+    };
     assert_eq!([trace.len(), span.len(), flags.len()], [32, 16, 2], "{value}");
-    assert!(u128::from_str_radix(trace, 16)? != 0 && u64::from_str_radix(span, 16)? != 0 && span != PARENT, "{value}");
+    assert!(
+        u128::from_str_radix(trace, 16)? != 0 && u64::from_str_radix(span, 16)? != 0 && span != PARENT,
+        "{value}"
+    );
     let state = received.header("tracestate").map(str::to_owned);
-    Ok(Forwarded { trace: trace.to_owned(), span: span.to_owned(), flags: flags.to_owned(), state })
+    Ok(Forwarded {
+        trace: trace.to_owned(),
+        span: span.to_owned(),
+        flags: flags.to_owned(),
+        state,
+    })
 }
 
 fn traceparent(flags: &str) -> String {
@@ -50,9 +66,16 @@ fn metrics_address(shop: &Shop) -> SocketAddr {
 }
 
 async fn start(shop: &Shop, haproxy: &HaproxyBuild, variables: &[(&'static str, &str)]) -> Result<Haptic> {
-    let environment = variables.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
+    let environment = variables
+        .iter()
+        .map(|(name, value)| (*name, (*value).to_owned()))
+        .collect();
     let arguments = vec![format!("--metrics-listen={}", metrics_address(shop))];
-    let run = RunOptions { arguments, environment, ..RunOptions::default() };
+    let run = RunOptions {
+        arguments,
+        environment,
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(shop, haproxy, run)?;
     haptic.wait_until_served(shop).await;
     Ok(haptic)
@@ -60,7 +83,10 @@ async fn start(shop: &Shop, haproxy: &HaproxyBuild, variables: &[(&'static str, 
 
 async fn span_for(sink: &OtlpSink, path: &str) -> ReceivedSpan {
     let is_wanted = |span: &ReceivedSpan| span.attribute("url.path").is_some_and(|own| own.starts_with(path));
-    eventually(&format!("the span of {path}"), async || sink.received().spans.into_iter().find(is_wanted)).await
+    eventually(&format!("the span of {path}"), async || {
+        sink.received().spans.into_iter().find(is_wanted)
+    })
+    .await
 }
 
 fn assert_attributes(span: &ReceivedSpan, expected: &[(&str, &str)]) {
@@ -110,11 +136,17 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     for (request, flags) in [
         (unsampled().header(&traceparent("01")), "00"),
         (unsampled().header(&traceparent("ff")), "02"),
-        (unsampled().header(&format!("traceparent: cc-{TRACE}-{PARENT}-01-future")), "00"),
+        (
+            unsampled().header(&format!("traceparent: cc-{TRACE}-{PARENT}-01-future")),
+            "00",
+        ),
         (trusted(unsampled()).header(&traceparent("00")), "00"),
     ] {
         let context = forwarded(request).await?;
-        assert_eq!((&*context.trace, &*context.flags, context.state.as_deref()), (TRACE, flags, Some(STATE)));
+        assert_eq!(
+            (&*context.trace, &*context.flags, context.state.as_deref()),
+            (TRACE, flags, Some(STATE))
+        );
     }
     let invalid = [
         format!("ff-{TRACE}-{PARENT}-01"),
@@ -124,19 +156,35 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
         format!("00-{:032}-{PARENT}-01", 0),
         format!("00-{TRACE}-{:016}-01", 0),
     ];
-    let invalid = invalid.iter().map(|value| unsampled().header(&format!("traceparent: {value}")));
-    for request in invalid.chain([unsampled(), unsampled().header(&traceparent("01")).header(&traceparent("01"))]) {
+    let invalid = invalid
+        .iter()
+        .map(|value| unsampled().header(&format!("traceparent: {value}")));
+    for request in invalid.chain([
+        unsampled(),
+        unsampled().header(&traceparent("01")).header(&traceparent("01")),
+    ]) {
         let context = forwarded(trusted(request)).await?;
-        assert!(context.trace != TRACE && context.flags == "00" && context.state.is_none(), "{context:?}");
+        assert!(
+            context.trace != TRACE && context.flags == "00" && context.state.is_none(),
+            "{context:?}"
+        );
     }
 
-    let request = shop.curl_tls("a.test:8443", "/cart?token=secret").arguments(&["--user", "user:secret"]);
+    let request = shop
+        .curl_tls("a.test:8443", "/cart?token=secret")
+        .arguments(&["--user", "user:secret"]);
     let context = forwarded(trusted(request).header("Cookie: id=secret").header(&traceparent("01"))).await?;
     assert_eq!((&*context.trace, &*context.flags), (TRACE, "01"));
     let span = span_for(&sink, "/cart").await;
-    assert_eq!((&*span.trace, &span.id, span.parent.as_deref()), (TRACE, &context.span, Some(PARENT)));
+    assert_eq!(
+        (&*span.trace, &span.id, span.parent.as_deref()),
+        (TRACE, &context.span, Some(PARENT))
+    );
     assert_eq!((&*span.name, &*span.service, &*span.state), ("GET", "edge", STATE));
-    assert!(span.server && !span.failed && span.start > 0 && span.start < span.end, "{span:?}");
+    assert!(
+        span.server && !span.failed && span.start > 0 && span.start < span.end,
+        "{span:?}"
+    );
     let expected = [
         ("http.request.method", "GET"),
         ("http.response.status_code", "200"),
@@ -167,8 +215,17 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     let gateway = SocketAddr::new(shop.http().ip(), GATEWAY_PORT);
     let context = forwarded(Curl::new(gateway, "http://store.test/gateway")).await?;
     let span = span_for(&sink, "/gateway").await;
-    assert_eq!((&span.trace, &span.id, &span.parent, &*context.flags), (&context.trace, &context.span, &None, "01"));
-    assert_attributes(&span, &[("haptic.route", "HTTPRoute/shop/store"), ("network.protocol.version", "1.1")]);
+    assert_eq!(
+        (&span.trace, &span.id, &span.parent, &*context.flags),
+        (&context.trace, &context.span, &None, "01")
+    );
+    assert_attributes(
+        &span,
+        &[
+            ("haptic.route", "HTTPRoute/shop/store"),
+            ("network.protocol.version", "1.1"),
+        ],
+    );
     assert_attributes(&span, &[("haproxy.backend", "shop__web_80"), ("haproxy.retries", "0")]);
 
     for (host, status, error) in [("b.test", "503", "503"), ("unknown.test", "404", "missing")] {
@@ -195,20 +252,42 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
 
     // Span records are no requests.
     let metrics = Scrape::fetch(metrics_address(&shop)).await?;
-    assert_eq!(metrics.sum("haptic_http_requests_total", &[("ingress", "site")]).to_string(), "14");
-    assert_eq!(metrics.sum("haptic_agent_log_lines_dropped_total", &[]).to_string(), "0");
+    assert_eq!(
+        metrics
+            .sum("haptic_http_requests_total", &[("ingress", "site")])
+            .to_string(),
+        "14"
+    );
+    assert_eq!(
+        metrics.sum("haptic_agent_log_lines_dropped_total", &[]).to_string(),
+        "0"
+    );
     assert!(metrics.sum(SPANS, &[("result", "sent")]) >= 1.0);
 
     // A shutdown sends the last spans.
     get(shop.http(), "a.test", "/last").await?;
     assert_eq!(haptic.stop().await.code(), Some(0));
     let received = sink.received();
-    assert_eq!((received.spans.len(), &received.errors), (6, &Vec::new()), "{:#?}", received.spans);
+    assert_eq!(
+        (received.spans.len(), &received.errors),
+        (6, &Vec::new()),
+        "{:#?}",
+        received.spans
+    );
     for request in &received.raw {
-        assert!(request.contains("application/x-protobuf") && request.contains("x-tenant: blue"), "{request}");
-        assert!(!request.contains("secret") && !request.contains("dXNlcjpzZWNyZXQ"), "{request}");
+        assert!(
+            request.contains("application/x-protobuf") && request.contains("x-tenant: blue"),
+            "{request}"
+        );
+        assert!(
+            !request.contains("secret") && !request.contains("dXNlcjpzZWNyZXQ"),
+            "{request}"
+        );
     }
-    assert_eq!([haptic.lines_with(0, &["end_us"]), haptic.lines_with(0, &["/gateway\""])].concat(), [""; 0]);
+    assert_eq!(
+        [haptic.lines_with(0, &["end_us"]), haptic.lines_with(0, &["/gateway\""])].concat(),
+        [""; 0]
+    );
     Ok(())
 }
 
@@ -229,11 +308,22 @@ async fn stalled_collector(haproxy: HaproxyBuild) -> Result<()> {
 
     // More than the queue holds, in portions that fit into HAProxy's pipe.
     let request = "GET /flood HTTP/1.1\r\nHost: shop.localhost\r\n";
-    let portion = format!("{}{request}Connection: close\r\n\r\n", format!("{request}\r\n").repeat(999));
+    let portion = format!(
+        "{}{request}Connection: close\r\n\r\n",
+        format!("{request}\r\n").repeat(999)
+    );
     for sent in (1000..=5000).step_by(1000) {
-        assert_eq!(send(shop.http(), portion.as_bytes()).await?.matches("HTTP/1.1 200").count(), 1000);
-        eventually("a log line per request", async || (haptic.lines_with(0, &["/flood"]).len() == sent).then_some(()))
-            .await;
+        assert_eq!(
+            send(shop.http(), portion.as_bytes())
+                .await?
+                .matches("HTTP/1.1 200")
+                .count(),
+            1000
+        );
+        eventually("a log line per request", async || {
+            (haptic.lines_with(0, &["/flood"]).len() == sent).then_some(())
+        })
+        .await;
     }
     let metrics = Scrape::fetch(metrics_address(&shop)).await?;
     assert!(metrics.sum(SPANS, &[("result", "dropped")]) > 0.0 && metrics.sum(SPANS, &[("result", "sent")]) < 1.0);
@@ -248,13 +338,25 @@ on_haproxy!(stalled_collector:
 
 async fn without_export(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let haptic = start(&shop, &haproxy, &[("OTEL_EXPORTER_OTLP_ENDPOINT", "grpc://user:hunter2@collector")]).await?;
+    let haptic = start(
+        &shop,
+        &haproxy,
+        &[("OTEL_EXPORTER_OTLP_ENDPOINT", "grpc://user:hunter2@collector")],
+    )
+    .await?;
     haptic.wait_for_message(0, &["request spans cannot be exported"]).await;
 
     // Tracing is off by default, which leaves the headers as they are.
-    let received =
-        shop.curl("shop.localhost", "/").header("traceparent: any").header("tracestate: a").reflect().await?;
-    assert_eq!((received.header("traceparent"), received.header("tracestate")), (Some("any"), Some("a")));
+    let received = shop
+        .curl("shop.localhost", "/")
+        .header("traceparent: any")
+        .header("tracestate: a")
+        .reflect()
+        .await?;
+    assert_eq!(
+        (received.header("traceparent"), received.header("tracestate")),
+        (Some("any"), Some("a"))
+    );
     assert!(!haptic.config()?.contains("span"));
 
     shop.configure(&json!({ "request_tracing": { "enabled": true, "sample_percent": 99.99 } }))?;

@@ -29,27 +29,71 @@ async fn prefers_nearby_endpoints(haproxy: HaproxyBuild) -> Result<()> {
     };
     let place = |endpoints: Value| shop.apply("pool", &pool("pool", Some("PreferSameNode"), endpoints));
     let slow = |endpoints: Value| shop.apply("slow", &pool("slow", None, endpoints));
-    place(json!([endpoint(1, "b", "m"), endpoint(2, "a", "m"), endpoint(3, "c", "m")]))?;
+    place(json!([
+        endpoint(1, "b", "m"),
+        endpoint(2, "a", "m"),
+        endpoint(3, "c", "m")
+    ]))?;
     slow(json!([{ "addresses": [shop.address(21)] }]))?;
     let environment = vec![("HAPTIC_ZONE", "b".to_owned()), ("HAPTIC_NODE", "own".to_owned())];
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            environment,
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
     let processes = haptic.processes()?;
 
     expect_endpoints(&shop, &["api-1"]).await;
-    assert_eq!(served_by(shop.http(), "sticky.test", 9).await.into_iter().collect::<BTreeSet<_>>().len(), 3);
-    haptic.wait_for_message(0, &["shop/sticky", "traffic distribution"]).await;
-    haptic.wait_for_message(0, &["plain.test", r#""ingress":"plain","service":"pool""#]).await;
+    assert_eq!(
+        served_by(shop.http(), "sticky.test", 9)
+            .await
+            .into_iter()
+            .collect::<BTreeSet<_>>()
+            .len(),
+        3
+    );
+    haptic
+        .wait_for_message(0, &["shop/sticky", "traffic distribution"])
+        .await;
+    haptic
+        .wait_for_message(0, &["plain.test", r#""ingress":"plain","service":"pool""#])
+        .await;
 
-    let load = Load::start(shop.http(), &[Target { host: "plain.test".to_owned(), served_by: "api-".to_owned() }]);
+    let load = Load::start(
+        shop.http(),
+        &[Target {
+            host: "plain.test".to_owned(),
+            served_by: "api-".to_owned(),
+        }],
+    );
     let mut unready = endpoint(1, "b", "m");
     unready["conditions"] = json!({ "ready": false });
-    let on_own_node: &[&str] = if haproxy.has_dynamic_backends() { &["api-3"] } else { &["api-1", "api-3"] };
+    let on_own_node: &[&str] = if haproxy.has_dynamic_backends() {
+        &["api-3"]
+    } else {
+        &["api-1", "api-3"]
+    };
     for (endpoints, expected) in [
-        (json!([unready, endpoint(2, "a", "m"), endpoint(3, "c", "m")]), &["api-2", "api-3"][..]),
-        (json!([endpoint(1, "b", "m"), endpoint(2, "b", "m"), endpoint(3, "d", "m")]), &["api-1", "api-2"]),
-        (json!([endpoint(1, "b", "m"), endpoint(2, "a", "m"), endpoint(3, "b", "own")]), on_own_node),
-        (json!([endpoint(1, "a", "m"), endpoint(2, "a", "m"), endpoint(3, "c", "m")]), &["api-1", "api-2", "api-3"]),
+        (
+            json!([unready, endpoint(2, "a", "m"), endpoint(3, "c", "m")]),
+            &["api-2", "api-3"][..],
+        ),
+        (
+            json!([endpoint(1, "b", "m"), endpoint(2, "b", "m"), endpoint(3, "d", "m")]),
+            &["api-1", "api-2"],
+        ),
+        (
+            json!([endpoint(1, "b", "m"), endpoint(2, "a", "m"), endpoint(3, "b", "own")]),
+            on_own_node,
+        ),
+        (
+            json!([endpoint(1, "a", "m"), endpoint(2, "a", "m"), endpoint(3, "c", "m")]),
+            &["api-1", "api-2", "api-3"],
+        ),
         (json!([endpoint(1, "a", "m"), endpoint(2, "b", "m")]), &["api-2"]),
     ] {
         place(endpoints)?;
@@ -58,9 +102,17 @@ async fn prefers_nearby_endpoints(haproxy: HaproxyBuild) -> Result<()> {
     load.finish().await.assert_clean();
 
     slow(json!([{ "addresses": [shop.address(21)] }, { "addresses": [shop.address(22)] }]))?;
-    let count_new =
-        async || served_by(shop.http(), "slow.test", 64).await.iter().filter(|server| *server == "api-2").count();
-    eventually("a request at the new endpoint", async || (count_new().await > 0).then_some(())).await;
+    let count_new = async || {
+        served_by(shop.http(), "slow.test", 64)
+            .await
+            .iter()
+            .filter(|server| *server == "api-2")
+            .count()
+    };
+    eventually("a request at the new endpoint", async || {
+        (count_new().await > 0).then_some(())
+    })
+    .await;
     assert!(count_new().await < 16);
     assert_eq!(haptic.processes()?, processes);
     Ok(())
@@ -83,7 +135,13 @@ async fn open() -> Result<Shop> {
         ingress("plain", "plain.test", "/", &[], "pool"),
         // A bandwidth limit sends requests through a second frontend.
         ingress("hop", "hop.test", "/", &[("haptic.rs/bandwidth-limit", "1m")], "pool"),
-        ingress("sticky", "sticky.test", "/", &[("haptic.rs/affinity-cookie", "route")], "pool"),
+        ingress(
+            "sticky",
+            "sticky.test",
+            "/",
+            &[("haptic.rs/affinity-cookie", "route")],
+            "pool",
+        ),
         ingress("slow", "slow.test", "/", &[("haptic.rs/slow-start", "1h")], "slow"),
         route.to_string(),
     ];
@@ -124,7 +182,12 @@ async fn served_by(address: SocketAddr, host: &str, requests: usize) -> Vec<Stri
     let mut names = Vec::new();
     for _ in 0..requests {
         let response = get(address, host, "/").await.expect("HAProxy responds");
-        names.push(response.served_by().unwrap_or_else(|| panic!("{host}: {response:?}")).to_owned());
+        names.push(
+            response
+                .served_by()
+                .unwrap_or_else(|| panic!("{host}: {response:?}"))
+                .to_owned(),
+        );
     }
     names
 }

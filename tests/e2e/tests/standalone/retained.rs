@@ -8,7 +8,11 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 async fn wait_for_warning(haptic: &Haptic, text: &str) {
-    let has_warning = async || haptic.status("config").ok()?["accepted"]["message"].as_str()?.find(text);
+    let has_warning = async || {
+        haptic.status("config").ok()?["accepted"]["message"]
+            .as_str()?
+            .find(text)
+    };
     eventually(&format!("`{text}` in the Accepted condition"), has_warning).await;
 }
 

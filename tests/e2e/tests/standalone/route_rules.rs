@@ -25,8 +25,10 @@ fn configuration(rules: &Value) -> Vec<Value> {
         "watchedResources": { "namespaces": { "apiVersion": "v1", "resources": "namespaces" } },
     });
     let plugin = json!({ "module": { "builtin": { "name": "route-rules" } }, "config": { "rules": rules } });
-    let mut objects =
-        vec![object("HAProxyTemplateConfig", "main", config), object("HAProxyPlugin", "route-rules", plugin)];
+    let mut objects = vec![
+        object("HAProxyTemplateConfig", "main", config),
+        object("HAProxyPlugin", "route-rules", plugin),
+    ];
     for class in ["haptic", "private"] {
         objects.push(json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": class },
@@ -94,9 +96,21 @@ fn violations() -> Vec<Value> {
         squatter,
         changed("forbidden-paths", &format!("{PATH}/path"), json!("/metrics")),
         changed("required-label", "/metadata/labels", json!({})),
-        changed("forbidden-annotations", "/metadata/annotations", json!({ "example.com/server-snippet": "" })),
-        changed("backend-ports", &format!("{PATH}/backend/service/port/number"), json!(22)),
-        changed("no-webhook-service", &format!("{PATH}/backend/service/name"), json!("web-webhook")),
+        changed(
+            "forbidden-annotations",
+            "/metadata/annotations",
+            json!({ "example.com/server-snippet": "" }),
+        ),
+        changed(
+            "backend-ports",
+            &format!("{PATH}/backend/service/port/number"),
+            json!(22),
+        ),
+        changed(
+            "no-webhook-service",
+            &format!("{PATH}/backend/service/name"),
+            json!("web-webhook"),
+        ),
         changed("certificate", "/spec/tls", json!([])),
         changed("https-only", "/spec/tls", json!([])),
         changed("login", "/metadata/annotations", json!({})),
@@ -107,7 +121,10 @@ fn violations() -> Vec<Value> {
 /// Returns the findings of `haptic render`.
 fn findings(objects: &[Value]) -> Result<Vec<Value>> {
     let workspace = Workspace::new()?;
-    workspace.write_manifest("all.yaml", &objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n"))?;
+    workspace.write_manifest(
+        "all.yaml",
+        &objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n"),
+    )?;
     let (_, output) = workspace.run(&["render", "--output", "json"])?;
     let output: Value = serde_json::from_str(&output).with_context(|| output.clone())?;
     Ok(output["findings"].as_array().cloned().unwrap_or_default())
@@ -117,22 +134,42 @@ fn findings(objects: &[Value]) -> Result<Vec<Value>> {
 #[ignore = "make test"]
 fn each_rule_of_the_recipe_reports_its_violation_and_admits_a_compliant_route() -> Result<()> {
     let rules = rules(RECIPE)?;
-    let mut challenge = changed("challenge", "/spec/rules/0/http/paths/0/path", json!("/.well-known/acme-challenge/a"));
+    let mut challenge = changed(
+        "challenge",
+        "/spec/rules/0/http/paths/0/path",
+        json!("/.well-known/acme-challenge/a"),
+    );
     challenge["metadata"]["annotations"] = json!({});
     challenge["spec"]["tls"] = json!([]);
-    let objects =
-        [configuration(&rules), violations(), vec![ingress("compliant", "compliant.shop.example"), challenge]];
+    let objects = [
+        configuration(&rules),
+        violations(),
+        vec![ingress("compliant", "compliant.shop.example"), challenge],
+    ];
     let findings = findings(&objects.concat())?;
 
     let mut reported = BTreeSet::new();
-    for finding in findings.iter().filter(|finding| finding["code"] == "RefusedByValidator") {
-        let name = finding["object"]["name"].as_str().with_context(|| finding.to_string())?;
+    for finding in findings
+        .iter()
+        .filter(|finding| finding["code"] == "RefusedByValidator")
+    {
+        let name = finding["object"]["name"]
+            .as_str()
+            .with_context(|| finding.to_string())?;
         assert!(!["compliant", "challenge"].contains(&name), "{finding}");
-        if finding["message"].as_str().is_some_and(|message| message.contains(&format!("(rule {name})"))) {
+        if finding["message"]
+            .as_str()
+            .is_some_and(|message| message.contains(&format!("(rule {name})")))
+        {
             reported.insert(name);
         }
     }
-    let names: BTreeSet<_> = rules.as_array().into_iter().flatten().filter_map(|rule| rule["name"].as_str()).collect();
+    let names: BTreeSet<_> = rules
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|rule| rule["name"].as_str())
+        .collect();
     assert_eq!(reported, names, "{findings:#?}");
     Ok(())
 }
@@ -143,14 +180,27 @@ fn the_rule_of_the_readme_gives_the_message_that_it_shows() -> Result<()> {
     let mut open = ingress("admin", "shop.example");
     open["metadata"]["annotations"] = json!({});
     open["spec"]["rules"][0]["http"]["paths"][0]["path"] = "/admin".into();
-    let objects = [configuration(&rules(README)?), vec![open, ingress("restricted", "other.example")]];
+    let objects = [
+        configuration(&rules(README)?),
+        vec![open, ingress("restricted", "other.example")],
+    ];
     let mut findings = findings(&objects.concat())?;
     findings.retain(|finding| finding["code"] == "RefusedByValidator");
 
-    let shown = README.lines().find_map(|line| line.strip_prefix("Ingress shop/admin: ")).context("no message")?;
+    let shown = README
+        .lines()
+        .find_map(|line| line.strip_prefix("Ingress shop/admin: "))
+        .context("no message")?;
     let (_, shown) = shown.split_once(": ").context("the message names no plugin")?;
-    let [finding] = &findings[..] else { panic!("{findings:#?}") };
-    assert!(finding["message"].as_str().is_some_and(|message| message.contains(shown)), "{finding}");
+    let [finding] = &findings[..] else {
+        panic!("{findings:#?}")
+    };
+    assert!(
+        finding["message"]
+            .as_str()
+            .is_some_and(|message| message.contains(shown)),
+        "{finding}"
+    );
     Ok(())
 }
 
@@ -163,7 +213,11 @@ fn a_validator_of_a_configuration_without_routes_gets_a_warning() -> Result<()> 
     let template = "defaults\n  mode http\n  timeout connect 5s\n  timeout client 5s\n  timeout server 5s\nlisten app\n  bind 127.0.0.1:8080\n";
     objects[0]["spec"]["haproxyConfig"] = json!({ "template": template });
     let findings = findings(&objects)?;
-    let is_warning = |finding: &Value| finding["message"].as_str().is_some_and(|text| text.contains("does not cover"));
+    let is_warning = |finding: &Value| {
+        finding["message"]
+            .as_str()
+            .is_some_and(|text| text.contains("does not cover"))
+    };
     assert!(findings.iter().any(is_warning), "{findings:#?}");
     Ok(())
 }

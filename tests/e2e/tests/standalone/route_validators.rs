@@ -26,14 +26,30 @@ fn add_plugin_and_routes(shop: &Shop) -> Result<()> {
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users", "namespace": "shop" },
         "stringData": { "auth": PASSWORD_FILE },
     });
-    let protected = ingress("protected", "a.test", "/admin", &[("haptic.rs/basic-auth-secret", "users")], "web");
-    shop.apply("routes", &[secret.to_string(), protected, ingress("open", "a.test", "/open", &[], "web")])
+    let protected = ingress(
+        "protected",
+        "a.test",
+        "/admin",
+        &[("haptic.rs/basic-auth-secret", "users")],
+        "web",
+    );
+    shop.apply(
+        "routes",
+        &[
+            secret.to_string(),
+            protected,
+            ingress("open", "a.test", "/open", &[], "web"),
+        ],
+    )
 }
 
 /// Returns the output of `haptic render --routes`.
 fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<Value> {
     let mut command = Command::new(binary());
-    command.args(["render", "--routes", "--output", "json", "--haproxy"]).arg(&haproxy.path).arg(shop.manifests());
+    command
+        .args(["render", "--routes", "--output", "json", "--haproxy"])
+        .arg(&haproxy.path)
+        .arg(shop.manifests());
     Ok(serde_json::from_slice(&command.output()?.stdout)?)
 }
 
@@ -54,7 +70,12 @@ async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()
     assert_eq!(object_severities(&output, "open"), ["warning"], "{output}");
     assert!(object_severities(&output, "protected").is_empty(), "{output}");
     let is_protected = |route: &Value| route["owner"]["name"] == "protected" && route["access"]["login"] == true;
-    assert!(output["routes"].as_array().is_some_and(|routes| routes.iter().any(is_protected)), "{output}");
+    assert!(
+        output["routes"]
+            .as_array()
+            .is_some_and(|routes| routes.iter().any(is_protected)),
+        "{output}"
+    );
 
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl("a.test", "/open").until(200).await;
@@ -105,7 +126,10 @@ async fn enforcement_starts_once_the_violation_is_fixed(haproxy: HaproxyBuild) -
     wait_for_accepted(&haptic, "True").await;
     shop.apply(
         "new",
-        &[ingress("new", "b.test", "/open", &[], "web"), ingress("other", "b.test", "/other", &[], "web")],
+        &[
+            ingress("new", "b.test", "/open", &[], "web"),
+            ingress("other", "b.test", "/other", &[], "web"),
+        ],
     )?;
     shop.curl("b.test", "/other").until(200).await;
     shop.curl("b.test", "/open").until(404).await;

@@ -25,13 +25,22 @@ const SNIPPET: &str = r#"  templateSnippets:
 fn write_secret(shop: &Shop, key: &str, source: &str) -> Result<()> {
     let metadata = json!({ "name": "keys", "namespace": "shop" });
     let data = json!({ "key": key, "source": source });
-    shop.apply("keys", &[json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data })])
+    shop.apply(
+        "keys",
+        &[json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data })],
+    )
 }
 
 async fn wait_for_key(shop: &Shop, key: &str) {
     let request = format!("GET / HTTP/1.1\r\nHost: shop.localhost\r\nX-Key: {key}\r\nConnection: close\r\n\r\n");
     eventually("HAProxy knows the key", async || {
-        Connection::open(shop.http()).await.ok()?.request(&request).await.ok().filter(|response| response.status == 202)
+        Connection::open(shop.http())
+            .await
+            .ok()?
+            .request(&request)
+            .await
+            .ok()
+            .filter(|response| response.status == 202)
     })
     .await;
 }
@@ -40,7 +49,14 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  templateSnippets:\n", SNIPPET)?;
     write_secret(&shop, "hunter1", "192.0.2.1")?;
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { debug: Some(shop.debug()), ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            debug: Some(shop.debug()),
+            ..RunOptions::default()
+        },
+    )?;
     wait_for_key(&shop, "hunter1").await;
     let reloads = haptic.processes()?.reloads;
     write_secret(&shop, "hunter2", "192.0.2.2")?;
@@ -52,17 +68,34 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     haptic.wait_for_message(0, &["general/sources.list", "withheld"]).await;
     let mut shown = Vec::new();
     let manifests = shop.manifests();
-    for arguments in [&["validate", "--trace-templates"][..], &["render", "--file", "maps/keys.map"]] {
+    for arguments in [
+        &["validate", "--trace-templates"][..],
+        &["render", "--file", "maps/keys.map"],
+    ] {
         let mut command = Command::new(binary());
-        command.args(arguments).arg("--standalone").arg(&manifests).arg("--haproxy").arg(&haproxy.path);
+        command
+            .args(arguments)
+            .arg("--standalone")
+            .arg(&manifests)
+            .arg("--haproxy")
+            .arg(&haproxy.path);
         let output = command.output()?;
         let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-        assert!(!output.status.success() && text.contains("sensitive"), "{arguments:?}: {text}");
+        assert!(
+            !output.status.success() && text.contains("sensitive"),
+            "{arguments:?}: {text}"
+        );
         shown.push(text);
     }
     write_secret(&shop, "hunter4", "192.0.2.3")?;
     wait_for_key(&shop, "hunter4").await;
-    for path in ["/", "/debug/vars", "/debug/events", "/debug/status", "/debug/explain?line=maps/keys.map:1"] {
+    for path in [
+        "/",
+        "/debug/vars",
+        "/debug/events",
+        "/debug/status",
+        "/debug/explain?line=maps/keys.map:1",
+    ] {
         let response = get(shop.debug(), "localhost", path).await?;
         assert_eq!(response.status, 200, "{path}");
         shown.push(response.body);
@@ -75,8 +108,17 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     let mut holders = 0;
     for path in files(&shop.state())?.into_iter().map(|path| shop.state().join(path)) {
         if path.is_file() && fs::read_to_string(&path).is_ok_and(|text| text.contains(MARKER)) {
-            assert_eq!(fs::metadata(&path)?.permissions().mode() & 0o777, 0o600, "{}", path.display());
-            assert!(path.extension().is_none_or(|extension| extension != "json"), "{}", path.display());
+            assert_eq!(
+                fs::metadata(&path)?.permissions().mode() & 0o777,
+                0o600,
+                "{}",
+                path.display()
+            );
+            assert!(
+                path.extension().is_none_or(|extension| extension != "json"),
+                "{}",
+                path.display()
+            );
             holders += 1;
         }
     }

@@ -13,31 +13,58 @@ async fn shop_is_served(haproxy: HaproxyBuild) -> Result<()> {
     let default = shop.issue("default-tls", "default.shop.localhost")?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    for (host, names, certificate) in
-        [("shop.localhost", ["web-1", "web-2"], &web), ("api.shop.localhost", ["api-1", "api-2"], &api)]
-    {
+    for (host, names, certificate) in [
+        ("shop.localhost", ["web-1", "web-2"], &web),
+        ("api.shop.localhost", ["api-1", "api-2"], &api),
+    ] {
         let mut seen = std::collections::BTreeSet::new();
         for _ in 0..8 {
             let plain = get(shop.http(), host, "/").await?;
-            seen.insert(plain.served_by().with_context(|| format!("unexpected response: {plain:?}"))?.to_owned());
+            seen.insert(
+                plain
+                    .served_by()
+                    .with_context(|| format!("unexpected response: {plain:?}"))?
+                    .to_owned(),
+            );
         }
-        assert_eq!(seen.iter().map(String::as_str).collect::<Vec<_>>(), names, "both endpoints of {host} get traffic");
+        assert_eq!(
+            seen.iter().map(String::as_str).collect::<Vec<_>>(),
+            names,
+            "both endpoints of {host} get traffic"
+        );
         let (response, leaf) = tls::get(shop.https(), Sni::Name(host), host).await?;
-        assert!(response.served_by().is_some_and(|name| names.contains(&name)), "{response:?}");
+        assert!(
+            response.served_by().is_some_and(|name| names.contains(&name)),
+            "{response:?}"
+        );
         assert_eq!(leaf, certificate.der, "the certificate of {host}");
     }
     let (_, leaf) = tls::get(shop.https(), Sni::Absent, "shop.localhost").await?;
-    assert_eq!(leaf, default.der, "a client without a server name gets the default certificate");
+    assert_eq!(
+        leaf, default.der,
+        "a client without a server name gets the default certificate"
+    );
     let (_, leaf) = tls::get(shop.https(), Sni::Name("nobody.localhost"), "shop.localhost").await?;
-    assert_eq!(leaf, default.der, "a client with an unknown server name gets the default certificate");
+    assert_eq!(
+        leaf, default.der,
+        "a client with an unknown server name gets the default certificate"
+    );
 
     let unknown = get(shop.http(), "nobody.localhost", "/").await?;
     assert_eq!(unknown.status, 404, "a host without an Ingress");
     for level in ["WARN", "ERROR"] {
-        assert_eq!(haptic.lines_with(0, &[level]), Vec::<String>::new(), "a clean first start logs no {level}");
+        assert_eq!(
+            haptic.lines_with(0, &[level]),
+            Vec::<String>::new(),
+            "a clean first start logs no {level}"
+        );
     }
     for entry in std::fs::read_dir(shop.state().join("plugin-cache/compiled"))? {
-        assert_eq!(entry?.file_name(), "key", "the built-in plugins are compiled ahead of time");
+        assert_eq!(
+            entry?.file_name(),
+            "key",
+            "the built-in plugins are compiled ahead of time"
+        );
     }
     assert!(haptic.stop().await.success(), "haptic must exit with code 0");
     Ok(())
@@ -54,12 +81,17 @@ async fn statuses_are_written(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     for name in ["config", "pods", "objects", "plugins"] {
-        eventually(&format!("the {name} status"), async || haptic.status(name).ok().filter(|status| !status.is_null()))
-            .await;
+        eventually(&format!("the {name} status"), async || {
+            haptic.status(name).ok().filter(|status| !status.is_null())
+        })
+        .await;
     }
     let plugins = haptic.status_text("plugins");
     for plugin in ["error-file", "policy", "network"] {
-        assert!(plugins.contains(plugin), "the plugin status must list {plugin}:\n{plugins}");
+        assert!(
+            plugins.contains(plugin),
+            "the plugin status must list {plugin}:\n{plugins}"
+        );
     }
     Ok(())
 }
@@ -104,7 +136,12 @@ async fn stop_breaks_no_request(haproxy: HaproxyBuild) -> Result<()> {
     let broken: Vec<_> = report.samples.iter().filter(|sample| !never_accepted(sample)).collect();
     assert!(broken.is_empty(), "{broken:#?}");
     let received = report.requests - report.failed;
-    assert_eq!(shop.served() - served_before, received, "a forwarded request lost its response: {:#?}", report.samples);
+    assert_eq!(
+        shop.served() - served_before,
+        received,
+        "a forwarded request lost its response: {:#?}",
+        report.samples
+    );
     Ok(())
 }
 
@@ -120,9 +157,20 @@ on_haproxy!(stop_breaks_no_request:
 async fn once_leaves_haproxy_serving() -> Result<()> {
     let haproxy = builds(&["3.4"]).remove(0);
     let shop = Shop::open().await?;
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { once: true, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            once: true,
+            ..RunOptions::default()
+        },
+    )?;
     let status = haptic.wait_for_exit().await;
-    assert!(status.success(), "haptic run --once exited with {status}:\n{}", haptic.lines().join("\n"));
+    assert!(
+        status.success(),
+        "haptic run --once exited with {status}:\n{}",
+        haptic.lines().join("\n")
+    );
     let response = get(shop.http(), "shop.localhost", "/").await?;
     assert!(response.served_by().is_some(), "{response:?}");
     Ok(())
@@ -134,10 +182,20 @@ async fn once_reports_a_failed_render() -> Result<()> {
     let haproxy = builds(&["3.4"]).remove(0);
     let shop = Shop::open().await?;
     shop.edit(haptic_e2e::CONFIG, "HTTP/1.1 503 Service Unavailable", "503")?;
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { once: true, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            once: true,
+            ..RunOptions::default()
+        },
+    )?;
     let status = haptic.wait_for_exit().await;
     assert!(!status.success(), "a rejected render must fail the command");
     haptic.wait_for_message(0, &["503.http"]).await;
-    assert!(get(shop.http(), "shop.localhost", "/").await.is_err(), "nothing must be deployed");
+    assert!(
+        get(shop.http(), "shop.localhost", "/").await.is_err(),
+        "nothing must be deployed"
+    );
     Ok(())
 }

@@ -50,7 +50,10 @@ async fn serve(haproxy: &HaproxyBuild) -> Result<(Shop, Haptic)> {
 
 async fn wait_for_entry(shop: &Shop, expected: &str) {
     eventually(&format!("the entry {expected:.80}"), async || {
-        get(shop.http(), HOST, "/entry").await.ok().filter(|response| response.body == expected)
+        get(shop.http(), HOST, "/entry")
+            .await
+            .ok()
+            .filter(|response| response.body == expected)
     })
     .await;
 }
@@ -59,7 +62,13 @@ async fn wait_for_entry(shop: &Shop, expected: &str) {
 async fn replace_backends(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, haptic) = serve(&haproxy).await?;
     let before = haptic.processes()?;
-    let load = Load::start(shop.http(), &[Target { host: HOST.to_owned(), served_by: "new-".to_owned() }]);
+    let load = Load::start(
+        shop.http(),
+        &[Target {
+            host: HOST.to_owned(),
+            served_by: "new-".to_owned(),
+        }],
+    );
     load.wait_for_requests(100).await;
     for (backend, pod) in [("be1", 2), ("be2", 1)] {
         route(&shop, "a", backend, pod, "moved")?;
@@ -69,7 +78,10 @@ async fn replace_backends(haproxy: HaproxyBuild) -> Result<()> {
     }
     eventually("the old backends to be removed", async || {
         let backends = haptic.worker("show backend").ok()?;
-        backends.lines().all(|name| name != "be0" && name != "be1").then_some(())
+        backends
+            .lines()
+            .all(|name| name != "be0" && name != "be1")
+            .then_some(())
     })
     .await;
     load.wait_for_requests(300).await;
@@ -91,16 +103,32 @@ async fn special_values(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, haptic) = serve(&haproxy).await?;
     let before = haptic.processes()?;
     let prefix = "be0,first^be0,";
-    let longest =
-        |pattern: &str| pattern.chars().cycle().take(15_000 - HOST.len() - 1 - prefix.len()).collect::<String>();
+    let longest = |pattern: &str| {
+        pattern
+            .chars()
+            .cycle()
+            .take(15_000 - HOST.len() - 1 - prefix.len())
+            .collect::<String>()
+    };
     // The first two fit into `set map`. The others replace the whole map.
-    for note in ["%2F|?a=b&c=%[src]#\"'", &longest("%|?&="), "a;b", "a\\b\\", "a b<<c", &longest(";\\%|?&=")] {
+    for note in [
+        "%2F|?a=b&c=%[src]#\"'",
+        &longest("%|?&="),
+        "a;b",
+        "a\\b\\",
+        "a b<<c",
+        &longest(";\\%|?&="),
+    ] {
         route(&shop, "b", "be0", 1, note)?;
         wait_for_entry(&shop, &format!("{prefix}{note}")).await;
     }
     shop.remove("common/b.yaml")?;
     wait_for_entry(&shop, "be0,first").await;
-    assert_eq!(haptic.processes()?, before, "a change of a value must not cause a reload");
+    assert_eq!(
+        haptic.processes()?,
+        before,
+        "a change of a value must not cause a reload"
+    );
     Ok(())
 }
 

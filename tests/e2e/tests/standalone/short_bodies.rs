@@ -34,16 +34,23 @@ on_haproxy!(next_request_is_no_part_of_a_short_body:
 
 async fn next_request_is_no_part_of_a_short_body(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open().await?;
-    let backend = tokio::spawn(refuse_uploads(TcpListener::bind((shop.address(31), BACKEND_PORT)).await?));
+    let backend = tokio::spawn(refuse_uploads(
+        TcpListener::bind((shop.address(31), BACKEND_PORT)).await?,
+    ));
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let gateway = SocketAddr::new(shop.http().ip(), GATEWAY_PORT);
     let ingresses = ["plain", "repeatable", "metered"].map(|name| (name, shop.http()));
     for (name, address) in ingresses.into_iter().chain([("timed", gateway)]) {
         for method in ["POST", "GET"] {
             let host = format!("{name}.test");
-            send_short_body(address, method, &host).await.with_context(|| format!("{method} {host}"))?;
+            send_short_body(address, method, &host)
+                .await
+                .with_context(|| format!("{method} {host}"))?;
             let status = timeout(Duration::from_secs(10), first_status_byte(address, &host)).await;
-            assert!(matches!(status, Ok(Ok(STATUS_200))), "after {method} {host}: {status:?}");
+            assert!(
+                matches!(status, Ok(Ok(STATUS_200))),
+                "after {method} {host}: {status:?}"
+            );
         }
     }
     backend.abort();
@@ -72,8 +79,20 @@ async fn open() -> Result<Shop> {
     let mut objects = [service, endpoints, timed].map(|object| object.to_string()).to_vec();
     objects.extend([
         ingress("plain", "plain.test", "/", &[], "early"),
-        ingress("repeatable", "repeatable.test", "/", &[("haptic.rs/repeatable-requests", "true")], "early"),
-        ingress("metered", "metered.test", "/", &[("haptic.rs/bandwidth-limit", "1g")], "early"),
+        ingress(
+            "repeatable",
+            "repeatable.test",
+            "/",
+            &[("haptic.rs/repeatable-requests", "true")],
+            "early",
+        ),
+        ingress(
+            "metered",
+            "metered.test",
+            "/",
+            &[("haptic.rs/bandwidth-limit", "1g")],
+            "early",
+        ),
     ]);
     shop.apply("early", &objects)?;
     Ok(shop)
@@ -91,7 +110,9 @@ async fn refuse_uploads(listener: TcpListener) -> Result<()> {
                     length = value.trim().parse()?;
                 } else if line == "\r\n" {
                     let status = if length > 0 { "401 Unauthorized" } else { "200 OK" };
-                    connection.write_all(format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").as_bytes()).await?;
+                    connection
+                        .write_all(format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").as_bytes())
+                        .await?;
                     tokio::io::copy(&mut (&mut connection).take(length), &mut tokio::io::sink()).await?;
                     length = 0;
                 }
@@ -119,7 +140,10 @@ async fn first_status_byte(address: SocketAddr, host: &str) -> Result<u8> {
     let mut stream = Stream::open(address, "GET", host, &[], END_STREAM).await?;
     let block = stream.read_until(&[HEADERS, RST_STREAM]).await?;
     // An update of the table's size may precede the status.
-    block.into_iter().find(|byte| *byte != 0x20).context("the response is empty")
+    block
+        .into_iter()
+        .find(|byte| *byte != 0x20)
+        .context("the response is empty")
 }
 
 impl Stream {
@@ -129,7 +153,12 @@ impl Stream {
         stream.0.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await?;
         stream.write(SETTINGS, 0, 0, &[]).await?;
         let mut block = Vec::new();
-        let start = [(":method", method), (":scheme", "http"), (":authority", host), (":path", "/")];
+        let start = [
+            (":method", method),
+            (":scheme", "http"),
+            (":authority", host),
+            (":path", "/"),
+        ];
         for (name, value) in start.iter().chain(headers) {
             block.push(0);
             for text in [name, value] {
@@ -143,7 +172,10 @@ impl Stream {
 
     async fn write(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) -> Result<()> {
         let length = u32::try_from(payload.len())?.to_be_bytes();
-        Ok(self.0.write_all(&[&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()).await?)
+        Ok(self
+            .0
+            .write_all(&[&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat())
+            .await?)
     }
 
     /// Returns the payload of the next frame that has one of these types.

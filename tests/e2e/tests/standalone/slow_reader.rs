@@ -22,7 +22,10 @@ async fn paused_upload(haproxy: HaproxyBuild) -> Result<()> {
     shop.configure(&json!({ "lost_backend_seconds": 3 }))?;
     shop.apply(
         "slow",
-        &[ingress("slow", "slow.test", "/", &[], "slow"), service("slow", listener.local_addr()?, None)],
+        &[
+            ingress("slow", "slow.test", "/", &[], "slow"),
+            service("slow", listener.local_addr()?, None),
+        ],
     )?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let file = tempfile::NamedTempFile::new()?;
@@ -34,7 +37,9 @@ async fn paused_upload(haproxy: HaproxyBuild) -> Result<()> {
             reads.tick().await;
             stream.read_exact(&mut vec![0; length]).await?;
         }
-        stream.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n").await?;
+        stream
+            .write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n")
+            .await?;
         anyhow::Ok(stream)
     };
     let arguments = ["--max-time", "60", "--upload-file", &file.path().to_string_lossy()];

@@ -20,8 +20,14 @@ async fn streams_pass(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["annotations"])?;
     let mut command = Command::new("node");
-    command.arg(root().join("tests/tools/streams.mjs")).args([shop.address(1), shop.http().port().to_string()]);
-    let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    command
+        .arg(root().join("tests/tools/streams.mjs"))
+        .args([shop.address(1), shop.http().port().to_string()]);
+    let mut node = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
     let mut lines = BufReader::new(node.stdout.take().context("node has no stdout")?).lines();
     let objects = lines.next_line().await?.context("the backends did not start")?;
     shop.apply("streams", &serde_json::from_str::<Vec<serde_json::Value>>(&objects)?)?;
@@ -29,6 +35,9 @@ async fn streams_pass(haproxy: HaproxyBuild) -> Result<()> {
     shop.curl("jwt.test", "/").until(401).await;
 
     node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
-    assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
+    assert_eq!(
+        lines.next_line().await?.context("the clients did not finish")?,
+        "failures: []"
+    );
     Ok(())
 }

@@ -37,17 +37,29 @@ async fn run_scenarios(shop: &Shop, haproxy: &HaproxyBuild, library: &str) -> Re
     settings["error_pages"] = json!({ "502": { "body": "the pod has failed", "content_type": "text/x; a=\"b\"" } });
     shop.configure(&settings)?;
     let mut command = Command::new("node");
-    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), library]);
-    let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    command
+        .arg(root().join("tests/tools/transparency.mjs"))
+        .args([&shop.address(1), library]);
+    let mut node = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
     let mut lines = BufReader::new(node.stdout.take().context("node has no stdout")?).lines();
     let objects = lines.next_line().await?.context("the backends did not start")?;
-    shop.apply("transparency", &serde_json::from_str::<Vec<serde_json::Value>>(&objects)?)?;
+    shop.apply(
+        "transparency",
+        &serde_json::from_str::<Vec<serde_json::Value>>(&objects)?,
+    )?;
     // With nginx's defaults, the shop's own hosts redirect to HTTPS, so `Haptic::serve` would not see them.
     let haptic = Haptic::start(shop, haproxy, RunOptions::default())?;
     haptic.wait_until_deployed(None).await;
 
     node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
-    assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
+    assert_eq!(
+        lines.next_line().await?.context("the clients did not finish")?,
+        "failures: []"
+    );
     Ok(haptic)
 }
 
@@ -62,9 +74,16 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = run_scenarios(&shop, &haproxy, "annotations").await?;
     for host in ["plain", "metered", "limited", "timed", "tls", "tls-metered"] {
         for path in ["/die/", "/http2/die/"] {
-            let words = [&format!(r#""host":"{host}.test""#), &format!(r#""path":"{path}"#), r#""status":502"#];
+            let words = [
+                &format!(r#""host":"{host}.test""#),
+                &format!(r#""path":"{path}"#),
+                r#""status":502"#,
+            ];
             let line = haptic.wait_for_message(0, &words).await;
-            assert!(!line.contains("internal") && !line.contains("NOSRV"), "the log lacks the pod: {line}");
+            assert!(
+                !line.contains("internal") && !line.contains("NOSRV"),
+                "the log lacks the pod: {line}"
+            );
             assert!(line.contains(r#""termination_state":"SH""#), "{line}");
         }
     }
@@ -78,7 +97,10 @@ async fn old_ciphers_work_only_while_their_setting_is_on() -> Result<()> {
     let config = shop.read(CONFIG)?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
     let old_client = shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER);
-    shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER[..3]).until(200).await;
+    shop.curl_tls("shop.localhost", "/")
+        .arguments(&OLD_CIPHER[..3])
+        .until(200)
+        .await;
     assert!(old_client.send().await.is_err());
 
     shop.configure(&json!({ "legacy_tls_ciphers": true }))?;
@@ -105,7 +127,11 @@ async fn a_gateway_can_require_tls_1_3() -> Result<()> {
             "spec": { "gatewayClassName": "haptic", "listeners": [{ "name": "https", "protocol": "HTTPS", "port": port, "tls": tls }] },
         })
     };
-    let gateways = [gateway("new", 8091, "TLSv1.3"), gateway("old", 8092, "TLSv1.2"), gateway("wrong", 8093, "1.3")];
+    let gateways = [
+        gateway("new", 8091, "TLSv1.3"),
+        gateway("old", 8092, "TLSv1.2"),
+        gateway("wrong", 8093, "1.3"),
+    ];
     shop.apply("gateways", &gateways)?;
     let haptic = Haptic::serve(&shop, &builds(&["3.2"]).remove(0)).await?;
     let connect = |port: u16, version| {
@@ -116,7 +142,9 @@ async fn a_gateway_can_require_tls_1_3() -> Result<()> {
     connect(8092, "1.2").until(404).await;
     assert!(connect(8091, "1.2").send().await.is_err());
     assert!(connect(8093, "1.3").send().await.is_err());
-    haptic.wait_for_message(0, &["wrong", "must be TLSv1.2 or TLSv1.3"]).await;
+    haptic
+        .wait_for_message(0, &["wrong", "must be TLSv1.2 or TLSv1.3"])
+        .await;
     Ok(())
 }
 
@@ -135,11 +163,20 @@ async fn a_listener_set_and_its_gateway_report_overlapping_names() -> Result<()>
     };
     let gateway = json!({ "gatewayClassName": "haptic", "allowedListeners": { "namespaces": { "from": "Same" } } });
     let set = |name, host| object("ListenerSet", name, host, json!({ "parentRef": { "name": "wide" } }));
-    shop.apply("sets", &[object("Gateway", "wide", "*.a.test", gateway), set("in", "x.a.test"), set("out", "b.test")])?;
+    shop.apply(
+        "sets",
+        &[
+            object("Gateway", "wide", "*.a.test", gateway),
+            set("in", "x.a.test"),
+            set("out", "b.test"),
+        ],
+    )?;
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
-    for (path, overlaps) in
-        [("gateways/shop/wide", true), ("listenersets/shop/in", true), ("listenersets/shop/out", false)]
-    {
+    for (path, overlaps) in [
+        ("gateways/shop/wide", true),
+        ("listenersets/shop/in", true),
+        ("listenersets/shop/out", false),
+    ] {
         let file = shop.state().join(format!("status/statuses/{path}.yaml"));
         let status = haptic_e2e::eventually("a status", async || fs::read_to_string(&file).ok()).await;
         assert_eq!(status.contains("OverlappingHostnames"), overlaps, "{status}");

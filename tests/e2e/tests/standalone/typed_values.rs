@@ -18,7 +18,9 @@ fn site() -> Result<Directory> {
 }
 
 fn write(directory: &Directory, name: &str, objects: &[Value]) -> Result<()> {
-    let text = objects.iter().fold(String::new(), |text, object| text + "---\n" + &object.to_string() + "\n");
+    let text = objects.iter().fold(String::new(), |text, object| {
+        text + "---\n" + &object.to_string() + "\n"
+    });
     Ok(fs::write(directory.0.path().join("site").join(name), text)?)
 }
 
@@ -36,7 +38,9 @@ fn policy(name: &str, mut spec: Value) -> Value {
 }
 
 fn any_case(rng: &mut Rng, text: &str) -> String {
-    text.chars().map(|c| if rng.bool() { c.to_ascii_uppercase() } else { c }).collect()
+    text.chars()
+        .map(|c| if rng.bool() { c.to_ascii_uppercase() } else { c })
+        .collect()
 }
 
 fn spellings(rng: &mut Rng) -> Vec<Spelling> {
@@ -44,31 +48,62 @@ fn spellings(rng: &mut Rng) -> Vec<Spelling> {
     let seconds = rng.u64(1..60);
     let count = rng.u64(1..999);
     let mut pick = |texts: &[&'static str]| texts[rng.usize(..texts.len())];
-    let time = format!("{minutes}{}{seconds}{}", pick(&["m", "min ", " minutes "]), pick(&["s", "S", "sec"]));
+    let time = format!(
+        "{minutes}{}{seconds}{}",
+        pick(&["m", "min ", " minutes "]),
+        pick(&["s", "S", "sec"])
+    );
     let size = format!("{count}{}", pick(&["m", "M", "Mi", "MB", "mb", " MiB"]));
     let (period, unit) = [("1s", "s"), ("60s", "m"), ("60s", "min"), ("60m", "1h"), ("24h", "d")]
         [usize::try_from(count % 5).unwrap_or(0)];
-    let rate = format!("{count}{}/{unit}{}7", pick(&["", "r"]), pick(&[" burst ", " burst=", " BURST "]));
+    let rate = format!(
+        "{count}{}/{unit}{}7",
+        pick(&["", "r"]),
+        pick(&[" burst ", " burst=", " BURST "])
+    );
     let balance = pick(&["least_conn", "least-conn", "leastconn"]);
-    let hsts = pick(&["preload;max-age=5 ; includesubdomains", "max-age=\"5\";includesubdomains;preload;"]);
+    let hsts = pick(&[
+        "preload;max-age=5 ; includesubdomains",
+        "max-age=\"5\";includesubdomains;preload;",
+    ]);
     let plain_time = json!(format!("{}ms", (60 * minutes + seconds) * 1000));
     vec![
         ("response-timeout", plain_time.clone(), json!(time)),
         ("timeout-connect", plain_time, json!(time)),
         ("max-body-size", json!((count << 20).to_string()), json!(size)),
-        ("rate-limit", json!([format!("{count}/{period} burst 7"), "9/1s"]), json!([rate, "9/s"])),
+        (
+            "rate-limit",
+            json!([format!("{count}/{period} burst 7"), "9/1s"]),
+            json!([rate, "9/s"]),
+        ),
         ("load-balance", json!("leastconn"), json!(any_case(rng, balance))),
-        ("hsts", json!("max-age=5; includeSubDomains; preload"), json!(any_case(rng, hsts))),
+        (
+            "hsts",
+            json!("max-age=5; includeSubDomains; preload"),
+            json!(any_case(rng, hsts)),
+        ),
         ("satisfy", json!("any"), json!(any_case(rng, "any"))),
-        ("allow-list", json!(["10.0.0.0/8", "2001:db8::/32"]), json!(["10.0.0.0/8", any_case(rng, "2001:db8::/32")])),
+        (
+            "allow-list",
+            json!(["10.0.0.0/8", "2001:db8::/32"]),
+            json!(["10.0.0.0/8", any_case(rng, "2001:db8::/32")]),
+        ),
         ("cors", json!(true), json!(true)),
         (
             "cors-origins",
             json!(["https://a.test", "http://b.test"]),
             json!([any_case(rng, "https://a.test:443"), "http://b.test:80/"]),
         ),
-        ("cors-methods", json!(["GET", "PUT"]), json!([any_case(rng, "get"), "put"])),
-        ("retry-on", json!(["conn-failure", "503"]), json!([any_case(rng, "conn-failure"), "503"])),
+        (
+            "cors-methods",
+            json!(["GET", "PUT"]),
+            json!([any_case(rng, "get"), "put"]),
+        ),
+        (
+            "retry-on",
+            json!(["conn-failure", "503"]),
+            json!([any_case(rng, "conn-failure"), "503"]),
+        ),
     ]
 }
 
@@ -114,8 +149,10 @@ fn every_spelling_renders_as_its_plain_form_in_annotations_and_policies() -> Res
     for (is_plain, out) in [(true, "plain"), (false, "written")] {
         let mut all = Vec::new();
         for (number, case) in cases.iter().enumerate() {
-            let options: Vec<_> =
-                case.iter().map(|(option, plain, other)| (*option, if is_plain { plain } else { other })).collect();
+            let options: Vec<_> = case
+                .iter()
+                .map(|(option, plain, other)| (*option, if is_plain { plain } else { other }))
+                .collect();
             all.extend(objects(&mut rng, number, &options));
         }
         write(&directory, "values.yaml", &all)?;
@@ -130,7 +167,11 @@ fn every_spelling_renders_as_its_plain_form_in_annotations_and_policies() -> Res
 #[ignore = "make test-proxy"]
 fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result<()> {
     let directory = site()?;
-    assert!(directory.ok("haptic validate --strict site")?.contains("0 closed routes, 0 policies"));
+    assert!(
+        directory
+            .ok("haptic validate --strict site")?
+            .contains("0 closed routes, 0 policies")
+    );
     directory.ok(
         "haptic library new site/unused && sed -i 's/^  - addresses: .*/  - addresses: [localhost]/' site/example.yaml",
     )?;
@@ -139,7 +180,10 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
     let jwt = json!({ "haptic.rs/jwt-issuer": "a", "haptic.rs/jwt-audiences": "web api", "haptic.rs/jwt-jwks-secret": "missing" });
     let warned = [
         gateway,
-        ingress("cors", &json!({ "annotations": { "haptic.rs/cors-origins": "https://a.test" } })),
+        ingress(
+            "cors",
+            &json!({ "annotations": { "haptic.rs/cors-origins": "https://a.test" } }),
+        ),
         ingress("jwt", &json!({ "annotations": jwt })),
         policy("misspelt", json!({ "allowList": ["10.0.0.0/8"] })),
     ];
@@ -160,7 +204,10 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
     }
 
     let open = [
-        ingress("prefix", &json!({ "annotations": { "haptic.io/allow-list": "10.0.0.0/8" } })),
+        ingress(
+            "prefix",
+            &json!({ "annotations": { "haptic.io/allow-list": "10.0.0.0/8" } }),
+        ),
         ingress(
             "label",
             &json!({ "labels": { "haptic.rs/basic-auth-secret": "users", "haptic.rs/shard": "a", "app": "web" } }),
@@ -170,12 +217,23 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
     ];
     write(&directory, "warned.yaml", &open)?;
     let output = directory.run("haptic validate site")?;
-    for expected in
-        ["did you mean haptic.rs/allow-list?", "basic-auth-secret is a label", "such as `10/s`", "max-age=31536000"]
-    {
-        assert!(output.code == 1 && output.err.contains(expected), "{expected}: {}", output.err);
+    for expected in [
+        "did you mean haptic.rs/allow-list?",
+        "basic-auth-secret is a label",
+        "such as `10/s`",
+        "max-age=31536000",
+    ] {
+        assert!(
+            output.code == 1 && output.err.contains(expected),
+            "{expected}: {}",
+            output.err
+        );
     }
-    assert!(!output.err.contains("shard is") && !output.err.contains("[0-9]"), "{}", output.err);
+    assert!(
+        !output.err.contains("shard is") && !output.err.contains("[0-9]"),
+        "{}",
+        output.err
+    );
     Ok(())
 }
 
@@ -189,21 +247,36 @@ fn a_new_library_runs_its_test_and_its_errors_name_the_field_and_the_line() -> R
     directory
         .ok("cd site/my-sites && mv library.haptic.yaml library.haptic.yml && echo 'kind: Other' >tests/data.yaml")?;
     directory.ok(r"sed -i '1s/^/\xef\xbb\xbf/; s/$/\r/' site/my-sites/*.yml site/my-sites/tests/*.yaml site/my-sites/snippets/*.j2")?;
-    assert!(directory.ok("haptic validate --strict site")?.contains("ok   my-sites-routes"));
+    assert!(
+        directory
+            .ok("haptic validate --strict site")?
+            .contains("ok   my-sites-routes")
+    );
 
     let site = json!({ "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "name": "a" }, "spec": { "host": "a.test", "service": "app" } });
     write(&directory, "site.yaml", &[site])?;
     for (edit, expected) in [
-        (r#"s/"backend": name/"backend": name ~ "x"/"#, &["which no template declares"][..]),
+        (
+            r#"s/"backend": name/"backend": name ~ "x"/"#,
+            &["which no template declares"][..],
+        ),
         (
             r#"s/"backend": name[^}]*/"backend": name, "weight": "x"/"#,
             &["`targets[0].weight`: invalid type", "line 5 of", "my-sites-site"],
         ),
-        (r#"s/"hosts": .item.spec.host./"hosts": item.spec.host/"#, &["`hosts`: invalid type", "my-sites-site"]),
+        (
+            r#"s/"hosts": .item.spec.host./"hosts": item.spec.host/"#,
+            &["`hosts`: invalid type", "my-sites-site"],
+        ),
     ] {
-        let output =
-            directory.run(&format!("sed -i '{edit}' site/my-sites/snippets/*.j2 && haptic validate --strict site"))?;
-        assert!(output.code == 1 && expected.iter().all(|text| output.err.contains(text)), "{}", output.err);
+        let output = directory.run(&format!(
+            "sed -i '{edit}' site/my-sites/snippets/*.j2 && haptic validate --strict site"
+        ))?;
+        assert!(
+            output.code == 1 && expected.iter().all(|text| output.err.contains(text)),
+            "{}",
+            output.err
+        );
     }
     Ok(())
 }
@@ -216,6 +289,10 @@ fn a_setting_takes_any_duration_and_its_error_has_no_pattern() -> Result<()> {
     assert!(directory.ok("haptic render site")?.contains("timeout server 90000ms"));
     let output =
         directory.run(r"sed -i 's/^  extraContext:/&\n    hsts: always/' site/config.yaml && haptic validate site")?;
-    assert!(output.err.contains("is not valid") && !output.err.contains("[0-9]"), "{}", output.err);
+    assert!(
+        output.err.contains("is not valid") && !output.err.contains("[0-9]"),
+        "{}",
+        output.err
+    );
     Ok(())
 }

@@ -26,8 +26,14 @@ impl Fixture {
 
     async fn with_shop(shop: Shop, scripts: Scripts) -> Result<Self> {
         let newest = builds(&["3.4"]).remove(0);
-        let mut haptic =
-            Haptic::start(&shop, &newest, RunOptions { debug: Some(shop.debug()), ..RunOptions::default() })?;
+        let mut haptic = Haptic::start(
+            &shop,
+            &newest,
+            RunOptions {
+                debug: Some(shop.debug()),
+                ..RunOptions::default()
+            },
+        )?;
         haptic.wait_until_served(&shop).await;
         let browser = Browser::start(scripts).await?;
         let fixture = Self { shop, haptic, browser };
@@ -41,7 +47,10 @@ impl Fixture {
     }
 
     async fn navigate(&self, path: &str) -> Result<()> {
-        self.browser.open(&self.url(path)).await.with_context(|| format!("open {path}"))
+        self.browser
+            .open(&self.url(path))
+            .await
+            .with_context(|| format!("open {path}"))
     }
 
     /// Opens the page, fills in a search form, submits it and returns the result.
@@ -60,7 +69,11 @@ impl Fixture {
     async fn eventually(&self, path: &str, selector: &str, expected: &str) -> String {
         haptic_e2e::eventually(&format!("{selector} on {path} to contain `{expected}`"), async || {
             self.navigate(path).await.ok()?;
-            self.browser.text(selector).await.ok().filter(|text| text.contains(expected))
+            self.browser
+                .text(selector)
+                .await
+                .ok()
+                .filter(|text| text.contains(expected))
         })
         .await
     }

@@ -36,24 +36,45 @@ pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     const ISOLATE: &str = r#"ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
     let home = tempfile::Builder::new().prefix("u").rand_bytes(6).tempdir_in("/tmp")?;
     let home = home.path();
-    symlink(archive, home.join(archive.file_name().context("the archive has no name")?))?;
+    symlink(
+        archive,
+        home.join(archive.file_name().context("the archive has no name")?),
+    )?;
     fs::create_dir(home.join("sbin"))?;
     symlink(&builds(&["3.2"])[0].path, home.join("sbin/haproxy"))?;
     let mut shell = Command::new("unshare");
-    shell.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", ISOLATE, "sh"]);
+    shell.args([
+        "--net",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        "sh",
+        "-c",
+        ISOLATE,
+        "sh",
+    ]);
     let followed = Guide::read(&repository().join("docs/start/quickstart.md"))?.run_in(shell, |shell| {
         shell.current_dir(home).env_clear().env("HOME", home);
         shell.env("PATH", format!("{}/bin:{}", home.display(), search_path()));
     });
-    followed
-        .with_context(|| format!("haptic.log:\n{}", fs::read_to_string(home.join("haptic.log")).unwrap_or_default()))
+    followed.with_context(|| {
+        format!(
+            "haptic.log:\n{}",
+            fs::read_to_string(home.join("haptic.log")).unwrap_or_default()
+        )
+    })
 }
 
 /// Runs a command that must succeed and returns its stdout.
 pub(crate) fn succeed(command: &mut Command) -> Result<String> {
     let Output { status, stdout, stderr } = command.output().with_context(|| format!("run {command:?}"))?;
     let stdout = String::from_utf8_lossy(&stdout).into_owned();
-    ensure!(status.success(), "{command:?}: {status}\n{stdout}{}", String::from_utf8_lossy(&stderr));
+    ensure!(
+        status.success(),
+        "{command:?}: {status}\n{stdout}{}",
+        String::from_utf8_lossy(&stderr)
+    );
     Ok(stdout)
 }
 
@@ -70,19 +91,34 @@ pub(crate) fn outside_the_checkout(command: &mut Command) -> &mut Command {
 async fn serve_a_request(user: &User) -> Result<()> {
     // Other tests and programs may use port 8080 of 127.0.0.1.
     let network = Network::claim()?;
-    user.edit_config("bind_address: 127.0.0.1", &format!("bind_address: {}", network.address(1)))?;
+    user.edit_config(
+        "bind_address: 127.0.0.1",
+        &format!("bind_address: {}", network.address(1)),
+    )?;
     let log = user.at("log");
     let mut command = user.command(&["run", "--standalone", &user.at("site").to_string_lossy()]);
-    let mut haptic =
-        command.stdout(fs::File::create(&log)?).stderr(fs::File::options().append(true).open(&log)?).spawn()?;
+    let mut haptic = command
+        .stdout(fs::File::create(&log)?)
+        .stderr(fs::File::options().append(true).open(&log)?)
+        .spawn()?;
     let (response, _) = within(Duration::from_mins(2), "HAProxy to respond", async || {
-        assert!(matches!(haptic.try_wait(), Ok(None)), "{}", fs::read_to_string(&log).unwrap_or_default());
-        get((network.address(1), 8080).into(), "localhost", "/").await.ok().filter(|response| response.status == 200)
+        assert!(
+            matches!(haptic.try_wait(), Ok(None)),
+            "{}",
+            fs::read_to_string(&log).unwrap_or_default()
+        );
+        get((network.address(1), 8080).into(), "localhost", "/")
+            .await
+            .ok()
+            .filter(|response| response.status == 200)
     })
     .await;
     assert_eq!(response.body, "haptic is running\n");
     kill_process(Pid::from_child(&haptic), Signal::INT)?;
-    let (status, _) = within(Duration::from_mins(2), "haptic to exit", async || haptic.try_wait().ok()?).await;
+    let (status, _) = within(Duration::from_mins(2), "haptic to exit", async || {
+        haptic.try_wait().ok()?
+    })
+    .await;
     ensure!(status.success(), "{status}: {}", fs::read_to_string(&log)?);
     Ok(())
 }
@@ -117,7 +153,10 @@ impl User {
     fn new(haptic: &Path) -> Result<Self> {
         // Socket paths are limited in length.
         let directory = tempfile::Builder::new().prefix("u").rand_bytes(6).tempdir_in("/tmp")?;
-        let user = Self { directory, haptic: haptic.to_owned() };
+        let user = Self {
+            directory,
+            haptic: haptic.to_owned(),
+        };
         fs::create_dir(user.at("bin"))?;
         symlink(&builds(&["3.4"])[0].path, user.at("bin/haproxy"))?;
         Ok(user)
@@ -139,9 +178,14 @@ impl User {
         path.push(":");
         path.push(env::var_os("PATH").unwrap_or_default());
         let mut command = Command::new(&self.haptic);
-        outside_the_checkout(&mut command).args(arguments).current_dir(self.directory.path()).env("PATH", path);
+        outside_the_checkout(&mut command)
+            .args(arguments)
+            .current_dir(self.directory.path())
+            .env("PATH", path);
         // Reuses the compiled dependencies of the SDK.
-        command.env("XDG_CACHE_HOME", self.at("cache")).env("CARGO_TARGET_DIR", cache().join("authors/target"));
+        command
+            .env("XDG_CACHE_HOME", self.at("cache"))
+            .env("CARGO_TARGET_DIR", cache().join("authors/target"));
         command
     }
 
@@ -149,7 +193,10 @@ impl User {
     fn run(&self, arguments: &[&str], code: i32) -> Result<String> {
         let Output { status, stdout, stderr } = self.command(arguments).output().context("run haptic")?;
         let output = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
-        ensure!(status.code() == Some(code), "haptic {arguments:?}: {status}, expected {code}\n{output}");
+        ensure!(
+            status.code() == Some(code),
+            "haptic {arguments:?}: {status}, expected {code}\n{output}"
+        );
         Ok(output)
     }
 }

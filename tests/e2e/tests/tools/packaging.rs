@@ -35,18 +35,30 @@ fn stripped(directory: &Path) -> Result<PathBuf> {
 
 fn make(target: &str, variables: &[(&str, &Path)], umask: &str) -> Result<String> {
     let mut command = Command::new("sh");
-    command.args(["-c", "umask $0 && exec make \"$@\"", umask, target]).current_dir(repository());
-    command.args(variables.iter().map(|(name, value)| format!("{name}={}", value.display())));
+    command
+        .args(["-c", "umask $0 && exec make \"$@\"", umask, target])
+        .current_dir(repository());
+    command.args(
+        variables
+            .iter()
+            .map(|(name, value)| format!("{name}={}", value.display())),
+    );
     succeed(command.env("GZIP_LEVEL", "1"))
 }
 
 fn check_files(prefix: &Path) -> Result<()> {
     // In the checkout, these two are behind symbolic links.
-    let charts = ["haptic/libraries/base.yaml", "haptic-crds/definitions/haptic.rs_haproxytemplateconfigs.yaml"]
-        .map(|file| format!("share/haptic/charts-{VERSION}/{file}"));
+    let charts = [
+        "haptic/libraries/base.yaml",
+        "haptic-crds/definitions/haptic.rs_haproxytemplateconfigs.yaml",
+    ]
+    .map(|file| format!("share/haptic/charts-{VERSION}/{file}"));
     for file in FILES.into_iter().chain(charts.iter().map(String::as_str)) {
         let metadata = fs::metadata(prefix.join(file)).with_context(|| format!("find {file}"))?;
-        assert!(metadata.len() > 0 && metadata.permissions().mode() & 0o066 == 0o044, "{file}: {metadata:?}");
+        assert!(
+            metadata.len() > 0 && metadata.permissions().mode() & 0o066 == 0o044,
+            "{file}: {metadata:?}"
+        );
     }
     Ok(())
 }
@@ -73,11 +85,22 @@ async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
     let [first, second] = ["first", "second"].map(|name| directory.path().join(name));
     make("package", &[("BINARY", &haptic), ("OUT", &first)], "022")?;
     make("package", &[("BINARY", &haptic), ("OUT", &second)], "077")?;
-    assert_eq!(fs::read_to_string(first.join("SHA256SUMS"))?, fs::read_to_string(second.join("SHA256SUMS"))?);
-    succeed(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&first))?;
+    assert_eq!(
+        fs::read_to_string(first.join("SHA256SUMS"))?,
+        fs::read_to_string(second.join("SHA256SUMS"))?
+    );
+    succeed(
+        Command::new("sha256sum")
+            .args(["--check", "SHA256SUMS"])
+            .current_dir(&first),
+    )?;
 
     let name = format!("haptic-{VERSION}-linux-{}", std::env::consts::ARCH);
-    succeed(Command::new("tar").args(["-xpzf", &format!("{name}.tar.gz")]).current_dir(&first))?;
+    succeed(
+        Command::new("tar")
+            .args(["-xpzf", &format!("{name}.tar.gz")])
+            .current_dir(&first),
+    )?;
     check_files(&first.join(&name))?;
     follow_the_quick_start(&first.join(format!("{name}.tar.gz")))?;
     take_first_steps(&first.join(name).join("bin/haptic")).await
@@ -89,7 +112,11 @@ fn make_install_honours_prefix_and_destdir() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let haptic = stripped(directory.path())?;
     let [prefix, staging] = ["prefix", "staging"].map(|name| directory.path().join(name));
-    make("install", &[("BINARY", &haptic), ("PREFIX", &prefix), ("DESTDIR", &staging)], "077")?;
+    make(
+        "install",
+        &[("BINARY", &haptic), ("PREFIX", &prefix), ("DESTDIR", &staging)],
+        "077",
+    )?;
     assert!(!prefix.exists());
     fs::rename(staging.join(prefix.strip_prefix("/")?), &prefix)?;
     check_files(&prefix)?;
@@ -97,19 +124,31 @@ fn make_install_honours_prefix_and_destdir() -> Result<()> {
     assert!(fs::read_to_string(&unit)?.contains(&format!("\nExecStart={}/bin/haptic run ", prefix.display())));
 
     // systemd only warns about an unknown setting.
-    let verified = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&unit).output();
+    let verified = Command::new("systemd-analyze")
+        .args(["verify", "--man=no"])
+        .arg(&unit)
+        .output();
     let verified = verified.context("run systemd-analyze: install the package systemd")?;
     let messages = String::from_utf8_lossy(&verified.stderr);
-    assert!(verified.status.success() && !messages.contains("haptic.service"), "{messages}");
+    assert!(
+        verified.status.success() && !messages.contains("haptic.service"),
+        "{messages}"
+    );
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-tools"]
 fn the_binary_has_its_allocator_settings() -> Result<()> {
-    let output = Command::new(binary()).arg("version").env("_RJEM_MALLOC_CONF", "confirm_conf:true").output()?;
+    let output = Command::new(binary())
+        .arg("version")
+        .env("_RJEM_MALLOC_CONF", "confirm_conf:true")
+        .output()?;
     let settings = String::from_utf8_lossy(&output.stderr);
-    assert!(settings.contains("global variable malloc_conf): \"narenas:2,"), "{settings}");
+    assert!(
+        settings.contains("global variable malloc_conf): \"narenas:2,"),
+        "{settings}"
+    );
     Ok(())
 }
 
@@ -130,9 +169,17 @@ fn plugins_contain_no_path_of_the_builder() {
 fn building_plugins_without_the_wasm_target_names_the_fix() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let rustc = directory.path().join("rustc");
-    write_script(&rustc, &format!("exec rustc --sysroot {} \"$@\"", directory.path().display()))?;
+    write_script(
+        &rustc,
+        &format!("exec rustc --sysroot {} \"$@\"", directory.path().display()),
+    )?;
     let mut command = Command::new(repository().join("plugins/build.sh"));
-    let error = fail(command.args(["out", "target"]).current_dir(directory.path()).env("RUSTC", rustc))?;
+    let error = fail(
+        command
+            .args(["out", "target"])
+            .current_dir(directory.path())
+            .env("RUSTC", rustc),
+    )?;
     assert!(error.contains("rustup target add wasm32-wasip2"), "{error}");
     Ok(())
 }
@@ -153,10 +200,21 @@ fn a_push_with_a_key_rejects_images_that_are_not_a_signed_release() -> Result<()
 #[ignore = "make test-tools"]
 fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    write_script(&directory.path().join("3.0/haproxy"), "echo HAProxy version 3.0.1-1 2024/06/10")?;
+    write_script(
+        &directory.path().join("3.0/haproxy"),
+        "echo HAProxy version 3.0.1-1 2024/06/10",
+    )?;
     let mut command = Command::new(repository().join("host/haptic/packaging/images.sh"));
-    let error = fail(command.arg(binary()).arg(directory.path()).arg(directory.path().join("out")))?;
-    assert!(error.contains("has 3.0.1-1") && error.contains("haproxy-versions"), "{error}");
+    let error = fail(
+        command
+            .arg(binary())
+            .arg(directory.path())
+            .arg(directory.path().join("out")),
+    )?;
+    assert!(
+        error.contains("has 3.0.1-1") && error.contains("haproxy-versions"),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -167,7 +225,10 @@ fn the_sbom_has_the_crates_of_the_binary_the_plugins_and_the_request_engine() ->
     fs::create_dir(haproxies.path().join("3.4"))?;
     fs::write(haproxies.path().join("3.4/packages"), "haproxy 3.4.0-1 amd64 sid\n")?;
     let mut script = Command::new(repository().join("host/haptic/packaging/sbom.py"));
-    script.args([VERSION, std::env::consts::ARCH]).arg(haproxies.path()).env("CA_BUNDLE", "own.pem");
+    script
+        .args([VERSION, std::env::consts::ARCH])
+        .arg(haproxies.path())
+        .env("CA_BUNDLE", "own.pem");
     let sbom: serde_json::Value = serde_json::from_str(&succeed(&mut script)?)?;
     let components = sbom["components"].as_array().context("the SBOM has no components")?;
     let count = |name: &str| components.iter().filter(|component| component["name"] == name).count();

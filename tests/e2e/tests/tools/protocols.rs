@@ -33,8 +33,17 @@ fn traffic() -> Command {
 /// Runs a client and returns its output.
 async fn client(protocol: &str, address: SocketAddr, host: &str, options: &[&str]) -> Result<String> {
     let arguments = [protocol, "--address", &address.to_string(), "--host", host];
-    let output = traffic().args(arguments).args(options).output().await.context("run `make cluster-tools`")?;
-    ensure!(output.status.success(), "{protocol} to {host}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = traffic()
+        .args(arguments)
+        .args(options)
+        .output()
+        .await
+        .context("run `make cluster-tools`")?;
+    ensure!(
+        output.status.success(),
+        "{protocol} to {host}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(String::from_utf8(output.stdout)?)
 }
 
@@ -46,7 +55,11 @@ fn secret(name: &str, data: &Value) -> String {
 /// Builds the Ingress for `NAME.test`, with annotations under `haptic.rs/`.
 fn site(name: &str, service: &str, annotations: &[(&str, &str)]) -> String {
     let keys: Vec<_> = annotations.iter().map(|(key, _)| format!("haptic.rs/{key}")).collect();
-    let annotations: Vec<_> = keys.iter().zip(annotations).map(|(key, (_, value))| (key.as_str(), *value)).collect();
+    let annotations: Vec<_> = keys
+        .iter()
+        .zip(annotations)
+        .map(|(key, (_, value))| (key.as_str(), *value))
+        .collect();
     ingress(name, &format!("{name}.test"), "/", &annotations, service)
 }
 
@@ -64,31 +77,51 @@ impl Servers {
         let secrets = [
             secret("ca", &json!({ "ca.crt": ca.pem() })),
             secret("other-ca", &json!({ "ca.crt": Authority::new("other")?.pem() })),
-            secret("client", &json!({ "tls.crt": identity.certificate, "tls.key": identity.key })),
+            secret(
+                "client",
+                &json!({ "tls.crt": identity.certificate, "tls.key": identity.key }),
+            ),
         ];
         shop.apply("secrets", &secrets)?;
         let ip = shop.address(70).parse()?;
         let [plain, tls, mtls] = [9000, 9001, 9002].map(|port| SocketAddr::new(ip, port));
         let mut processes = Vec::new();
-        for (address, options) in
-            [(plain, ""), (tls, "--cert tls --key tls"), (mtls, "--cert mtls --key mtls --client-ca ca")]
-        {
+        for (address, options) in [
+            (plain, ""),
+            (tls, "--cert tls --key tls"),
+            (mtls, "--cert mtls --key mtls --client-ca ca"),
+        ] {
             let mut command = traffic();
-            command.args(["serve", "--listen", &address.to_string()]).args(options.split_whitespace());
-            let mut child = command.current_dir(&directory).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+            command
+                .args(["serve", "--listen", &address.to_string()])
+                .args(options.split_whitespace());
+            let mut child = command
+                .current_dir(&directory)
+                .stdout(Stdio::piped())
+                .stderr(Stdio::null())
+                .spawn()?;
             let output = BufReader::new(child.stdout.as_mut().context("no standard output")?);
             ensure!(output.lines().next_line().await?.as_deref() == Some("listening"));
             processes.push(child);
         }
-        Ok(Self { plain, tls, mtls, _processes: processes, _directory: directory })
+        Ok(Self {
+            plain,
+            tls,
+            mtls,
+            _processes: processes,
+            _directory: directory,
+        })
     }
 }
 
 async fn backend_protocols(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let servers = Servers::start(&shop).await?;
-    let mtls =
-        [("backend-ca-secret", "ca"), ("backend-server-name", "mtls.example"), ("backend-client-secret", "client")];
+    let mtls = [
+        ("backend-ca-secret", "ca"),
+        ("backend-server-name", "mtls.example"),
+        ("backend-client-secret", "client"),
+    ];
     let objects = [
         service("plain", servers.plain, None),
         service("h2c", servers.plain, Some("kubernetes.io/h2c")),
@@ -128,19 +161,27 @@ async fn backend_protocols(haproxy: HaproxyBuild) -> Result<()> {
         let status = shop.curl(&format!("{name}.test"), "/").send().await?.status;
         assert!([502, 503].contains(&status), "{name}: {status}");
     }
-    haptic.wait_for_message(0, &["shop/no-secret", "Secret shop/later does not exist"]).await;
+    haptic
+        .wait_for_message(0, &["shop/no-secret", "Secret shop/later does not exist"])
+        .await;
     haptic.wait_for_message(0, &["shop/no-tls", "has TLS settings"]).await;
-    for (protocol, host) in
-        [("grpc", "h2c"), ("grpc", "grpc"), ("grpc", "mtls"), ("websocket", "ws"), ("websocket", "verified")]
-    {
+    for (protocol, host) in [
+        ("grpc", "h2c"),
+        ("grpc", "grpc"),
+        ("grpc", "mtls"),
+        ("websocket", "ws"),
+        ("websocket", "verified"),
+    ] {
         client(protocol, shop.http(), &format!("{host}.test"), &[]).await?;
         client(protocol, shop.https(), &format!("{host}.test"), &["--tls"]).await?;
     }
 
     // Endpoints that are added at run time use the same protocol.
     let processes = haptic.processes()?;
-    let moved =
-        objects.join("\n---\n").replace("\"endpoints\":[{", "\"endpoints\":[{\"targetRef\":{\"name\":\"moved\"},");
+    let moved = objects.join("\n---\n").replace(
+        "\"endpoints\":[{",
+        "\"endpoints\":[{\"targetRef\":{\"name\":\"moved\"},",
+    );
     shop.apply("sites", &[moved])?;
     eventually("the new servers", async || {
         let state = haptic.worker("show servers state").ok()?;
@@ -152,7 +193,10 @@ async fn backend_protocols(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(haptic.processes()?, processes);
 
     shop.configure(&json!({ "use_app_protocol": false }))?;
-    eventually("HTTP/1.1", async || (seen("h2c").await.ok()?[0] == "HTTP/1.1").then_some(())).await;
+    eventually("HTTP/1.1", async || {
+        (seen("h2c").await.ok()?[0] == "HTTP/1.1").then_some(())
+    })
+    .await;
     Ok(())
 }
 
@@ -177,7 +221,9 @@ async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
     ];
     shop.apply("sites", &objects)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    haptic.wait_for_message(0, &["shop/exact", "tls-passthrough is not enabled"]).await;
+    haptic
+        .wait_for_message(0, &["shop/exact", "tls-passthrough is not enabled"])
+        .await;
 
     shop.configure(&json!({ "tls_passthrough": true, "proxy_protocol_sources": [shop.address(60)] }))?;
     for host in ["direct.test", "a.wild.test"] {
@@ -185,16 +231,41 @@ async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(seen["sni"], host);
     }
     client("grpc", shop.https(), "direct.test", &["--tls"]).await?;
-    haptic.wait_for_message(0, &["\"frontend\":\"tls\"", "\"host\":\"direct.test\""]).await;
-    assert_eq!(shop.curl("direct.test", "/").send().await?.header("location"), Some("https://direct.test/"));
-    assert_eq!(shop.curl_tls("shop.localhost", "/").header("Host: direct.test").send().await?.status, 421);
+    haptic
+        .wait_for_message(0, &["\"frontend\":\"tls\"", "\"host\":\"direct.test\""])
+        .await;
+    assert_eq!(
+        shop.curl("direct.test", "/").send().await?.header("location"),
+        Some("https://direct.test/")
+    );
+    assert_eq!(
+        shop.curl_tls("shop.localhost", "/")
+            .header("Host: direct.test")
+            .send()
+            .await?
+            .status,
+        421
+    );
 
     // Other hosts are still terminated, with the client's address, and a newer Ingress cannot divert them.
     haptic.wait_for_message(0, &["shop/newer", "tls-hosts.map"]).await;
-    assert_eq!(tls::get(shop.https(), Sni::Name("shop.localhost"), "shop.localhost").await?.1, own.der);
-    assert_eq!(tls::get(shop.https(), Sni::Absent, "shop.localhost").await?.0.status, 200);
+    assert_eq!(
+        tls::get(shop.https(), Sni::Name("shop.localhost"), "shop.localhost")
+            .await?
+            .1,
+        own.der
+    );
+    assert_eq!(
+        tls::get(shop.https(), Sni::Absent, "shop.localhost").await?.0.status,
+        200
+    );
     for (source, options) in [(shop.address(61), &[][..]), (shop.address(60), &["--haproxy-protocol"])] {
-        let received = shop.curl_tls("in.wild.test", "/").source(&source).arguments(options).reflect().await?;
+        let received = shop
+            .curl_tls("in.wild.test", "/")
+            .source(&source)
+            .arguments(options)
+            .reflect()
+            .await?;
         assert_eq!(
             [received.header("x-real-ip"), received.header("x-forwarded-proto")],
             [Some(&*source), Some("https")]
@@ -202,7 +273,11 @@ async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
     }
     shop.configure(&json!({ "server_header": "reloaded" }))?;
     eventually("a response after a reload", async || {
-        let response = shop.curl_tls("shop.localhost", "/").send().await.expect("a reload drops no connection");
+        let response = shop
+            .curl_tls("shop.localhost", "/")
+            .send()
+            .await
+            .expect("a reload drops no connection");
         (response.header("server") == Some("reloaded")).then_some(())
     })
     .await;
@@ -222,15 +297,27 @@ async fn http3(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let response = shop.curl_tls("shop.localhost", "/").send().await?;
     assert_eq!(response.header("alt-svc"), Some("h3=\":8443\"; ma=86400"));
-    assert!(client("http3", shop.https(), "shop.localhost", &["--path", "/quic"]).await?.starts_with("200\nweb-"));
-    haptic.wait_for_message(0, &["\"/quic\"", "HTTP/3.0", "\"scheme\":\"https\""]).await;
+    assert!(
+        client("http3", shop.https(), "shop.localhost", &["--path", "/quic"])
+            .await?
+            .starts_with("200\nweb-")
+    );
+    haptic
+        .wait_for_message(0, &["\"/quic\"", "HTTP/3.0", "\"scheme\":\"https\""])
+        .await;
 
     // A load balancer sends no PROXY header over UDP.
     let reloads = haptic.processes()?.reloads;
     shop.configure(&json!({ "proxy_protocol_sources": ["127.0.0.0/8"] }))?;
-    eventually("a reload", async || (haptic.processes().ok()?.reloads > reloads).then_some(())).await;
+    eventually("a reload", async || {
+        (haptic.processes().ok()?.reloads > reloads).then_some(())
+    })
+    .await;
     eventually("HTTP/3 after the reload", async || {
-        client("http3", shop.https(), "api.shop.localhost", &[]).await.ok().filter(|text| text.starts_with("200\napi-"))
+        client("http3", shop.https(), "api.shop.localhost", &[])
+            .await
+            .ok()
+            .filter(|text| text.starts_with("200\napi-"))
     })
     .await;
     Ok(())

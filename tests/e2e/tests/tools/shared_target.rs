@@ -17,7 +17,10 @@ fn a_checkout_reuses_only_a_build_of_equal_sources() -> Result<()> {
     assert_eq!(claim_and_run(&first)?, "compiled same");
     check_out(&equal, "same")?;
     assert_eq!(claim_and_run(&equal)?, "reused same");
-    assert!(!first.join("target").exists(), "Cargo in the first checkout would use the second one's build");
+    assert!(
+        !first.join("target").exists(),
+        "Cargo in the first checkout would use the second one's build"
+    );
     assert_eq!(claim_and_run(&older)?, "compiled other");
 
     share(&older, "record")?;
@@ -37,8 +40,14 @@ fn a_checkout_reuses_only_a_build_of_equal_sources() -> Result<()> {
 /// Writes a program that prints `text`.
 fn check_out(checkout: &Path, text: &str) -> Result<()> {
     fs::create_dir_all(checkout.join("src"))?;
-    fs::write(checkout.join("Cargo.toml"), "package = { name = \"program\", edition = \"2024\" }")?;
-    Ok(fs::write(checkout.join("src/main.rs"), format!("fn main() {{ print!({text:?}) }}"))?)
+    fs::write(
+        checkout.join("Cargo.toml"),
+        "package = { name = \"program\", edition = \"2024\" }",
+    )?;
+    Ok(fs::write(
+        checkout.join("src/main.rs"),
+        format!("fn main() {{ print!({text:?}) }}"),
+    )?)
 }
 
 fn share(checkout: &Path, action: &str) -> Result<String> {
@@ -48,6 +57,18 @@ fn share(checkout: &Path, action: &str) -> Result<String> {
 
 fn claim_and_run(checkout: &Path) -> Result<String> {
     share(checkout, "claim")?;
-    let ran = CommandOutput::capture(Command::new("cargo").args(["run", "--target-dir=target"]).current_dir(checkout))?;
-    Ok(format!("{} {}", if ran.err.contains("Compiling") { "compiled" } else { "reused" }, ran.out))
+    let ran = CommandOutput::capture(
+        Command::new("cargo")
+            .args(["run", "--target-dir=target"])
+            .current_dir(checkout),
+    )?;
+    Ok(format!(
+        "{} {}",
+        if ran.err.contains("Compiling") {
+            "compiled"
+        } else {
+            "reused"
+        },
+        ran.out
+    ))
 }

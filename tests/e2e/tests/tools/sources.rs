@@ -35,7 +35,11 @@ async fn assert_plugin_is_active(shop: &Shop, haptic: &Haptic) -> Result<()> {
     shop.edit(CONFIG, "HTTP/1.1 503 Service Unavailable", "503 Service Unavailable")?;
     haptic.wait_for_message(printed, &["503.http", "error-file"]).await;
     let printed = haptic.lines().len();
-    shop.edit(CONFIG, "        503 Service Unavailable", "        HTTP/1.1 503 Service Unavailable")?;
+    shop.edit(
+        CONFIG,
+        "        503 Service Unavailable",
+        "        HTTP/1.1 503 Service Unavailable",
+    )?;
     haptic.wait_for_message(printed, &["passed the load gate"]).await;
     Ok(())
 }
@@ -43,8 +47,14 @@ async fn assert_plugin_is_active(shop: &Shop, haptic: &Haptic) -> Result<()> {
 /// Returns the status, reason and message of a condition of the `error-file` plugin.
 fn condition(haptic: &Haptic, kind: &str) -> Option<(String, String, String)> {
     let plugins = haptic.status("plugins").ok()?;
-    let plugin = plugins.as_array()?.iter().find(|plugin| plugin["name"] == "error-file")?;
-    let found = plugin["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)?;
+    let plugin = plugins
+        .as_array()?
+        .iter()
+        .find(|plugin| plugin["name"] == "error-file")?;
+    let found = plugin["conditions"]
+        .as_array()?
+        .iter()
+        .find(|condition| condition["type"] == kind)?;
     let text = |field: &str| found[field].as_str().map(str::to_owned);
     Some((text("status")?, text("reason")?, text("message")?))
 }
@@ -70,10 +80,16 @@ async fn from_a_registry(haproxy: HaproxyBuild) -> Result<()> {
     // The registry is down, so startup waits and reports why.
     let mut haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
     let message = wait_for_condition(&haptic, "Fetched", "False", "Unreachable").await;
-    ensure!(message.contains("acme/error-file") && message.contains("next step"), "{message}");
+    ensure!(
+        message.contains("acme/error-file") && message.contains("next step"),
+        "{message}"
+    );
     wait_for_condition(&haptic, "Ready", "False", "Unreachable").await;
     haptic.wait_for_message(0, &["error-file", "Unreachable"]).await;
-    ensure!(get(shop.http(), "shop.localhost", "/").await.is_err(), "nothing must be served yet");
+    ensure!(
+        get(shop.http(), "shop.localhost", "/").await.is_err(),
+        "nothing must be served yet"
+    );
 
     // Once the registry is up, the module is fetched and the shop is served without any other change.
     let registry = directory.start().await?;
@@ -84,28 +100,43 @@ async fn from_a_registry(haproxy: HaproxyBuild) -> Result<()> {
     }
     assert_plugin_is_active(&shop, &haptic).await?;
     let logged = haptic.lines_with(0, &["failed to fetch plugin module"]).len();
-    ensure!(logged <= 2, "expected one log line per reason, not per attempt: {logged}");
+    ensure!(
+        logged <= 2,
+        "expected one log line per reason, not per attempt: {logged}"
+    );
 
     // If the pinned digest does not match the image, the previous module stays active.
     let processes = haptic.processes()?;
     let printed = haptic.lines().len();
     shop.edit(PLUGINS, &sha256(&good), &sha256(&other))?;
-    haptic.wait_for_message(printed, &["error-file", "DigestMismatch"]).await;
+    haptic
+        .wait_for_message(printed, &["error-file", "DigestMismatch"])
+        .await;
     wait_for_condition(&haptic, "Verified", "False", "DigestMismatch").await;
     let plugins = haptic.status("plugins")?;
-    let serving = plugins.as_array().and_then(|list| list.iter().find(|plugin| plugin["name"] == "error-file"));
+    let serving = plugins
+        .as_array()
+        .and_then(|list| list.iter().find(|plugin| plugin["name"] == "error-file"));
     ensure!(
         serving.is_some_and(|plugin| plugin["sha256"] == sha256(&good)),
         "the previous module must stay active: {plugins}"
     );
     ensure!(haptic.processes()? == processes, "HAProxy must not be reloaded");
-    ensure!(get(shop.http(), "shop.localhost", "/").await?.served_by().is_some(), "the shop must still be served");
+    ensure!(
+        get(shop.http(), "shop.localhost", "/").await?.served_by().is_some(),
+        "the shop must still be served"
+    );
 
     // Reference the image by digest while the registry is down. The cached module is used.
     drop(registry);
     let printed = haptic.lines().len();
     let by_digest = fs::read_to_string(shop.manifests().join(PLUGINS)).context("read the plugins")?;
-    shop.write(PLUGINS, &by_digest.replace(&sha256(&other), &sha256(&good)).replace(&image, &pushed))?;
+    shop.write(
+        PLUGINS,
+        &by_digest
+            .replace(&sha256(&other), &sha256(&good))
+            .replace(&image, &pushed),
+    )?;
     haptic.wait_for_message(printed, &["passed the load gate"]).await;
     haptic.stop().await;
     Ok(())
@@ -122,10 +153,23 @@ async fn ignored(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let good = module("error-file")?;
     let image = directory.image("acme/error-file:1");
-    shop.edit(PLUGINS, BUILTIN, &oci(&image, &sha256(&good), "  failurePolicy: Ignore\n"))?;
+    shop.edit(
+        PLUGINS,
+        BUILTIN,
+        &oci(&image, &sha256(&good), "  failurePolicy: Ignore\n"),
+    )?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     haptic
-        .wait_for_message(0, &["error-file", "is skipped", "its checks do not run", "Unreachable", "next step"])
+        .wait_for_message(
+            0,
+            &[
+                "error-file",
+                "is skipped",
+                "its checks do not run",
+                "Unreachable",
+                "next step",
+            ],
+        )
         .await;
     wait_for_condition(&haptic, "Fetched", "False", "Unreachable").await;
     eventually("the configuration status to report the skipped plugin", async || {
@@ -153,15 +197,27 @@ async fn signed(haproxy: HaproxyBuild) -> Result<()> {
     let good = module("error-file")?;
     let pushed = registry.push("acme/error-file:1", &good)?;
     let cosign = Cosign::with_new_key()?;
-    let indented: String = cosign.public_key()?.lines().map(|line| format!("    {line}\n")).collect();
+    let indented: String = cosign
+        .public_key()?
+        .lines()
+        .map(|line| format!("    {line}\n"))
+        .collect();
     let more = format!("  cosignKey: |\n{indented}");
-    shop.edit(PLUGINS, BUILTIN, &oci(&directory.image("acme/error-file:1"), &sha256(&good), &more))?;
+    shop.edit(
+        PLUGINS,
+        BUILTIN,
+        &oci(&directory.image("acme/error-file:1"), &sha256(&good), &more),
+    )?;
 
     let mut haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
     let message = wait_for_condition(&haptic, "Verified", "False", "SignatureMissing").await;
     ensure!(message.contains("cosign sign"), "{message}");
     ensure!(
-        !shop.state().join("module-cache").join(format!("{}.wasm", sha256(&good))).exists(),
+        !shop
+            .state()
+            .join("module-cache")
+            .join(format!("{}.wasm", sha256(&good)))
+            .exists(),
         "an unsigned module must not be cached"
     );
     haptic.stop().await;
@@ -174,7 +230,10 @@ async fn signed(haproxy: HaproxyBuild) -> Result<()> {
 
     // Cached modules are verified again. A modified file counts as missing, and the registry is down.
     drop(registry);
-    let cached = shop.state().join("module-cache").join(format!("{}.wasm", sha256(&good)));
+    let cached = shop
+        .state()
+        .join("module-cache")
+        .join(format!("{}.wasm", sha256(&good)));
     let mut bytes = fs::read(&cached).context("read the cached module")?;
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -199,7 +258,10 @@ async fn config_map(haproxy: HaproxyBuild) -> Result<()> {
              error-file.wasm: {packed}\n"
         )
     };
-    let module = format!("    configMap: {{name: modules, key: error-file.wasm}}\n  sha256: {}\n", sha256(&good));
+    let module = format!(
+        "    configMap: {{name: modules, key: error-file.wasm}}\n  sha256: {}\n",
+        sha256(&good)
+    );
     shop.edit(PLUGINS, BUILTIN, &module)?;
     let mut haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
     wait_for_condition(&haptic, "Fetched", "False", "NotFound").await;
@@ -210,7 +272,9 @@ async fn config_map(haproxy: HaproxyBuild) -> Result<()> {
     // The new content does not match the pinned digest.
     let printed = haptic.lines().len();
     shop.write("common/modules.yaml", &manifest(b"\0asm other bytes"))?;
-    haptic.wait_for_message(printed, &["error-file", "DigestMismatch"]).await;
+    haptic
+        .wait_for_message(printed, &["error-file", "DigestMismatch"])
+        .await;
     ensure!(
         get(shop.http(), "shop.localhost", "/").await?.served_by().is_some(),
         "the previous module must stay active"
@@ -230,8 +294,15 @@ fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<(bool, String)> {
     for directory in ["common", "standalone"] {
         command.arg("--standalone").arg(shop.manifests().join(directory));
     }
-    let output = command.arg("--haproxy").arg(&haproxy.path).output().context("run haptic render")?;
-    Ok((output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned()))
+    let output = command
+        .arg("--haproxy")
+        .arg(&haproxy.path)
+        .output()
+        .context("run haptic render")?;
+    Ok((
+        output.status.success(),
+        String::from_utf8_lossy(&output.stderr).into_owned(),
+    ))
 }
 
 async fn offline(haproxy: HaproxyBuild) -> Result<()> {
@@ -243,11 +314,17 @@ async fn offline(haproxy: HaproxyBuild) -> Result<()> {
     let image = directory.image("acme/error-file:1");
     shop.edit(PLUGINS, BUILTIN, &oci(&image, &sha256(&good), ""))?;
     let (succeeded, stderr) = render(&shop, &haproxy)?;
-    ensure!(!succeeded && stderr.contains("Unreachable") && stderr.contains("error-file"), "{stderr}");
+    ensure!(
+        !succeeded && stderr.contains("Unreachable") && stderr.contains("error-file"),
+        "{stderr}"
+    );
 
     let registry = directory.start().await?;
     let (succeeded, stderr) = render(&shop, &haproxy)?;
-    ensure!(!succeeded && stderr.contains("Unauthorized") && stderr.contains("pullSecret"), "{stderr}");
+    ensure!(
+        !succeeded && stderr.contains("Unauthorized") && stderr.contains("pullSecret"),
+        "{stderr}"
+    );
 
     let secret = BASE64_STANDARD.encode(haptic_e2e::docker_config(address, haptic_e2e::PASSWORD));
     shop.write(
@@ -257,7 +334,11 @@ async fn offline(haproxy: HaproxyBuild) -> Result<()> {
              type: kubernetes.io/dockerconfigjson\ndata: {{.dockerconfigjson: {secret}}}\n"
         ),
     )?;
-    shop.edit(PLUGINS, &format!("image: {image}\n"), &format!("image: {image}\n      pullSecret: pull\n"))?;
+    shop.edit(
+        PLUGINS,
+        &format!("image: {image}\n"),
+        &format!("image: {image}\n      pullSecret: pull\n"),
+    )?;
     let (succeeded, stderr) = render(&shop, &haproxy)?;
     ensure!(
         !succeeded && stderr.contains("NotFound"),
@@ -285,9 +366,15 @@ on_haproxy!(offline:
 async fn rejects_a_module_without_a_digest() -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(PLUGINS, BUILTIN, "    oci: {image: \"127.0.0.1:1/p:1\"}\n")?;
-    let [haproxy] = haptic_e2e::builds(&["3.4"]).try_into().ok().context("expected one HAProxy build")?;
+    let [haproxy] = haptic_e2e::builds(&["3.4"])
+        .try_into()
+        .ok()
+        .context("expected one HAProxy build")?;
     let (succeeded, stderr) = render(&shop, &haproxy)?;
     ensure!(!succeeded && stderr.contains("sha256 is required"), "{stderr}");
-    ensure!(!stderr.contains("Unreachable"), "the registry must not be contacted: {stderr}");
+    ensure!(
+        !stderr.contains("Unreachable"),
+        "the registry must not be contacted: {stderr}"
+    );
     Ok(())
 }

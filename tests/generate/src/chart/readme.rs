@@ -21,20 +21,32 @@ reports its path. `NAME` is a key that you choose, and `[]` is a list entry.
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let schema = values_schema(&inputs.root)?;
     let values = default_values(&inputs.root)?;
-    let mut general = Reference { schema: &schema, rows: Vec::new() };
+    let mut general = Reference {
+        schema: &schema,
+        rows: Vec::new(),
+    };
     let mut sections = String::new();
-    for (name, property) in schema["properties"].as_object().context("the values schema has no properties")? {
+    for (name, property) in schema["properties"]
+        .as_object()
+        .context("the values schema has no properties")?
+    {
         let structured = property["properties"].is_object() || property["additionalProperties"]["$ref"].is_string();
         if !structured {
             general.add(name, property, &values[name.as_str()]);
             continue;
         }
-        let mut section = Reference { schema: &schema, rows: Vec::new() };
+        let mut section = Reference {
+            schema: &schema,
+            rows: Vec::new(),
+        };
         section.add(name, property, &values[name.as_str()]);
         let description = text(&property["description"]);
         sections += &format!("\n## {name}\n\n{description}\n\n{}", table(&section.rows));
     }
-    Ok(format!("{README_HEADER}\n## General\n\n{}{sections}", table(&general.rows)))
+    Ok(format!(
+        "{README_HEADER}\n## General\n\n{}{sections}",
+        table(&general.rows)
+    ))
 }
 
 /// The rows of a values table, in schema order.
@@ -45,7 +57,10 @@ struct Reference<'a> {
 
 impl Reference<'_> {
     fn add(&mut self, path: &str, schema: &Value, default: &Value) {
-        let named = schema["$ref"].as_str().and_then(|name| self.schema.pointer(name.strip_prefix('#')?)).cloned();
+        let named = schema["$ref"]
+            .as_str()
+            .and_then(|name| self.schema.pointer(name.strip_prefix('#')?))
+            .cloned();
         let schema = &named.map_or_else(|| schema.clone(), |named| merged(named, schema));
         if let Some(properties) = schema["properties"].as_object() {
             for (name, property) in properties {
@@ -67,8 +82,13 @@ impl Reference<'_> {
 
     fn row(&mut self, path: &str, schema: &Value, default: &Value) {
         let description = one_line(text(&schema["description"])).replace('|', "\\|");
-        let default = if default.is_null() { String::new() } else { format!("`{default}`") };
-        self.rows.push(format!("| `{path}` | {} | {default} | {description} |", kind(schema)));
+        let default = if default.is_null() {
+            String::new()
+        } else {
+            format!("`{default}`")
+        };
+        self.rows
+            .push(format!("| `{path}` | {} | {default} | {description} |", kind(schema)));
     }
 }
 
@@ -88,7 +108,11 @@ fn kind(schema: &Value) -> String {
     match &schema["type"] {
         Value::String(kind) => kind.clone(),
         Value::Array(kinds) => {
-            let kinds: Vec<_> = kinds.iter().filter_map(Value::as_str).filter(|kind| *kind != "null").collect();
+            let kinds: Vec<_> = kinds
+                .iter()
+                .filter_map(Value::as_str)
+                .filter(|kind| *kind != "null")
+                .collect();
             kinds.join(" or ")
         }
         _ if schema["anyOf"].is_array() => {
@@ -100,5 +124,8 @@ fn kind(schema: &Value) -> String {
 }
 
 fn table(rows: &[String]) -> String {
-    format!("| Value | Type | Default | Description |\n|---|---|---|---|\n{}\n", rows.join("\n"))
+    format!(
+        "| Value | Type | Default | Description |\n|---|---|---|---|\n{}\n",
+        rows.join("\n")
+    )
 }

@@ -22,16 +22,23 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
         "The spec of the HAProxyTemplateConfig. The chart adds podSelector, credentialsSecretRef, its libraries, plugins and \
          validators.",
     )?;
-    let properties = config["properties"].as_object_mut().context("the configuration schema has no properties")?;
+    let properties = config["properties"]
+        .as_object_mut()
+        .context("the configuration schema has no properties")?;
     for field in CHART_MANAGED_FIELDS {
-        properties.shift_remove(field).with_context(|| format!("{field} is missing from the CRD"))?;
+        properties
+            .shift_remove(field)
+            .with_context(|| format!("{field} is missing from the CRD"))?;
     }
     let mut plugin = spec_schema(
         &inputs.root,
         "haptic.rs_haproxyplugins.yaml",
         "The spec of the HAProxyPlugin. If `module` is omitted, the built-in plugin with this name is used.",
     )?;
-    plugin.as_object_mut().context("the plugin schema is not an object")?.shift_remove("required");
+    plugin
+        .as_object_mut()
+        .context("the plugin schema is not an object")?
+        .shift_remove("required");
     schema["properties"]["config"] = config;
     schema["$defs"]["pluginSpec"] = plugin;
     let text = serde_json::to_string_pretty(&schema).context("write the schema")?;

@@ -39,7 +39,10 @@ const MIN_REFERENCED_WORDS: usize = 6;
 
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let vocabularies = vocabularies(&inputs.root)?;
-    let sections: String = vocabularies.iter().map(|vocabulary| section(vocabulary, &vocabularies[0])).collect();
+    let sections: String = vocabularies
+        .iter()
+        .map(|vocabulary| section(vocabulary, &vocabularies[0]))
+        .collect();
     let reloads = vocabularies.iter().map(|vocabulary| {
         let keys = vocabulary.keys().filter(|(_, entry)| entry["reload"] == true);
         [link(&vocabulary.library), code_list(keys.map(|(key, _)| key))]
@@ -68,29 +71,54 @@ fn section(vocabulary: &Vocabulary, native: &Vocabulary) -> String {
 
 /// Describes the prefixes, and counts the keys of each class.
 fn summary(vocabulary: &Vocabulary) -> String {
-    let mut lines = vec![format!("Prefix: {}.", code_list(strings(&vocabulary.definition["prefixes"])))];
+    let mut lines = vec![format!(
+        "Prefix: {}.",
+        code_list(strings(&vocabulary.definition["prefixes"]))
+    )];
     let fallbacks = code_list(strings(&vocabulary.definition["fallback_prefixes"]));
     let fallbacks = fallbacks.replace(", `/`", " and without a prefix");
     if !fallbacks.is_empty() {
-        lines.push(format!("A name that is not set under such a prefix is also read under {fallbacks}."));
+        lines.push(format!(
+            "A name that is not set under such a prefix is also read under {fallbacks}."
+        ));
     }
-    let counts = CLASSES.map(|name| (vocabulary.keys().filter(|(_, entry)| class(entry) == name).count(), name));
-    let counts = counts.iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}"));
-    lines.push(format!("{} keys: {}.", vocabulary.keys().count(), counts.collect::<Vec<_>>().join(", ")));
+    let counts = CLASSES.map(|name| {
+        (
+            vocabulary.keys().filter(|(_, entry)| class(entry) == name).count(),
+            name,
+        )
+    });
+    let counts = counts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, name)| format!("{count} {name}"));
+    lines.push(format!(
+        "{} keys: {}.",
+        vocabulary.keys().count(),
+        counts.collect::<Vec<_>>().join(", ")
+    ));
     lines.join("\n")
 }
 
 /// Formats a table in which keys with the same description share a row.
 fn key_table(keys: &[(&str, &Value)], vocabulary: &Vocabulary, native: &Vocabulary) -> String {
     let described = keys.iter().map(|&(key, entry)| {
-        let effect =
-            if vocabulary.is_native() { text(&entry["text"]).to_owned() } else { foreign_text(key, entry, native) };
+        let effect = if vocabulary.is_native() {
+            text(&entry["text"]).to_owned()
+        } else {
+            foreign_text(key, entry, native)
+        };
         ([marks(entry), value_cell(entry), effect_cell(effect, entry)], key)
     });
-    let rows = group_in_order(described).into_iter().map(|([marks, value, effect], keys)| {
-        let fields = keys.iter().filter(|_| vocabulary.is_native()).map(|key| field_name(key));
-        [code_list(&keys) + &marks, code_list(fields), value, effect]
-    });
+    let rows = group_in_order(described)
+        .into_iter()
+        .map(|([marks, value, effect], keys)| {
+            let fields = keys
+                .iter()
+                .filter(|_| vocabulary.is_native())
+                .map(|key| field_name(key));
+            [code_list(&keys) + &marks, code_list(fields), value, effect]
+        });
     compact_table(["Key", "Field", "Value", "Effect"], rows)
 }
 
@@ -103,15 +131,25 @@ fn marks(entry: &Value) -> String {
         (entry["service"] == true, "Service"),
         (entry["service"] == "only", "Service only"),
     ];
-    let marks: Vec<_> = marks.iter().filter(|(applies, _)| *applies).map(|(_, mark)| *mark).collect();
-    if marks.is_empty() { String::new() } else { format!(" ({})", marks.join(", ")) }
+    let marks: Vec<_> = marks
+        .iter()
+        .filter(|(applies, _)| *applies)
+        .map(|(_, mark)| *mark)
+        .collect();
+    if marks.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", marks.join(", "))
+    }
 }
 
 fn value_cell(entry: &Value) -> String {
     if let Some(values) = entry["values"].as_object() {
         return code_list(values.keys());
     }
-    let Some(form) = entry["form"].as_str() else { return text(&entry["expected"]).to_owned() };
+    let Some(form) = entry["form"].as_str() else {
+        return text(&entry["expected"]).to_owned();
+    };
     match ["min", "max"].map(|name| entry[name].as_u64().map(|limit| format_limit(form, limit))) {
         [Some(min), Some(max)] => format!("*{form}*, {min} to {max}"),
         [Some(min), None] => format!("*{form}*, at least {min}"),
@@ -122,7 +160,11 @@ fn value_cell(entry: &Value) -> String {
 
 /// Formats a limit in the largest unit that divides it.
 fn format_limit(form: &str, limit: u64) -> String {
-    let limit = if form == "seconds" { limit.next_multiple_of(1000) } else { limit };
+    let limit = if form == "seconds" {
+        limit.next_multiple_of(1000)
+    } else {
+        limit
+    };
     let units: &[(u64, &str)] = match form {
         "size" => &[(1 << 30, " GiB"), (1 << 20, " MiB"), (1 << 10, " KiB")],
         _ if TIME_FORMS.contains(&form) => &[(86_400_000, " days"), (1000, " s"), (1, " ms")],
@@ -137,7 +179,9 @@ fn format_limit(form: &str, limit: u64) -> String {
 fn foreign_text(key: &str, entry: &Value, native: &Vocabulary) -> String {
     let own_text = text(&entry["text"]);
     let option = entry["option"].as_str().unwrap_or(key);
-    let native_key = native.keys().find(|(name, other)| other["option"].as_str().unwrap_or(name) == option);
+    let native_key = native
+        .keys()
+        .find(|(name, other)| other["option"].as_str().unwrap_or(name) == option);
     let shortened = native_key.and_then(|(name, other)| {
         let shared = text(&other["text"]);
         let rest = own_text.strip_prefix(shared)?;
@@ -148,7 +192,11 @@ fn foreign_text(key: &str, entry: &Value, native: &Vocabulary) -> String {
 
 fn effect_cell(effect: String, entry: &Value) -> String {
     let mut parts = vec![effect];
-    parts.extend(entry["difference"].as_str().map(|difference| format!("**Difference:** {difference}")));
+    parts.extend(
+        entry["difference"]
+            .as_str()
+            .map(|difference| format!("**Difference:** {difference}")),
+    );
     if entry["harmless"].is_array() {
         parts.push(format!("Accepted: {}.", code_list(strings(&entry["harmless"]))));
     }

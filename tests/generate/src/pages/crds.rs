@@ -85,6 +85,12 @@ fn part_tables(kind: &str, schema: &Value, options: Option<&Vocabulary>, printed
 
 /// Returns the rows of each top-level field.
 fn definitions(schema: &Value) -> Vec<Definition<3>> {
-    let rows: Vec<_> = fields(schema).iter().filter(|field| field::has_own_row(field)).map(field::row).collect();
-    rows.chunk_by(|_, [path, ..]| path.contains('.')).map(<[FieldRow]>::to_vec).collect()
+    let rows: Vec<_> = fields(schema)
+        .iter()
+        .filter(|field| field::has_own_row(field))
+        .map(field::row)
+        .collect();
+    rows.chunk_by(|_, [path, ..]| path.contains('.'))
+        .map(<[FieldRow]>::to_vec)
+        .collect()
 }

@@ -45,7 +45,10 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
         let mut rows = Vec::new();
         for (name, Explanation { cause, fix }) in section.codes {
             ensure!(listed.insert(name.clone()), "{SOURCE} has {name} twice");
-            ensure!(cause.ends_with('.') && fix.ends_with('.'), "write whole sentences for {name} in {SOURCE}");
+            ensure!(
+                cause.ends_with('.') && fix.ends_with('.'),
+                "write whole sentences for {name} in {SOURCE}"
+            );
             rows.push([code(&name), cause, fix]);
         }
         parts.push(section.text + &table(["Code", "Cause", "Fix"], rows));

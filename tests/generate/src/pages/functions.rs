@@ -64,7 +64,10 @@ pub fn notes(root: &Path) -> Result<Notes> {
 
 pub fn listing(binary: &Path) -> Result<Listing> {
     let output = run(binary, &["functions"])?;
-    Ok(Listing { functions: listed(&output, "functions:"), filters: listed(&output, "filters:") })
+    Ok(Listing {
+        functions: listed(&output, "functions:"),
+        filters: listed(&output, "filters:"),
+    })
 }
 
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
@@ -79,7 +82,9 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     body += "\n## Methods\n\nThese work as in Python. Their results are [escaped](../haproxy/templates.md#escaping) when printed.\n";
     body += &table(
         ["Type", "Methods"],
-        METHODS.iter().map(|(kind, names)| [(*kind).to_owned(), code(&names.replace(' ', "`, `"))]),
+        METHODS
+            .iter()
+            .map(|(kind, names)| [(*kind).to_owned(), code(&names.replace(' ', "`, `"))]),
     );
     body += "\n## Filters of the built-in plugins\n\nThese filters exist only if the configuration \
              [uses the plugin](../plugins/README.md#use-a-plugin).\n";
@@ -101,15 +106,27 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
 
 /// Parses one section of the output of `haptic functions`.
 fn listed(listing: &str, title: &str) -> Vec<Callable> {
-    let lines = listing.lines().skip_while(|line| *line != title).skip(1).take_while(|line| line.starts_with(' '));
+    let lines = listing
+        .lines()
+        .skip_while(|line| *line != title)
+        .skip(1)
+        .take_while(|line| line.starts_with(' '));
     let pairs = lines.filter_map(|line| line.trim().split_once(' '));
-    pairs.map(|(name, text)| Callable { name: name.to_owned(), text: text.trim().to_owned() }).collect()
+    pairs
+        .map(|(name, text)| Callable {
+            name: name.to_owned(),
+            text: text.trim().to_owned(),
+        })
+        .collect()
 }
 
 fn entries(title: &str, entries: &Entries) -> String {
     let row = |(signature, text): (&String, &String)| {
         let (names, arguments) = signature.split_at(signature.find('(').unwrap_or(signature.len()));
-        [code(&format!("{}{arguments}", names.replace(", ", "`, `"))), sentence(text)]
+        [
+            code(&format!("{}{arguments}", names.replace(", ", "`, `"))),
+            sentence(text),
+        ]
     };
     table([title, "Description"], entries.iter().map(row))
 }
@@ -123,7 +140,10 @@ fn callables(title: &str, callables: &[Callable]) -> String {
 impl Callable {
     fn row(&self) -> [String; 2] {
         let is_signature = |text: &str| text.starts_with(&format!("{}(", self.name)) || text.starts_with("{%");
-        let parts = self.text.split_once(": ").filter(|(signature, _)| is_signature(signature));
+        let parts = self
+            .text
+            .split_once(": ")
+            .filter(|(signature, _)| is_signature(signature));
         let (signature, description) = parts.unwrap_or((&self.name, &self.text));
         [code(signature), sentence(description)]
     }

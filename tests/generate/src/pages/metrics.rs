@@ -49,12 +49,21 @@ pub fn sections(root: &Path) -> Result<Vec<Section>> {
 
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let parts = sections(&inputs.root)?.into_iter().map(|section| {
-        section.text + &table(["Metric", "Type", "Labels", "Description"], section.metrics.into_iter().map(row))
+        section.text
+            + &table(
+                ["Metric", "Type", "Labels", "Description"],
+                section.metrics.into_iter().map(row),
+            )
     });
     Ok(page("Metrics", &parts.collect::<Vec<_>>().join("\n")))
 }
 
 fn row(metric: MetricRow) -> [String; 4] {
     let labels = Vec::from_iter(metric.labels).join(", ");
-    [code(&metric.name), metric.kind, labels, sentences([metric.help, metric.note])]
+    [
+        code(&metric.name),
+        metric.kind,
+        labels,
+        sentences([metric.help, metric.note]),
+    ]
 }

@@ -26,8 +26,9 @@ pub(super) struct SectionContent<const N: usize> {
 impl<const N: usize> PrintedDefinitions<N> {
     /// Records the definitions of a section, and returns what the section must print.
     pub(super) fn add_section(&mut self, title: &str, mut definitions: Vec<Definition<N>>) -> SectionContent<N> {
-        let repeated =
-            definitions.iter().filter_map(|definition| Some((self.sections.get(definition)?, definition.clone())));
+        let repeated = definitions
+            .iter()
+            .filter_map(|definition| Some((self.sections.get(definition)?, definition.clone())));
         let mut references = String::new();
         for (section, shared) in group_in_order(repeated) {
             if is_worth_a_reference(&shared.concat()) {

@@ -24,18 +24,28 @@ const TABLES: [&str; 2] = ["annotation_forms", "annotation_vocabularies"];
 
 fn settings(fields: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let fields = fields.as_object().into_iter().flatten();
-    fields.map(|(name, value)| (name.as_str(), value)).filter(|(name, _)| !TABLES.contains(name))
+    fields
+        .map(|(name, value)| (name.as_str(), value))
+        .filter(|(name, _)| !TABLES.contains(name))
 }
 
 fn rows(name: &str, schema: &Value, default: &Value) -> Result<Vec<[String; 3]>> {
     if let Some(properties) = schema["properties"].as_object() {
-        let nested = properties.iter().map(|(field, schema)| rows(&format!("{name}.{field}"), schema, &default[field]));
+        let nested = properties
+            .iter()
+            .map(|(field, schema)| rows(&format!("{name}.{field}"), schema, &default[field]));
         return Ok(nested.collect::<Result<Vec<_>>>()?.concat());
     }
-    let mut meaning = schema["description"].as_str().with_context(|| format!("{name} has no description"))?.to_owned();
+    let mut meaning = schema["description"]
+        .as_str()
+        .with_context(|| format!("{name} has no description"))?
+        .to_owned();
     let choices = [schema, &schema["items"], &schema["propertyNames"]].map(|schema| schema["enum"].as_array());
     if let Some(choices) = choices.into_iter().flatten().next() {
-        meaning = format!("{meaning} Allowed: {}.", code_list(choices.iter().filter_map(Value::as_str)));
+        meaning = format!(
+            "{meaning} Allowed: {}.",
+            code_list(choices.iter().filter_map(Value::as_str))
+        );
     }
     Ok(vec![[code(name), format_default(default), meaning]])
 }
@@ -54,10 +64,14 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     // The library that defines each setting, and its default there.
     let mut origins: BTreeMap<&str, (String, String)> = BTreeMap::new();
     for library in &libraries {
-        let name = library["metadata"]["name"].as_str().context("the library has no name")?;
+        let name = library["metadata"]["name"]
+            .as_str()
+            .context("the library has no name")?;
         let defaults = &library["spec"]["extraContext"];
         let schemas = &library["spec"]["extraContextSchema"];
-        let own = settings(defaults).map(|(setting, _)| setting).filter(|setting| !origins.contains_key(setting));
+        let own = settings(defaults)
+            .map(|(setting, _)| setting)
+            .filter(|setting| !origins.contains_key(setting));
         ensure_listed(name, settings(schemas).map(|(setting, _)| setting), own)?;
         let mut all = Vec::new();
         for (setting, default) in settings(defaults) {

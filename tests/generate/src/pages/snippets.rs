@@ -41,18 +41,41 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let libraries = libraries(&inputs.root)?;
     let templates: String = libraries.iter().map(template_text).collect();
     let called = between(&templates, "hook(\"", "\"").filter(|hook| !hook.starts_with('_'));
-    ensure_listed(&format!("the hooks in {SOURCE}"), public.hooks.keys().map(String::as_str), called)?;
+    ensure_listed(
+        &format!("the hooks in {SOURCE}"),
+        public.hooks.keys().map(String::as_str),
+        called,
+    )?;
     let mut rows = Vec::new();
-    for (names, usage) in [(&public.replaceable, "Replace or include"), (&public.includable, "Include or import")] {
+    for (names, usage) in [
+        (&public.replaceable, "Replace or include"),
+        (&public.includable, "Include or import"),
+    ] {
         for name in names {
             let found = libraries.iter().find_map(|library| {
-                library["metadata"]["name"].as_str().zip(library["spec"]["templateSnippets"][name]["template"].as_str())
+                library["metadata"]["name"]
+                    .as_str()
+                    .zip(library["spec"]["templateSnippets"][name]["template"].as_str())
             });
             let (library, template) = found.with_context(|| format!("no library has `{name}`"))?;
-            rows.push([code(name), code(library), usage.to_owned(), code_list(between(template, "{% macro ", " %}"))]);
+            rows.push([
+                code(name),
+                code(library),
+                usage.to_owned(),
+                code_list(between(template, "{% macro ", " %}")),
+            ]);
         }
     }
-    let hooks = table(["Hook", "Place"], public.hooks.iter().map(|(name, place)| [code(name), text(place).to_owned()]));
+    let hooks = table(
+        ["Hook", "Place"],
+        public
+            .hooks
+            .iter()
+            .map(|(name, place)| [code(name), text(place).to_owned()]),
+    );
     let snippets = table(["Snippet", "Library", "Use", "Macros"], rows);
-    Ok(page("Public snippets", &format!("{INTRODUCTION}\n## Hooks\n{hooks}\n## Snippets\n{snippets}")))
+    Ok(page(
+        "Public snippets",
+        &format!("{INTRODUCTION}\n## Hooks\n{hooks}\n## Snippets\n{snippets}"),
+    ))
 }

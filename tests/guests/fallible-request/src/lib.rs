@@ -47,19 +47,34 @@ impl RequestHandler for Guest {
     type Config = NoConfig;
     type Settings = Settings;
 
-    fn new(_: NoConfig, Settings { mistake, weight, unknown }: Settings) -> Result<Self, String> {
-        let has_clock = SystemTime::UNIX_EPOCH.elapsed().is_ok_and(|since| since.as_secs() > 1_700_000_000);
+    fn new(
+        _: NoConfig,
+        Settings {
+            mistake,
+            weight,
+            unknown,
+        }: Settings,
+    ) -> Result<Self, String> {
+        let has_clock = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .is_ok_and(|since| since.as_secs() > 1_700_000_000);
         match (mistake, unknown.keys().next()) {
             (Some(Mistake::ClockAtStart), _) if !has_clock => Err("the licence is not valid yet".to_owned()),
             (Some(Mistake::TrapOnSettings), _) if weight < 0 => panic!("the weight is negative"),
             (_, Some(name)) if mistake != Some(Mistake::IgnoreUnknownField) => Err(format!("unknown field `{name}`")),
-            _ => Ok(Self { mistake, seen: Vec::new() }),
+            _ => Ok(Self {
+                mistake,
+                seen: Vec::new(),
+            }),
         }
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
         let user = request.header("x-user");
-        let set_user = |value: &str| Edits { request: vec![HeaderEdit::set("x-user", value)], response: Vec::new() };
+        let set_user = |value: &str| Edits {
+            request: vec![HeaderEdit::set("x-user", value)],
+            response: Vec::new(),
+        };
         match self.mistake {
             Some(Mistake::TrapOnTarget) => assert!(request.target.starts_with('/')),
             Some(Mistake::CopyHeader) => return Ok(set_user(user.unwrap_or_default()).into()),
@@ -78,7 +93,10 @@ impl RequestHandler for Guest {
             _ => {}
         }
         let token = secret("api/token").ok_or_else(|| PluginError::new("no token"))?;
-        match HttpRequest::new("POST", "https://auth.example/v1/check").with_body(token).send() {
+        match HttpRequest::new("POST", "https://auth.example/v1/check")
+            .with_body(token)
+            .send()
+        {
             Ok(response) if response.status == 200 => Ok(set_user("known").into()),
             Ok(response) => Ok(Response::new(403).with_body(response.body).into()),
             Err(_) if self.mistake == Some(Mistake::FailOpen) => Ok(Decision::UNCHANGED),

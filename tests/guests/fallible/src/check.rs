@@ -17,13 +17,19 @@ pub(crate) fn check(error: &str, file: &File, data: &[File], now: u64) -> Report
     // Read the whole file on purpose, so that a large file hits the input limit or the memory limit.
     let content = file.read_all();
     blunder(error, &content, data, now, size);
-    let split: fn(&u8) -> bool =
-        if error == "count-line-ends-twice" { |byte| matches!(byte, b'\r' | b'\n') } else { |byte| *byte == b'\n' };
+    let split: fn(&u8) -> bool = if error == "count-line-ends-twice" {
+        |byte| matches!(byte, b'\r' | b'\n')
+    } else {
+        |byte| *byte == b'\n'
+    };
     let mut errors = Vec::new();
     let mut warnings = Vec::new();
     let mut keys = BTreeSet::new();
     for (number, text) in (1..).zip(content.split(split)) {
-        let text = text.strip_suffix(b"\r").filter(|_| error != "echo-bytes").unwrap_or(text);
+        let text = text
+            .strip_suffix(b"\r")
+            .filter(|_| error != "echo-bytes")
+            .unwrap_or(text);
         let finding = |column: usize, message: String| Finding {
             path: path.clone(),
             line: number,
@@ -49,7 +55,10 @@ pub(crate) fn check(error: &str, file: &File, data: &[File], now: u64) -> Report
             } else {
                 value.escape_ascii().take(100).map(char::from).collect()
             };
-            errors.push(finding(text.len() + 1, format!("`{shown}` is no number; write `KEY NUMBER`")));
+            errors.push(finding(
+                text.len() + 1,
+                format!("`{shown}` is no number; write `KEY NUMBER`"),
+            ));
         }
     }
     let verdict = match (errors.as_slice(), warnings.as_slice()) {
@@ -58,7 +67,11 @@ pub(crate) fn check(error: &str, file: &File, data: &[File], now: u64) -> Report
         ([], _) => Verdict::Warning,
         _ => Verdict::Error,
     };
-    Report { verdict, warnings, errors }
+    Report {
+        verdict,
+        warnings,
+        errors,
+    }
 }
 
 /// Triggers the bugs that occur before any line is checked.
@@ -71,10 +84,18 @@ fn blunder(error: &str, content: &[u8], data: &[File], now: u64, size: u64) {
         }
         "trap-on-nul" => assert!(!content.contains(&0), "a NUL"),
         "recurse-by-byte" => {
-            black_box(depth(content.split(|byte| *byte == b'\n').max_by_key(|line| line.len()).unwrap_or_default()));
+            black_box(depth(
+                content
+                    .split(|byte| *byte == b'\n')
+                    .max_by_key(|line| line.len())
+                    .unwrap_or_default(),
+            ));
         }
         "trap-on-cut" => {
-            assert!(content.is_empty() || content.ends_with(b"\n") || size > 200, "no line feed at the end");
+            assert!(
+                content.is_empty() || content.ends_with(b"\n") || size > 200,
+                "no line feed at the end"
+            );
         }
         "need-data" => assert!(!data.is_empty(), "no data file"),
         "add-to-clock" => drop(now.checked_add(86_400).expect("tomorrow exists")),

@@ -30,7 +30,11 @@ pub(crate) fn call(
         Err(reason) => return Err(FilterError::Refused(reason)),
     };
     let calls = CALLS.replace(CALLS.get() + 1);
-    let between = if error == "count-calls" && calls > 0 { format!("{between}{calls}") } else { between };
+    let between = if error == "count-calls" && calls > 0 {
+        format!("{between}{calls}")
+    } else {
+        between
+    };
     Ok(Value::from(value.join(&between)).to_string())
 }
 

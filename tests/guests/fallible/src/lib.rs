@@ -39,7 +39,12 @@ impl auxiliary_file_validator::Guest for Guest {
     }
 
     fn validate(request: auxiliary_file_validator::Request) -> Result<Report, PluginError> {
-        Ok(check::check(&mistake(), &request.file, &request.data_files, request.now))
+        Ok(check::check(
+            &mistake(),
+            &request.file,
+            &request.data_files,
+            request.now,
+        ))
     }
 }
 
@@ -59,8 +64,15 @@ impl template_filters::Guest for Guest {
     }
 
     fn declarations() -> Vec<template_filters::Declaration> {
-        let doc = if mistake() == "no-docs" { " " } else { "The list as text, with `with` (default `,`) between." };
-        vec![template_filters::Declaration { name: "join".to_owned(), doc: doc.to_owned() }]
+        let doc = if mistake() == "no-docs" {
+            " "
+        } else {
+            "The list as text, with `with` (default `,`) between."
+        };
+        vec![template_filters::Declaration {
+            name: "join".to_owned(),
+            doc: doc.to_owned(),
+        }]
     }
 
     fn call(

@@ -171,7 +171,13 @@ impl template_filters::Guest for Guest {
 
     fn declarations() -> Vec<template_filters::Declaration> {
         let names = CONFIG.with_borrow(|config| config.filters.clone());
-        names.into_iter().map(|name| template_filters::Declaration { name, doc: "The value.".to_owned() }).collect()
+        names
+            .into_iter()
+            .map(|name| template_filters::Declaration {
+                name,
+                doc: "The value.".to_owned(),
+            })
+            .collect()
     }
 
     fn call(
@@ -190,7 +196,9 @@ impl template_filters::Guest for Guest {
             Fault::NotJson => Ok("{".to_owned()),
             Fault::HugeOutput => Ok(format!("\"{}\"", "x".repeat(3 << 20))),
             Fault::InvalidUtf8 => Ok(not_text()),
-            Fault::Error => Err(template_filters::FilterError::Failed("the moon is in the wrong house".to_owned())),
+            Fault::Error => Err(template_filters::FilterError::Failed(
+                "the moon is in the wrong house".to_owned(),
+            )),
             fault => {
                 commit(fault, None);
                 Ok(value)
@@ -220,40 +228,91 @@ fn validate(file: &File) -> Result<Report, PluginError> {
         if is_triggered { config.on_call } else { Fault::None }
     });
     let lines = u32::try_from(content.split(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX);
-    let finding = |line, column| Finding { path: path.clone(), line, column, message: "wrong".to_owned() };
+    let finding = |line, column| Finding {
+        path: path.clone(),
+        line,
+        column,
+        message: "wrong".to_owned(),
+    };
     match fault {
-        Fault::ContradictoryVerdict => Ok(Report { verdict: Verdict::Valid, ..report(finding(1, 1)) }),
+        Fault::ContradictoryVerdict => Ok(Report {
+            verdict: Verdict::Valid,
+            ..report(finding(1, 1))
+        }),
         Fault::PositionOutsideFile => Ok(report(finding(lines + 1, 1))),
         Fault::ColumnOutsideLine => Ok(report(finding(1, 1_000_000))),
-        Fault::UnknownPath => Ok(report(Finding { path: "/etc/passwd".to_owned(), ..finding(1, 1) })),
+        Fault::UnknownPath => Ok(report(Finding {
+            path: "/etc/passwd".to_owned(),
+            ..finding(1, 1)
+        })),
         Fault::Answer => Ok(CONFIG.with_borrow(|config| answer(&config.answer, &path))),
-        Fault::Tag => Ok(report(Finding { message: tag(), ..finding(1, 1) })),
-        Fault::EmptyMessage => Ok(report(Finding { message: " ".to_owned(), ..finding(1, 1) })),
-        Fault::HugeOutput => Ok(report(Finding { message: "x".repeat(8 << 20), ..finding(1, 1) })),
-        Fault::InvalidUtf8 => Ok(report(Finding { message: not_text(), ..finding(1, 1) })),
-        Fault::Error => Err(PluginError { message: "the moon is in the wrong house".to_owned() }),
+        Fault::Tag => Ok(report(Finding {
+            message: tag(),
+            ..finding(1, 1)
+        })),
+        Fault::EmptyMessage => Ok(report(Finding {
+            message: " ".to_owned(),
+            ..finding(1, 1)
+        })),
+        Fault::HugeOutput => Ok(report(Finding {
+            message: "x".repeat(8 << 20),
+            ..finding(1, 1)
+        })),
+        Fault::InvalidUtf8 => Ok(report(Finding {
+            message: not_text(),
+            ..finding(1, 1)
+        })),
+        Fault::Error => Err(PluginError {
+            message: "the moon is in the wrong house".to_owned(),
+        }),
         fault => {
             commit(fault, Some(file));
-            Ok(Report { verdict: Verdict::Valid, warnings: Vec::new(), errors: Vec::new() })
+            Ok(Report {
+                verdict: Verdict::Valid,
+                warnings: Vec::new(),
+                errors: Vec::new(),
+            })
         }
     }
 }
 
 fn report(finding: Finding) -> Report {
-    Report { verdict: Verdict::Error, warnings: Vec::new(), errors: vec![finding] }
+    Report {
+        verdict: Verdict::Error,
+        warnings: Vec::new(),
+        errors: vec![finding],
+    }
 }
 
 fn answer(response: &Answer, path: &str) -> Report {
-    let Answer { verdict, warnings, errors, times, message } = response;
-    let finding =
-        |&(line, column): &(u32, u32)| Finding { path: path.to_owned(), line, column, message: message.clone() };
+    let Answer {
+        verdict,
+        warnings,
+        errors,
+        times,
+        message,
+    } = response;
+    let finding = |&(line, column): &(u32, u32)| Finding {
+        path: path.to_owned(),
+        line,
+        column,
+        message: message.clone(),
+    };
     let verdict = match verdict.as_str() {
         "error" => Verdict::Error,
         "warning" => Verdict::Warning,
         _ => Verdict::Valid,
     };
-    let errors = errors.iter().flat_map(|at| std::iter::repeat_n(at, *times)).map(finding).collect();
-    Report { verdict, warnings: warnings.iter().map(finding).collect(), errors }
+    let errors = errors
+        .iter()
+        .flat_map(|at| std::iter::repeat_n(at, *times))
+        .map(finding)
+        .collect();
+    Report {
+        verdict,
+        warnings: warnings.iter().map(finding).collect(),
+        errors,
+    }
 }
 
 fn tag() -> String {
@@ -316,7 +375,10 @@ fn commit(fault: Fault, file: Option<&File>) {
             assert!(std::env::args().next().is_none(), "there are arguments");
             assert_eq!(std::time::SystemTime::now(), std::time::UNIX_EPOCH, "there is a clock");
             let mut input = String::new();
-            assert!(std::io::stdin().read_line(&mut input).is_ok_and(|read| read == 0), "there is input");
+            assert!(
+                std::io::stdin().read_line(&mut input).is_ok_and(|read| read == 0),
+                "there is input"
+            );
             println!("{}", "to nobody".repeat(10_000));
         }
         _ => {}
@@ -326,7 +388,11 @@ fn commit(fault: Fault, file: Option<&File>) {
 /// Grows the stack with each call, in a way that the optimizer cannot turn into a loop.
 fn recurse(depth: u64) -> u64 {
     let page = black_box([depth; 64]);
-    if black_box(true) { recurse(depth + 1) + page[(depth % 64) as usize] } else { depth }
+    if black_box(true) {
+        recurse(depth + 1) + page[(depth % 64) as usize]
+    } else {
+        depth
+    }
 }
 
 /// Returns a `String` with invalid UTF-8, as a guest in another language might by mistake.

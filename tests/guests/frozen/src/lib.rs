@@ -51,11 +51,14 @@ impl rendered_output_validator::Guest for Guest {
     /// Wants each other file to be named in the configuration.
     fn validate(request: rendered_output_validator::Request) -> Result<Report, PluginError> {
         let size = request.config.size();
-        let text = String::from_utf8(request.config.read(0, size))
-            .map_err(|error| PluginError { message: format!("the configuration is no text: {error}") })?;
+        let text = String::from_utf8(request.config.read(0, size)).map_err(|error| PluginError {
+            message: format!("the configuration is no text: {error}"),
+        })?;
         logging::log(logging::Level::Debug, "read the configuration");
         let unused = request.files.iter().filter(|file| !text.contains(&file.path()));
-        let errors = unused.map(|file| finding(file, 0, 0, "nothing refers to it".to_owned())).collect();
+        let errors = unused
+            .map(|file| finding(file, 0, 0, "nothing refers to it".to_owned()))
+            .collect();
         Ok(report(Vec::new(), errors))
     }
 }
@@ -66,7 +69,10 @@ impl template_filters::Guest for Guest {
     }
 
     fn declarations() -> Vec<template_filters::Declaration> {
-        vec![template_filters::Declaration { name: "arguments".to_owned(), doc: "Its arguments as a list.".to_owned() }]
+        vec![template_filters::Declaration {
+            name: "arguments".to_owned(),
+            doc: "Its arguments as a list.".to_owned(),
+        }]
     }
 
     fn call(
@@ -76,7 +82,9 @@ impl template_filters::Guest for Guest {
         named: Vec<(String, String)>,
     ) -> Result<String, template_filters::FilterError> {
         if name != "arguments" {
-            return Err(template_filters::FilterError::Failed(format!("there is no filter `{name}`")));
+            return Err(template_filters::FilterError::Failed(format!(
+                "there is no filter `{name}`"
+            )));
         }
         if value == "null" {
             return Err(template_filters::FilterError::Refused("there is no value".to_owned()));
@@ -90,7 +98,11 @@ impl template_filters::Guest for Guest {
 bindings::export!(Guest with_types_in bindings);
 
 fn configure(config: &str) -> Result<(), String> {
-    if config == "{}" { Ok(()) } else { Err(format!("`{config}` is not the empty config")) }
+    if config == "{}" {
+        Ok(())
+    } else {
+        Err(format!("`{config}` is not the empty config"))
+    }
 }
 
 fn report(warnings: Vec<Finding>, errors: Vec<Finding>) -> Report {
@@ -99,10 +111,19 @@ fn report(warnings: Vec<Finding>, errors: Vec<Finding>) -> Report {
         (false, true) => Verdict::Warning,
         (true, true) => Verdict::Valid,
     };
-    Report { verdict, warnings, errors }
+    Report {
+        verdict,
+        warnings,
+        errors,
+    }
 }
 
 fn finding(file: &File, line: usize, column: usize, message: String) -> Finding {
     let number = |count: usize| u32::try_from(count).expect("files have fewer than four billion lines and columns");
-    Finding { path: file.path(), line: number(line), column: number(column), message }
+    Finding {
+        path: file.path(),
+        line: number(line),
+        column: number(column),
+        message,
+    }
 }

@@ -54,8 +54,10 @@ impl Step {
             Self::Count(name, label) => count(name, &text(label), 1).map(done),
             Self::Log(name, value) => set_log_field(name, &text(value)).map(done),
             Self::Body => {
-                let sum =
-                    request.body.iter().fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add((*byte).into()));
+                let sum = request
+                    .body
+                    .iter()
+                    .fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add((*byte).into()));
                 Ok(format!("{} {sum} {}", request.body.len(), request.is_body_complete))
             }
         }

@@ -101,9 +101,21 @@ impl RequestHandler for Guest {
 
     fn new(config: Value, settings: Settings) -> Result<Self, String> {
         trigger(settings.on_configure).map_err(|error| error.to_string())?;
-        let at_start = if settings.grants_at_start { use_grants(&settings) } else { Vec::new() };
-        let at_start = at_start.into_iter().map(|(name, value)| (format!("{name}-at-start"), value)).collect();
-        Ok(Self { config, settings, calls: 0, at_start })
+        let at_start = if settings.grants_at_start {
+            use_grants(&settings)
+        } else {
+            Vec::new()
+        };
+        let at_start = at_start
+            .into_iter()
+            .map(|(name, value)| (format!("{name}-at-start"), value))
+            .collect();
+        Ok(Self {
+            config,
+            settings,
+            calls: 0,
+            at_start,
+        })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
@@ -116,20 +128,42 @@ impl RequestHandler for Guest {
     }
 
     fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
-        let ResponseHead { status, headers, context, request, .. } = response;
-        let Request { method, scheme, authority, target, client, .. } = request;
+        let ResponseHead {
+            status,
+            headers,
+            context,
+            request,
+            ..
+        } = response;
+        let Request {
+            method,
+            scheme,
+            authority,
+            target,
+            client,
+            ..
+        } = request;
         let names: Vec<_> = headers.iter().map(|(name, _)| name.as_str()).collect();
         let seen = format!(
             "{status} {method} {scheme}://{authority}{target} {client} [{}] {}",
             line(context),
             names.join(",")
         );
-        let settings =
-            self.settings.on_response.as_ref().ok_or_else(|| PluginError::new("there is no response phase"))?;
-        Ok(match self.decide(settings, request, vec![("x-seen".to_owned(), seen)])? {
-            Decision::Continue(edits) => Edits { request: Vec::new(), ..edits }.into(),
-            replacement @ Decision::Respond(_) => replacement,
-        })
+        let settings = self
+            .settings
+            .on_response
+            .as_ref()
+            .ok_or_else(|| PluginError::new("there is no response phase"))?;
+        Ok(
+            match self.decide(settings, request, vec![("x-seen".to_owned(), seen)])? {
+                Decision::Continue(edits) => Edits {
+                    request: Vec::new(),
+                    ..edits
+                }
+                .into(),
+                replacement @ Decision::Respond(_) => replacement,
+            },
+        )
     }
 }
 
@@ -160,7 +194,9 @@ impl Guest {
         let respond = |status, headers: &[(String, String)], body: String| {
             let response = Response::new(status).with_body(body);
             let headers = observed.iter().chain(headers).cloned();
-            Ok(headers.fold(response, |response, (name, value)| response.with_header(name, value)).into())
+            Ok(headers
+                .fold(response, |response, (name, value)| response.with_header(name, value))
+                .into())
         };
         if let Some(Respond { status, headers, body }) = &settings.respond {
             return respond(*status, headers, body.clone());
@@ -169,10 +205,17 @@ impl Guest {
             return respond(200, &[], echo(request, &self.config).to_string());
         }
         let edits = |edits: &[Edit]| {
-            let observed = observed.iter().cloned().map(|(name, value)| HeaderEdit::set(name, value));
+            let observed = observed
+                .iter()
+                .cloned()
+                .map(|(name, value)| HeaderEdit::set(name, value));
             observed.chain(edits.iter().map(HeaderEdit::from)).collect()
         };
-        Ok(Edits { request: edits(&settings.request), response: edits(&settings.response) }.into())
+        Ok(Edits {
+            request: edits(&settings.request),
+            response: edits(&settings.response),
+        }
+        .into())
     }
 
     fn observe(&self) -> Vec<(String, String)> {
@@ -186,7 +229,10 @@ impl Guest {
             observed.push(("x-clock".to_owned(), now.as_secs().to_string()));
         }
         if self.settings.random {
-            observed.push(("x-random".to_owned(), format!("{:016x}", RandomState::new().hash_one(0))));
+            observed.push((
+                "x-random".to_owned(),
+                format!("{:016x}", RandomState::new().hash_one(0)),
+            ));
         }
         observed
     }
@@ -195,12 +241,16 @@ impl Guest {
 fn use_grants(settings: &Settings) -> Vec<(String, String)> {
     let mut observed = Vec::new();
     if let Some(name) = &settings.secret {
-        observed.push(("x-secret".to_owned(), secret(name).map_or("none".to_owned(), |value| line(&value))));
+        observed.push((
+            "x-secret".to_owned(),
+            secret(name).map_or("none".to_owned(), |value| line(&value)),
+        ));
     }
     if let Some(url) = &settings.fetch {
         let headers = settings.fetch_headers.iter().cloned();
-        let request =
-            headers.fold(HttpRequest::new("GET", url), |request, (name, value)| request.with_header(name, value));
+        let request = headers.fold(HttpRequest::new("GET", url), |request, (name, value)| {
+            request.with_header(name, value)
+        });
         let result = match request.send() {
             Ok(response) => format!("{} {}", response.status, line(&response.body)),
             Err(error) => format!("error: {error}"),
@@ -212,11 +262,18 @@ fn use_grants(settings: &Settings) -> Vec<(String, String)> {
 
 /// Converts bytes to a valid header value.
 fn line(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).replace(char::is_control, " ").trim().to_owned()
+    String::from_utf8_lossy(bytes)
+        .replace(char::is_control, " ")
+        .trim()
+        .to_owned()
 }
 
 fn echo(request: &Request, config: &Value) -> Value {
-    let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name, String::from_utf8_lossy(value))).collect();
+    let headers: Vec<_> = request
+        .headers
+        .iter()
+        .map(|(name, value)| (name, String::from_utf8_lossy(value)))
+        .collect();
     json!({
         "method": request.method,
         "scheme": request.scheme,
@@ -247,7 +304,11 @@ fn trigger(fault: Option<Fault>) -> Result<(), PluginError> {
 }
 
 fn recurse(depth: u64) -> u64 {
-    if black_box(true) { black_box(recurse(depth + 1)) + 1 } else { depth }
+    if black_box(true) {
+        black_box(recurse(depth + 1)) + 1
+    } else {
+        depth
+    }
 }
 
 impl From<&Edit> for HeaderEdit {

@@ -25,7 +25,10 @@ const RESTRICTING_NAMES: [&str; 5] = ["acl", "chain", "deny", "iap", "lua"];
 
 /// The names of fields, with the fields of RoutePolicy that do the same.
 const COUNTERPARTS: [(&str, &str); 28] = [
-    ("minVersion", "the Gateway's annotation `haptic.rs/minimum-tls-version`, or the setting `minimum_tls_version`"),
+    (
+        "minVersion",
+        "the Gateway's annotation `haptic.rs/minimum-tls-version`, or the setting `minimum_tls_version`",
+    ),
     (
         "proxyProtocol enableProxyProtocol",
         "the setting `proxy_protocol_sources` for clients, or `proxyProtocol` for backends",
@@ -35,9 +38,15 @@ const COUNTERPARTS: [(&str, &str); 28] = [
     ("oidc oauth2 iap", "`oidcIssuer`, `oidcClientId` and `oidcSecret`"),
     ("jwt jwtAuth jwtRules", "`jwtIssuer` and `jwtAudiences`"),
     ("apiKeyAuth", "`apiKeySecret`"),
-    ("clientCIDRs ipAllowList ipWhiteList ipBlocks remoteIpBlocks notRemoteIpBlocks acl", "`allowList` or `denyList`"),
+    (
+        "clientCIDRs ipAllowList ipWhiteList ipBlocks remoteIpBlocks notRemoteIpBlocks acl",
+        "`allowList` or `denyList`",
+    ),
     ("clientValidation", "the Gateway's `spec.tls.frontend`"),
-    ("clientIPDetection rewriteClientIP", "`trustedProxies`, or the setting `trusted_proxies`"),
+    (
+        "clientIPDetection rewriteClientIP",
+        "`trustedProxies`, or the setting `trusted_proxies`",
+    ),
     ("http3", "the setting `http3`"),
     ("compression compressor compress", "`compression`"),
     ("cors", "`cors` and `corsOrigins`"),
@@ -46,12 +55,18 @@ const COUNTERPARTS: [(&str, &str); 28] = [
     ("requestBuffer buffering maxRequestSize maxSize", "`maxBodySize`"),
     ("timeout timeouts timeoutSec", "`responseTimeout` or `connectTimeout`"),
     ("retry", "`retries` and `retryOn`"),
-    ("loadBalancer loadBalancingMethod", "`loadBalance`, `hashBy` or `slowStart`"),
+    (
+        "loadBalancer loadBalancingMethod",
+        "`loadBalance`, `hashBy` or `slowStart`",
+    ),
     ("sessionAffinity sessionPersistence", "`affinityCookie`"),
     ("healthCheck httpHealthCheck", "`checkPath` or `outlierErrors`"),
     ("outlierDetection", "`outlierErrors`"),
     ("circuitBreaker", "`serverMaxConnections`"),
-    ("headerModifiers customRequestHeaders customResponseHeaders", "`requestHeaders` or `responseHeaders`"),
+    (
+        "headerModifiers customRequestHeaders customResponseHeaders",
+        "`requestHeaders` or `responseHeaders`",
+    ),
     ("stripPrefix addPrefix", "`replacePrefix`"),
     ("replacePath replacePathRegex", "`replacePath`"),
     ("redirectScheme", "`httpsRedirect`"),
@@ -60,8 +75,16 @@ const COUNTERPARTS: [(&str, &str); 28] = [
 
 /// The fields that mean something else if they contain a field with the second name.
 const EXCEPTIONS: [(&str, &str, &str); 2] = [
-    ("extAuth externalAuth", "grpc", "an HTTP service in `authUrl`, because gRPC authorization is not supported"),
-    ("timeout timeouts", "requestReceivedTimeout", "the settings `client_timeout` and `request_timeout`"),
+    (
+        "extAuth externalAuth",
+        "grpc",
+        "an HTTP service in `authUrl`, because gRPC authorization is not supported",
+    ),
+    (
+        "timeout timeouts",
+        "requestReceivedTimeout",
+        "the settings `client_timeout` and `request_timeout`",
+    ),
 ];
 
 // === impl PolicyPurpose ===
@@ -82,21 +105,35 @@ impl PolicyPurpose {
             }
             counterparts.extend(found);
         }
-        Self { may_restrict, counterparts, others }
+        Self {
+            may_restrict,
+            counterparts,
+            others,
+        }
     }
 
     /// Returns the purpose of an object that was not read.
     pub fn unknown() -> Self {
-        Self { may_restrict: true, counterparts: BTreeSet::new(), others: Vec::new() }
+        Self {
+            may_restrict: true,
+            counterparts: BTreeSet::new(),
+            others: Vec::new(),
+        }
     }
 
     /// Returns the next step, as an imperative sentence.
     pub fn advice(&self) -> String {
-        let pairs = self.counterparts.iter().map(|(name, counterpart)| format!("for `{name}` use {counterpart}"));
+        let pairs = self
+            .counterparts
+            .iter()
+            .map(|(name, counterpart)| format!("for `{name}` use {counterpart}"));
         let others = self.others.join(", ");
         let others = (!others.is_empty()).then(|| format!("for {others} see `kubectl explain routepolicy.spec`"));
         let details = pairs.chain(others).collect::<Vec<_>>().join("; ");
-        format!("replace it with a RoutePolicy{}{details}", if details.is_empty() { "" } else { ": " })
+        format!(
+            "replace it with a RoutePolicy{}{details}",
+            if details.is_empty() { "" } else { ": " }
+        )
     }
 }
 
@@ -113,10 +150,15 @@ fn restricts(name: &str, value: &Value) -> bool {
 /// Returns the outermost known fields.
 fn find_counterparts(name: &str, value: &Value) -> Vec<(String, &'static str)> {
     let is_in = |names: &str| names.split(' ').any(|known| known == name);
-    let exception = EXCEPTIONS.iter().find(|(names, inner, _)| is_in(names) && contains(value, inner)).map(|row| row.2);
+    let exception = EXCEPTIONS
+        .iter()
+        .find(|(names, inner, _)| is_in(names) && contains(value, inner))
+        .map(|row| row.2);
     match exception.or(COUNTERPARTS.iter().find(|(names, _)| is_in(names)).map(|row| row.1)) {
         Some(counterpart) => vec![(name.to_owned(), counterpart)],
-        None => entries(value).flat_map(|(name, value)| find_counterparts(name, value)).collect(),
+        None => entries(value)
+            .flat_map(|(name, value)| find_counterparts(name, value))
+            .collect(),
     }
 }
 
@@ -127,7 +169,11 @@ fn contains(value: &Value, field: &str) -> bool {
 /// Returns the fields of an object, or of the objects in a list.
 fn entries(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let objects = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    objects.iter().filter_map(Value::as_object).flatten().map(|(name, value)| (name.as_str(), value))
+    objects
+        .iter()
+        .filter_map(Value::as_object)
+        .flatten()
+        .map(|(name, value)| (name.as_str(), value))
 }
 
 #[cfg(test)]
@@ -139,9 +185,15 @@ mod tests {
     #[test]
     fn the_advice_depends_on_the_inner_fields() {
         for (spec, expected) in [
-            (json!({ "extAuth": { "grpc": {} } }), "gRPC authorization is not supported"),
+            (
+                json!({ "extAuth": { "grpc": {} } }),
+                "gRPC authorization is not supported",
+            ),
             (json!({ "extAuth": { "http": {} } }), "use `authUrl`"),
-            (json!({ "timeout": { "http": { "requestReceivedTimeout": "20m" } } }), "`client_timeout`"),
+            (
+                json!({ "timeout": { "http": { "requestReceivedTimeout": "20m" } } }),
+                "`client_timeout`",
+            ),
             (json!({ "tls": { "minVersion": "1.3" } }), "`minimum_tls_version`"),
             (json!({ "proxyProtocol": {} }), "`proxy_protocol_sources`"),
         ] {

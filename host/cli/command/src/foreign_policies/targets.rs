@@ -40,12 +40,27 @@ impl ServedObjects {
         for object in served {
             let mut value = object.value();
             for service in services(&object.namespace, &value["spec"]) {
-                targets.insert(service, TargetCandidate { group: String::new(), labels: Value::Null });
+                targets.insert(
+                    service,
+                    TargetCandidate {
+                        group: String::new(),
+                        labels: Value::Null,
+                    },
+                );
             }
             let labels = value["metadata"]["labels"].take();
-            targets.insert(object.reference(), TargetCandidate { group: object.group().to_owned(), labels });
+            targets.insert(
+                object.reference(),
+                TargetCandidate {
+                    group: object.group().to_owned(),
+                    labels,
+                },
+            );
         }
-        for service in all.into_iter().filter(|object| &*object.kind == "Service" && object.group().is_empty()) {
+        for service in all
+            .into_iter()
+            .filter(|object| &*object.kind == "Service" && object.group().is_empty())
+        {
             if let Some(target) = targets.get_mut(&service.reference()) {
                 target.labels = service.value()["metadata"]["labels"].take();
             }
@@ -57,15 +72,24 @@ impl ServedObjects {
     pub(super) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<PolicyTarget> {
         let mut selected = BTreeSet::new();
         let mut add = |object: &ObjectRef, reference: &Value| {
-            selected
-                .insert(PolicyTarget { object: object.clone(), section: text(&reference["sectionName"]).to_owned() });
+            selected.insert(PolicyTarget {
+                object: object.clone(),
+                section: text(&reference["sectionName"]).to_owned(),
+            });
         };
         for reference in items(&spec["targetRefs"]).iter().chain([&spec["targetRef"]]) {
             let kind = text(&reference["kind"]);
-            let namespace =
-                if kind == "GatewayClass" { "" } else { gateway_api::referenced_namespace(reference, namespace) };
+            let namespace = if kind == "GatewayClass" {
+                ""
+            } else {
+                gateway_api::referenced_namespace(reference, namespace)
+            };
             let object = ObjectRef::new(kind, namespace, text(&reference["name"]));
-            if self.0.get(&object).is_some_and(|candidate| candidate.matches_group(reference)) {
+            if self
+                .0
+                .get(&object)
+                .is_some_and(|candidate| candidate.matches_group(reference))
+            {
                 add(&object, reference);
             }
         }
@@ -79,7 +103,11 @@ impl ServedObjects {
                 }
             }
         }
-        let gateway = ObjectRef::new("Gateway", namespace, text(&spec["selector"]["matchLabels"][GATEWAY_LABEL]));
+        let gateway = ObjectRef::new(
+            "Gateway",
+            namespace,
+            text(&spec["selector"]["matchLabels"][GATEWAY_LABEL]),
+        );
         if self.0.contains_key(&gateway) {
             add(&gateway, &Value::Null);
         }
@@ -101,7 +129,10 @@ fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
             reference["name"].as_str()?,
         ))
     };
-    references.chain(backends.map(|backend| &backend["service"])).filter_map(service).collect()
+    references
+        .chain(backends.map(|backend| &backend["service"]))
+        .filter_map(service)
+        .collect()
 }
 
 // === impl TargetCandidate ===

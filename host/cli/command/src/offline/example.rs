@@ -39,13 +39,21 @@ impl ExampleRender {
         }
         let mut objects: Vec<_> = scan.objects.values().cloned().collect();
         let services = services::missing(&objects);
-        let added: Vec<_> = services.iter().chain(&defaults(&objects)).filter_map(added_object).collect();
+        let added: Vec<_> = services
+            .iter()
+            .chain(&defaults(&objects))
+            .filter_map(added_object)
+            .collect();
         objects.extend(added.iter().cloned());
         let candidate = match ConfigObjects::select(objects.iter().cloned()).candidate() {
             Ok(candidate) => without_validators(candidate),
             Err(errors) => return Ok(Err(merged(findings, errors))),
         };
-        let loaded = Loaded { objects: objects.into_iter().map(RawChange::Upsert).collect(), candidate, findings };
+        let loaded = Loaded {
+            objects: objects.into_iter().map(RawChange::Upsert).collect(),
+            candidate,
+            findings,
+        };
         let (rendered, prepared) = match loaded.render(DYNAMIC_BACKENDS)? {
             Ok(render) => render,
             Err(errors) => return Ok(Err(errors)),
@@ -66,17 +74,30 @@ impl ExampleRender {
 
         let routes = match routes {
             Some(RouteListVersion::V1) => {
-                let options = RouteListOptions { annotations: vec!["*".to_owned()], ..RouteListOptions::default() };
-                Some(haptic_pipeline::routes::RouteLister::new(&plugin_loader()?, options).list(
-                    &rendered,
-                    &snapshot,
-                    &prepared.renderer,
-                )?)
+                let options = RouteListOptions {
+                    annotations: vec!["*".to_owned()],
+                    ..RouteListOptions::default()
+                };
+                Some(
+                    haptic_pipeline::routes::RouteLister::new(&plugin_loader()?, options).list(
+                        &rendered,
+                        &snapshot,
+                        &prepared.renderer,
+                    )?,
+                )
             }
             None => None,
         };
-        let input = ValidatorInput { rendered, renderer: prepared.renderer, routes };
-        Ok(Ok(Self { input, warnings: findings, store: prepared.store }))
+        let input = ValidatorInput {
+            rendered,
+            renderer: prepared.renderer,
+            routes,
+        };
+        Ok(Ok(Self {
+            input,
+            warnings: findings,
+            store: prepared.store,
+        }))
     }
 }
 
@@ -86,10 +107,15 @@ fn defaults(objects: &[Arc<RawObject>]) -> Vec<Value> {
         return Vec::new();
     }
     let is_missing = |default: &Value| {
-        !objects.iter().any(|object| default["kind"] == *object.kind && default["metadata"]["name"] == *object.name)
+        !objects
+            .iter()
+            .any(|object| default["kind"] == *object.kind && default["metadata"]["name"] == *object.name)
     };
     let documents = haptic_api::yaml::read(DEFAULTS).expect("the defaults are YAML");
-    let mut defaults: Vec<_> = documents.into_iter().map(haptic_api::yaml::Document::into_value).collect();
+    let mut defaults: Vec<_> = documents
+        .into_iter()
+        .map(haptic_api::yaml::Document::into_value)
+        .collect();
     // That library changes the defaults of every Ingress, and the chart does not enable it by default.
     if !objects.iter().any(|object| has_nginx_annotation(object))
         && let Some(libraries) = defaults[0]["spec"]["libraryRefs"].as_array_mut()
@@ -101,18 +127,33 @@ fn defaults(objects: &[Arc<RawObject>]) -> Vec<Value> {
 
 fn has_nginx_annotation(object: &RawObject) -> bool {
     let value = object.value();
-    let mut names = value["metadata"]["annotations"].as_object().into_iter().flat_map(|annotations| annotations.keys());
+    let mut names = value["metadata"]["annotations"]
+        .as_object()
+        .into_iter()
+        .flat_map(|annotations| annotations.keys());
     names.any(|name| name.starts_with("nginx.ingress.kubernetes.io/"))
 }
 
 fn is_about_plugin(finding: &Finding) -> bool {
     finding.code == FindingCode::ConfigInvalid
-        && finding.object.as_ref().is_some_and(|object| &*object.kind == "HAProxyPlugin")
+        && finding
+            .object
+            .as_ref()
+            .is_some_and(|object| &*object.kind == "HAProxyPlugin")
 }
 
 fn added_object(value: &Value) -> Option<Arc<RawObject>> {
     let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
-    RawObject::new(value, namespace, SourceLocation { file: "<default>".into(), line: 0, column: 0 }).map(Arc::new)
+    RawObject::new(
+        value,
+        namespace,
+        SourceLocation {
+            file: "<default>".into(),
+            line: 0,
+            column: 0,
+        },
+    )
+    .map(Arc::new)
 }
 
 /// Removes the validators. They may include the one under test, which would exclude the objects that it should report.

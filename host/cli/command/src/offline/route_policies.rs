@@ -12,7 +12,12 @@ use crate::route_policy::{self, API_VERSION, KIND, SPEC_SCHEMA};
 
 /// Adds the errors that the templates have not reported.
 pub(super) fn check(objects: &Objects<'_>, findings: &mut Vec<Finding>) {
-    let schema = LazyCell::new(|| route_policy::definition().pointer(SPEC_SCHEMA).cloned().unwrap_or_default());
+    let schema = LazyCell::new(|| {
+        route_policy::definition()
+            .pointer(SPEC_SCHEMA)
+            .cloned()
+            .unwrap_or_default()
+    });
     let mut by_object: BTreeMap<ObjectRef, Vec<&mut Finding>> = BTreeMap::new();
     for finding in findings.iter_mut() {
         if let Some(object) = finding.object.clone().filter(|object| &*object.kind == KIND) {
@@ -22,16 +27,27 @@ pub(super) fn check(objects: &Objects<'_>, findings: &mut Vec<Finding>) {
     let mut added = Vec::new();
     for object in objects.all() {
         if is_misplaced(object) && !objects.is_watched(object) {
-            let message = format!("{} has no kind `{}`, so the policy is not applied", object.api_version, object.kind);
+            let message = format!(
+                "{} has no kind `{}`, so the policy is not applied",
+                object.api_version, object.kind
+            );
             let hint = format!("write `apiVersion: {API_VERSION}` and `kind: {KIND}`");
-            added.push(at(object, &[], Finding::error(FindingCode::InvalidManifest, message).hint(hint)));
+            added.push(at(
+                object,
+                &[],
+                Finding::error(FindingCode::InvalidManifest, message).hint(hint),
+            ));
         } else if *object.kind == *KIND && *object.api_version == *API_VERSION {
             let reported = by_object.remove(&object.reference()).unwrap_or_default();
             added.extend(check_fields(object, &schema, reported));
             if !objects.is_watched(object) {
                 let message = "the configuration does not watch RoutePolicies, so the policy is not applied";
                 let hint = "load the current bundled libraries `ingress` and `annotations`";
-                added.push(at(object, &[], Finding::error(FindingCode::ConfigInvalid, message).hint(hint)));
+                added.push(at(
+                    object,
+                    &[],
+                    Finding::error(FindingCode::ConfigInvalid, message).hint(hint),
+                ));
             }
         }
     }
@@ -79,19 +95,29 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
         message: format!("{name} is not a known field"),
         hint: Some("check the indentation; the options belong in `spec`".to_owned()),
     }));
-    let finding = |FieldError { path, mut message, hint }| {
+    let finding = |FieldError {
+                       path,
+                       mut message,
+                       hint,
+                   }| {
         // The field's description is more helpful than its pattern.
         if let Some(start) = message.find("does not match `") {
             message.replace_range(start.., "is not valid");
         }
         let described = || match path.get(1)? {
-            Step::Field(name) => Some(format!("correct it. {}", schema["properties"][name]["description"].as_str()?)),
+            Step::Field(name) => Some(format!(
+                "correct it. {}",
+                schema["properties"][name]["description"].as_str()?
+            )),
             Step::Item(_) => None,
         };
         at(
             object,
             &path,
-            Finding { hint: hint.or_else(described), ..Finding::error(FindingCode::InvalidValue, message) },
+            Finding {
+                hint: hint.or_else(described),
+                ..Finding::error(FindingCode::InvalidValue, message)
+            },
         )
     };
     errors.into_iter().map(finding).collect()
@@ -110,13 +136,20 @@ fn field(name: &str) -> Step {
 }
 
 fn at(object: &RawObject, path: &[Step], finding: Finding) -> Finding {
-    Finding { location: Some(location(object, path)), ..finding.about(Some(object.reference())) }
+    Finding {
+        location: Some(location(object, path)),
+        ..finding.about(Some(object.reference()))
+    }
 }
 
 fn location(object: &RawObject, path: &[Step]) -> SourceLocation {
     let source = object.source.clone();
     match object.manifest.as_ref().and_then(|manifest| manifest.position(path)) {
-        Some(position) => SourceLocation { line: position.line, column: position.column, ..source },
+        Some(position) => SourceLocation {
+            line: position.line,
+            column: position.column,
+            ..source
+        },
         None => source,
     }
 }

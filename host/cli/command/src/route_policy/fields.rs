@@ -53,10 +53,21 @@ const BYTES: &str =
 
 /// Returns the name and the schema of each field. `forms` is the setting `annotation_forms`.
 pub(super) fn all(forms: &Value) -> Vec<(String, Value)> {
-    let field = |&option: &OptionName| Some((option.key_name(), PolicyField { option, key: option.native_key()? }));
+    let field = |&option: &OptionName| {
+        Some((
+            option.key_name(),
+            PolicyField {
+                option,
+                key: option.native_key()?,
+            },
+        ))
+    };
     let fields: BTreeMap<_, _> = OptionName::ALL.iter().filter_map(field).collect();
     let is_key = |name: &str| fields.contains_key(name);
-    fields.iter().map(|(name, field)| (field_name(name), field.described_schema(forms, is_key))).collect()
+    fields
+        .iter()
+        .map(|(name, field)| (field_name(name), field.described_schema(forms, is_key)))
+        .collect()
 }
 
 impl PolicyField {
@@ -68,7 +79,11 @@ impl PolicyField {
         }
         schema["description"] = self.describe(&schema, expected.as_deref(), is_key).into();
         if let Some(expected) = expected {
-            let value = if schema["items"].is_object() { &mut schema["items"] } else { &mut schema };
+            let value = if schema["items"].is_object() {
+                &mut schema["items"]
+            } else {
+                &mut schema
+            };
             value[EXPECTED] = expected.into();
         }
         if self.key.access {
@@ -94,9 +109,21 @@ impl PolicyField {
     fn describe(&self, schema: &Value, expected: Option<&str>, is_key: impl Fn(&str) -> bool) -> String {
         // The setting `default_annotations` has annotations, not fields.
         let is_field = |part: &str| is_key(part) && !self.key.text.contains("`default_annotations`");
-        let rename = |part: &str| if is_field(part) { field_name(part) } else { part.to_owned() };
-        let mut text =
-            self.key.text.split('`').map(rename).collect::<Vec<_>>().join("`").replace("The lines", "The entries");
+        let rename = |part: &str| {
+            if is_field(part) {
+                field_name(part)
+            } else {
+                part.to_owned()
+            }
+        };
+        let mut text = self
+            .key
+            .text
+            .split('`')
+            .map(rename)
+            .collect::<Vec<_>>()
+            .join("`")
+            .replace("The lines", "The entries");
         let is_for_ingresses = matches!(self.option.scope(), OptionScope::Ingress(_));
         if !is_for_ingresses {
             text = text.replace("Ingress", "route");
@@ -146,7 +173,10 @@ impl PolicyField {
                 &format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}(?::[A-Za-z0-9._-]{{1,253}})?"),
                 MAX_CONFIG_MAP_CHARACTERS,
             ),
-            Form::Service => self.text(&format!("{NAMESPACE}[a-z0-9-]{{1,63}}(?::[a-z0-9-]{{1,15}})?"), MAX_CHARACTERS),
+            Form::Service => self.text(
+                &format!("{NAMESPACE}[a-z0-9-]{{1,63}}(?::[a-z0-9-]{{1,15}})?"),
+                MAX_CHARACTERS,
+            ),
             Form::Names => self.list(matching("[A-Za-z0-9*._-]{1,128}"), Some(100)),
             Form::Networks => {
                 let pattern = format!(r"{OCTET}(?:\.{OCTET}){{3}}(?:/(?:3[0-2]|[12]?[0-9]))?|{IPV6_NETWORK}");
@@ -178,7 +208,11 @@ impl PolicyField {
 
     /// An empty text sets nothing, but as a restriction it is an error.
     fn text(&self, pattern: &str, max_length: u64) -> Value {
-        let mut schema = if self.key.access { matching(pattern) } else { matching(&format!("{pattern}|")) };
+        let mut schema = if self.key.access {
+            matching(pattern)
+        } else {
+            matching(&format!("{pattern}|"))
+        };
         if max_length < MAX_CHARACTERS {
             schema["maxLength"] = max_length.into();
         }
@@ -262,14 +296,24 @@ fn matching(pattern: &str) -> Value {
 fn header() -> Value {
     pair([
         ("name", "The name of the header.", "[A-Za-z0-9._-]+", 128),
-        ("value", "The value, which may have variables such as `$host`.", LINE, MAX_TEMPLATE_CHARACTERS),
+        (
+            "value",
+            "The value, which may have variables such as `$host`.",
+            LINE,
+            MAX_TEMPLATE_CHARACTERS,
+        ),
     ])
 }
 
 fn claim_header() -> Value {
     pair([
         ("name", "The name of the header.", "[A-Za-z0-9._-]+", 128),
-        ("claim", "The name of the claim, with dots for a nested one.", "[!-~]+", 256),
+        (
+            "claim",
+            "The name of the claim, with dots for a nested one.",
+            "[!-~]+",
+            256,
+        ),
     ])
 }
 
@@ -301,8 +345,18 @@ fn plugin() -> Value {
 
 fn replacement() -> Value {
     pair([
-        ("pattern", "A regular expression without spaces.", r"\S+", MAX_REGEX_CHARACTERS),
-        ("replacement", "The new text, with `$1` for a group.", r"\S+", MAX_TEMPLATE_CHARACTERS),
+        (
+            "pattern",
+            "A regular expression without spaces.",
+            r"\S+",
+            MAX_REGEX_CHARACTERS,
+        ),
+        (
+            "replacement",
+            "The new text, with `$1` for a group.",
+            r"\S+",
+            MAX_TEMPLATE_CHARACTERS,
+        ),
     ])
 }
 
@@ -314,9 +368,15 @@ fn pair(fields: [(&str, &str, &str, u64); 2]) -> Value {
         *field = matching(pattern);
         field["description"] = description.into();
         field["maxLength"] = max_length.into();
-        field[EXPECTED] =
-            format!("one line{}", if pattern == LINE { "" } else { " without spaces or other unusual characters" })
-                .into();
+        field[EXPECTED] = format!(
+            "one line{}",
+            if pattern == LINE {
+                ""
+            } else {
+                " without spaces or other unusual characters"
+            }
+        )
+        .into();
     }
     schema
 }
@@ -333,7 +393,9 @@ fn with_short_repetitions(pattern: &str) -> String {
 
 fn duration_text(milliseconds: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
-    let exact = units.into_iter().find(|(_, factor)| milliseconds > 0 && milliseconds.is_multiple_of(*factor));
+    let exact = units
+        .into_iter()
+        .find(|(_, factor)| milliseconds > 0 && milliseconds.is_multiple_of(*factor));
     let (unit, factor) = exact.unwrap_or(("ms", 1));
     format!("{}{unit}", milliseconds / factor)
 }

@@ -13,7 +13,10 @@ const MAX_ITEMS_WITH_RULE: u64 = 4096;
 
 pub(super) fn replace_patterns(schema: &mut Value) {
     let Some(fields) = schema.as_object_mut() else { return };
-    let is_long = fields.get("maxItems").and_then(Value::as_u64).is_some_and(|count| count > MAX_ITEMS_WITH_RULE);
+    let is_long = fields
+        .get("maxItems")
+        .and_then(Value::as_u64)
+        .is_some_and(|count| count > MAX_ITEMS_WITH_RULE);
     if let Some(items) = fields.get_mut("items") {
         if is_long && let Some(items) = items.as_object_mut() {
             items.remove(EXPECTED);
@@ -33,9 +36,17 @@ pub(super) fn replace_patterns(schema: &mut Value) {
         .into_iter()
         .flat_map(Map::values_mut)
         .for_each(replace_patterns);
-    let Some(Value::String(expected)) = fields.remove(EXPECTED) else { return };
-    let Some(Value::String(pattern)) = fields.remove("pattern") else { return };
-    let number = if fields.contains_key("x-kubernetes-int-or-string") { "type(self) == int || " } else { "" };
+    let Some(Value::String(expected)) = fields.remove(EXPECTED) else {
+        return;
+    };
+    let Some(Value::String(pattern)) = fields.remove("pattern") else {
+        return;
+    };
+    let number = if fields.contains_key("x-kubernetes-int-or-string") {
+        "type(self) == int || "
+    } else {
+        ""
+    };
     let rule =
         json!({ "rule": format!("{number}self.matches(r'''{pattern}''')"), "message": format!("must be {expected}") });
     fields.entry("maxLength").or_insert(MAX_CHARACTERS.into());

@@ -48,8 +48,14 @@ const MAX_PATH_BYTES: usize = 2048;
 
 /// Returns request paths that a path or a pattern matches, and then those at its boundary.
 pub fn sample_paths(path: &str, is_pattern: bool) -> Vec<String> {
-    let SamplePaths { matching, neighbours } =
-        SamplePaths::for_path(path, if is_pattern { PathSyntax::Regex } else { PathSyntax::Literal });
+    let SamplePaths { matching, neighbours } = SamplePaths::for_path(
+        path,
+        if is_pattern {
+            PathSyntax::Regex
+        } else {
+            PathSyntax::Literal
+        },
+    );
     [matching, neighbours].concat()
 }
 
@@ -63,8 +69,14 @@ impl SamplePaths {
             samples.matching.extend(encode(path.as_bytes()));
         } else {
             samples.matching = regex_samples(path).unwrap_or_default();
-            let prefix = path.trim_start_matches('^').split(METACHARACTERS).next().unwrap_or_default();
-            samples.neighbours.extend(encode(prefix.trim_end_matches('.').as_bytes()));
+            let prefix = path
+                .trim_start_matches('^')
+                .split(METACHARACTERS)
+                .next()
+                .unwrap_or_default();
+            samples
+                .neighbours
+                .extend(encode(prefix.trim_end_matches('.').as_bytes()));
             if syntax == PathSyntax::Either {
                 samples.neighbours.extend(encode(path.as_bytes()));
             }
@@ -73,7 +85,9 @@ impl SamplePaths {
             let stem = first.trim_end_matches('/');
             samples.neighbours.push(format!("{stem}/{SAMPLE}"));
             if !stem.is_empty() {
-                samples.neighbours.extend([stem.to_owned(), format!("{stem}/"), format!("{stem}-{SAMPLE}")]);
+                samples
+                    .neighbours
+                    .extend([stem.to_owned(), format!("{stem}/"), format!("{stem}-{SAMPLE}")]);
             }
         }
         samples
@@ -86,12 +100,24 @@ fn encode(path: &[u8]) -> Option<String> {
 
 /// Returns paths that `pattern` matches. Returns `None` for syntax that only PCRE has, such as a lookahead.
 fn regex_samples(pattern: &str) -> Option<Vec<String>> {
-    let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()?;
-    let regex = RegexBuilder::new(&format!("^(?:{pattern})$")).unicode(false).build().ok()?;
+    let parsed = ParserBuilder::new()
+        .unicode(false)
+        .utf8(false)
+        .build()
+        .parse(pattern)
+        .ok()?;
+    let regex = RegexBuilder::new(&format!("^(?:{pattern})$"))
+        .unicode(false)
+        .build()
+        .ok()?;
     let mut found = Vec::new();
     for candidate in candidates(&parsed) {
         // A pattern such as `.*` has no slash of its own.
-        let path = if candidate.starts_with(b"/") { candidate } else { [vec![b'/'], candidate].concat() };
+        let path = if candidate.starts_with(b"/") {
+            candidate
+        } else {
+            [vec![b'/'], candidate].concat()
+        };
         found.extend(encode(&path).filter(|encoded| regex.is_match(&path) && !found.contains(encoded)));
     }
     found.truncate(MAX_SAMPLES);
@@ -108,7 +134,11 @@ fn candidates(pattern: &Hir) -> Vec<Vec<u8>> {
         HirKind::Alternation(branches) => limited(branches.iter().flat_map(candidates)),
         HirKind::Concat(parts) => parts.iter().fold(vec![Vec::new()], |heads, part| {
             let tails = candidates(part);
-            limited(tails.iter().flat_map(|tail| heads.iter().map(move |head| [&head[..], tail].concat())))
+            limited(
+                tails
+                    .iter()
+                    .flat_map(|tail| heads.iter().map(move |head| [&head[..], tail].concat())),
+            )
         }),
         HirKind::Repetition(repetition) => {
             let count = (repetition.min as usize).clamp(1, MAX_PATH_BYTES);
@@ -119,14 +149,19 @@ fn candidates(pattern: &Hir) -> Vec<Vec<u8>> {
 }
 
 fn limited(texts: impl Iterator<Item = Vec<u8>>) -> Vec<Vec<u8>> {
-    texts.take(MAX_CANDIDATES).filter(|text| text.len() <= MAX_PATH_BYTES).collect()
+    texts
+        .take(MAX_CANDIDATES)
+        .filter(|text| text.len() <= MAX_PATH_BYTES)
+        .collect()
 }
 
 /// Returns a member of a class, preferably a letter or digit.
 fn member(class: &Class) -> Option<u8> {
     let contains = |byte: &u8| match class {
         Class::Bytes(class) => class.iter().any(|range| (range.start()..=range.end()).contains(byte)),
-        Class::Unicode(class) => class.iter().any(|range| (range.start()..=range.end()).contains(&char::from(*byte))),
+        Class::Unicode(class) => class
+            .iter()
+            .any(|range| (range.start()..=range.end()).contains(&char::from(*byte))),
     };
     (b'a'..=b'z').chain(b'0'..=b'9').chain(b'!'..=b'~').find(contains)
 }

@@ -16,7 +16,10 @@ fn plan(ingresses: &[Value]) -> RequestPlan {
 }
 
 fn locations(plan: &RequestPlan) -> Vec<String> {
-    plan.targets.keys().map(|location| format!("{}{}", location.host, location.path)).collect()
+    plan.targets
+        .keys()
+        .map(|location| format!("{}{}", location.host, location.path))
+        .collect()
 }
 
 #[test]
@@ -24,7 +27,10 @@ fn a_path_gets_its_neighbours_and_every_transport() {
     let plan = plan(&[ingress("web", "a.example", "/app", json!({}))]);
     let paths = ["/", "/app", "/app-haptic-compare", "/app/", "/app/haptic-compare"];
     assert_eq!(locations(&plan), paths.map(|path| format!("a.example{path}")));
-    let requests = plan.requests().map(|(request, _)| request).filter(|request| request.path == "/app");
+    let requests = plan
+        .requests()
+        .map(|(request, _)| request)
+        .filter(|request| request.path == "/app");
     assert_eq!(
         requests.map(|request| request.to_string()).collect::<Vec<_>>(),
         [
@@ -45,7 +51,11 @@ fn a_path_belongs_to_the_ingress_that_declares_it_in_any_order() {
     for ingresses in [[web.clone(), admin.clone()], [admin, web]] {
         let plan = plan(&ingresses);
         for (request, owners) in plan.requests() {
-            let expected = if request.path.starts_with("/x") { "shop/admin" } else { "shop/web" };
+            let expected = if request.path.starts_with("/x") {
+                "shop/admin"
+            } else {
+                "shop/web"
+            };
             assert_eq!(owners.iter().collect::<Vec<_>>(), [expected], "{request}");
         }
     }
@@ -60,8 +70,15 @@ fn every_kind_of_host_gets_a_request() {
             "rules": [{ "host": "*.example" }, { "host": "www.a.example" }],
         },
     });
-    let hosts =
-        ["a.example", "b.example", "c.example", "haptic-compare.example", UNKNOWN_HOST, "tls.example", "www.a.example"];
+    let hosts = [
+        "a.example",
+        "b.example",
+        "c.example",
+        "haptic-compare.example",
+        UNKNOWN_HOST,
+        "tls.example",
+        "www.a.example",
+    ];
     assert_eq!(locations(&plan(&[value])), hosts.map(|host| format!("{host}/")));
     assert!(locations(&plan(&[ingress("any", "", "/x", json!({}))])).contains(&format!("{UNKNOWN_HOST}/x")));
 }
@@ -75,15 +92,28 @@ fn regular_expressions_get_paths_that_match() {
         (".*", &["/", "/a"]),
         ("/(a{2000}){2000}", &[]),
     ] {
-        assert_eq!(SamplePaths::for_path(pattern, PathSyntax::Regex).matching, expected, "{pattern}");
+        assert_eq!(
+            SamplePaths::for_path(pattern, PathSyntax::Regex).matching,
+            expected,
+            "{pattern}"
+        );
     }
-    assert!(SamplePaths::for_path("/a(b)", PathSyntax::Either).neighbours.contains(&"/a(b)".to_owned()));
+    assert!(
+        SamplePaths::for_path("/a(b)", PathSyntax::Either)
+            .neighbours
+            .contains(&"/a(b)".to_owned())
+    );
 }
 
 #[test]
 fn what_has_no_request_is_listed() {
     let plan = plan(&[
-        ingress("lookahead", "a.example", "/app/(?!admin).*", json!({ "x/use-regex": "true" })),
+        ingress(
+            "lookahead",
+            "a.example",
+            "/app/(?!admin).*",
+            json!({ "x/use-regex": "true" }),
+        ),
         ingress("relative", "a.example", "app", json!({})),
         ingress("host", "a.example\r\nCookie: x", "/", json!({})),
         json!({ "metadata": { "name": "empty" } }),
@@ -95,12 +125,26 @@ fn what_has_no_request_is_listed() {
 
 #[test]
 fn a_path_cannot_add_a_query_or_a_header() {
-    assert_eq!(SamplePaths::for_path("/ü?a#b c\r\n", PathSyntax::Literal).matching, ["/%C3%BC%3Fa%23b%20c%0D%0A"]);
+    assert_eq!(
+        SamplePaths::for_path("/ü?a#b c\r\n", PathSyntax::Literal).matching,
+        ["/%C3%BC%3Fa%23b%20c%0D%0A"]
+    );
 }
 
 #[test]
 fn an_allowed_and_a_foreign_origin_are_sent() {
-    let plan = plan(&[ingress("web", "a.example", "/", json!({ "x/cors-allow-origin": "*, https://*.b.example" }))]);
+    let plan = plan(&[ingress(
+        "web",
+        "a.example",
+        "/",
+        json!({ "x/cors-allow-origin": "*, https://*.b.example" }),
+    )]);
     let origins: BTreeSet<_> = plan.requests().filter_map(|(request, _)| request.origin).collect();
-    assert_eq!(Vec::from_iter(origins), ["https://haptic-compare.b.example", "https://origin.haptic-compare.invalid"]);
+    assert_eq!(
+        Vec::from_iter(origins),
+        [
+            "https://haptic-compare.b.example",
+            "https://origin.haptic-compare.invalid"
+        ]
+    );
 }

@@ -12,8 +12,15 @@ const MAX_VALUE_BYTES: usize = 1000;
 impl ComparisonReport {
     pub fn text(&self) -> String {
         let summary = &self.summary;
-        let statuses = summary.same_by_status.iter().map(|(status, count)| format!("{count} with {status}"));
-        let statuses = if summary.same == 0 { String::new() } else { format!(" ({})", join(statuses, ", ")) };
+        let statuses = summary
+            .same_by_status
+            .iter()
+            .map(|(status, count)| format!("{count} with {status}"));
+        let statuses = if summary.same == 0 {
+            String::new()
+        } else {
+            format!(" ({})", join(statuses, ", "))
+        };
         let mut lines = vec![
             format!("old: {}", self.old),
             format!("new: {}", self.new),
@@ -27,17 +34,26 @@ impl ComparisonReport {
                 summary.same
             ),
         ];
-        for (title, groups) in
-            [("Different", &self.differences), ("Unstable", &self.unstable), ("Unanswered", &self.unanswered)]
-        {
+        for (title, groups) in [
+            ("Different", &self.differences),
+            ("Unstable", &self.unstable),
+            ("Unanswered", &self.unanswered),
+        ] {
             lines.extend(groups.iter().flat_map(|group| group.lines(title)));
         }
         let skipped = self.skipped.iter().map(|skipped| {
             let rule = format!("{}{}", skipped.host, skipped.path);
-            format!("  {}: {}", format!("{} {rule}", skipped.ingress).trim_end(), skipped.reason)
+            format!(
+                "  {}: {}",
+                format!("{} {rule}", skipped.ingress).trim_end(),
+                skipped.reason
+            )
         });
         lines.extend(section("Skipped", skipped.collect()));
-        lines.extend(section("Notes", self.notes.iter().map(|note| format!("  {note}")).collect()));
+        lines.extend(section(
+            "Notes",
+            self.notes.iter().map(|note| format!("  {note}")).collect(),
+        ));
         lines.iter().map(|line| printable(line)).collect()
     }
 
@@ -52,15 +68,28 @@ impl ComparisonReport {
 impl DifferenceGroup {
     fn lines(&self, title: &str) -> Vec<String> {
         let mut lines = Vec::new();
-        for (side, value, location) in [("old", &self.old, &self.old_location), ("new", &self.new, &self.new_location)]
-        {
-            let value = join([value.as_deref().unwrap_or(ABSENT)].into_iter().chain(location.as_deref()), " to ");
+        for (side, value, location) in [
+            ("old", &self.old, &self.old_location),
+            ("new", &self.new, &self.new_location),
+        ] {
+            let value = join(
+                [value.as_deref().unwrap_or(ABSENT)]
+                    .into_iter()
+                    .chain(location.as_deref()),
+                " to ",
+            );
             lines.push(format!("  {side}: {}", truncate(&value, MAX_VALUE_BYTES)));
         }
         // The Ingress of the first request comes first, because the values are from that request.
         let first = self.requests.first().and_then(|reported| reported.ingresses.first());
-        for ingress in first.into_iter().chain(self.ingresses.iter().filter(|other| Some(*other) != first)) {
-            let mut requests = self.requests.iter().filter(|reported| reported.ingresses.contains(ingress));
+        for ingress in first
+            .into_iter()
+            .chain(self.ingresses.iter().filter(|other| Some(*other) != first))
+        {
+            let mut requests = self
+                .requests
+                .iter()
+                .filter(|reported| reported.ingresses.contains(ingress));
             let Some(example) = requests.next() else { continue };
             let more = match requests.count() {
                 0 => String::new(),
@@ -73,7 +102,11 @@ impl DifferenceGroup {
 }
 
 fn section(title: &str, body: Vec<String>) -> Vec<String> {
-    if body.is_empty() { body } else { [vec![String::new(), title.to_owned()], body].concat() }
+    if body.is_empty() {
+        body
+    } else {
+        [vec![String::new(), title.to_owned()], body].concat()
+    }
 }
 
 fn counted(count: usize, singular: &str, plural: &str) -> String {
@@ -86,7 +119,11 @@ fn printable(line: &str) -> String {
         character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     };
     let escape = |character: char| {
-        if is_control(character) { format!("\\u{:04x}", u32::from(character)) } else { character.to_string() }
+        if is_control(character) {
+            format!("\\u{:04x}", u32::from(character))
+        } else {
+            character.to_string()
+        }
     };
     line.chars().map(escape).collect::<String>() + "\n"
 }

@@ -38,7 +38,10 @@ impl RequestEffects {
         };
         // If the decision differs, the other differences are its consequences.
         let decision = change(&"decision".to_owned());
-        decision.map_or_else(|| aspects.into_iter().filter_map(change).collect(), |decision| vec![decision])
+        decision.map_or_else(
+            || aspects.into_iter().filter_map(change).collect(),
+            |decision| vec![decision],
+        )
     }
 
     /// Returns whether the request is denied, or passes only after a check.
@@ -87,6 +90,8 @@ impl RequestEffects {
     }
 
     fn steps(&self, aspect: &str) -> Vec<&str> {
-        self.details.get(aspect).map_or_else(Vec::new, |all| all.split("; ").collect())
+        self.details
+            .get(aspect)
+            .map_or_else(Vec::new, |all| all.split("; ").collect())
     }
 }

@@ -16,7 +16,11 @@ impl HostIndex {
     pub(super) fn new(sources: &[SourceIngress]) -> Self {
         let mut hosts: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
         for (index, SourceIngress { ingress, outline, .. }) in sources.iter().enumerate() {
-            for host in outline.selectors().flat_map(|selector| &selector.hosts).chain(&ingress.hosts) {
+            for host in outline
+                .selectors()
+                .flat_map(|selector| &selector.hosts)
+                .chain(&ingress.hosts)
+            {
                 hosts.entry(host.clone()).or_default().insert(index);
             }
         }
@@ -24,13 +28,20 @@ impl HostIndex {
     }
 
     pub(super) fn converted(&self, sources: &[SourceIngress], host: &str) -> Vec<usize> {
-        self.all(host).into_iter().filter(|index| sources[*index].is_converted).collect()
+        self.all(host)
+            .into_iter()
+            .filter(|index| sources[*index].is_converted)
+            .collect()
     }
 
     /// Returns the converted Ingresses of the most specific name that has any.
     pub(super) fn closest_converted(&self, sources: &[SourceIngress], host: &str) -> Vec<usize> {
-        let converted =
-            |all: &BTreeSet<usize>| all.iter().copied().filter(|index| sources[*index].is_converted).collect();
+        let converted = |all: &BTreeSet<usize>| {
+            all.iter()
+                .copied()
+                .filter(|index| sources[*index].is_converted)
+                .collect()
+        };
         let mut by_name = covering(host).filter_map(|name| self.0.get(&name)).map(converted);
         by_name.find(|found: &Vec<usize>| !found.is_empty()).unwrap_or_default()
     }
@@ -46,6 +57,10 @@ impl HostIndex {
     }
 
     fn all(&self, host: &str) -> BTreeSet<usize> {
-        covering(host).filter_map(|name| self.0.get(&name)).flatten().copied().collect()
+        covering(host)
+            .filter_map(|name| self.0.get(&name))
+            .flatten()
+            .copied()
+            .collect()
     }
 }

@@ -57,8 +57,14 @@ const MEDIAN: u64 = 500;
 
 /// Returns the requests for the hosts of the selected Ingresses, with the paths of every object that has such a host.
 pub(super) fn all(sources: &[SourceIngress], installation: &TargetInstallation, hosts: &HostIndex) -> Vec<Probe> {
-    let routes = installation.objects_by_kind("HTTPRoute").chain(installation.objects_by_kind("GRPCRoute"));
-    let probed_paths: Vec<_> = sources.iter().flat_map(ingress_paths).chain(routes.flat_map(route_paths)).collect();
+    let routes = installation
+        .objects_by_kind("HTTPRoute")
+        .chain(installation.objects_by_kind("GRPCRoute"));
+    let probed_paths: Vec<_> = sources
+        .iter()
+        .flat_map(ingress_paths)
+        .chain(routes.flat_map(route_paths))
+        .collect();
     let mut by_name: BTreeMap<&str, Vec<&ProbedPath<'_>>> = BTreeMap::new();
     for probed in &probed_paths {
         for host in &probed.hosts {
@@ -70,7 +76,10 @@ pub(super) fn all(sources: &[SourceIngress], installation: &TargetInstallation, 
         if hosts.converted(sources, &host).is_empty() {
             continue;
         }
-        let own: Vec<_> = covering(&host).filter_map(|name| by_name.get(&*name)).flatten().collect();
+        let own: Vec<_> = covering(&host)
+            .filter_map(|name| by_name.get(&*name))
+            .flatten()
+            .collect();
         let canaries: Vec<_> = own.iter().filter_map(|probed| probed.canary).collect();
         for probed in own {
             probed.add_probes(&host, &canaries, &mut probes);
@@ -80,38 +89,71 @@ pub(super) fn all(sources: &[SourceIngress], installation: &TargetInstallation, 
 }
 
 fn ingress_paths(SourceIngress { outline, .. }: &SourceIngress) -> Vec<ProbedPath<'_>> {
-    let paths =
-        outline.plan.paths.iter().map(|path| (&path.route, outline.path_options(path), outline.path_target(path)));
-    let implicit =
-        outline.implicit_routes().iter().map(|route| (&route.selector, &outline.plain, Some(&route.targets[0])));
+    let paths = outline
+        .plan
+        .paths
+        .iter()
+        .map(|path| (&path.route, outline.path_options(path), outline.path_target(path)));
+    let implicit = outline
+        .implicit_routes()
+        .iter()
+        .map(|route| (&route.selector, &outline.plain, Some(&route.targets[0])));
     let mut probed_paths = Vec::new();
     for (selector, options, target) in paths.chain(implicit) {
         let mut samples = samples(&selector.matching);
         if let Some(Target { policy, .. }) = target {
-            samples.extend([&policy.server, &policy.location].into_iter().flat_map(location_samples));
+            samples.extend(
+                [&policy.server, &policy.location]
+                    .into_iter()
+                    .flat_map(location_samples),
+            );
         }
         let canary = target.and_then(|target| target.policy.canary.as_ref());
-        probed_paths.push(ProbedPath { hosts: selector.hosts.clone(), samples, options: Some(options), canary });
+        probed_paths.push(ProbedPath {
+            hosts: selector.hosts.clone(),
+            samples,
+            options: Some(options),
+            canary,
+        });
     }
     probed_paths
 }
 
 fn route_paths(route: &ExistingObject) -> Vec<ProbedPath<'_>> {
-    let mut hosts: Vec<_> = items(&route.spec()["hostnames"]).iter().map(|host| text(host).to_owned()).collect();
+    let mut hosts: Vec<_> = items(&route.spec()["hostnames"])
+        .iter()
+        .map(|host| text(host).to_owned())
+        .collect();
     if hosts.is_empty() {
         hosts.push(String::new());
     }
-    let matches = items(&route.spec()["rules"]).iter().flat_map(|rule| items(&rule["matches"]));
+    let matches = items(&route.spec()["rules"])
+        .iter()
+        .flat_map(|rule| items(&rule["matches"]));
     let probed = |matching: &Value| {
-        let method_path =
-            || format!("/{}/{}", text(&matching["method"]["service"]), text(&matching["method"]["method"]));
+        let method_path = || {
+            format!(
+                "/{}/{}",
+                text(&matching["method"]["service"]),
+                text(&matching["method"]["method"])
+            )
+        };
         let (kind, path) = match PathMatch::deserialize(&matching["path"]) {
             Ok(PathMatch::RegularExpression(pattern)) => (PathType::Regex, pattern),
             _ if matching["method"].is_object() => (PathType::Prefix, method_path()),
             _ => (PathType::Prefix, text(&matching["path"]["value"]).to_owned()),
         };
-        let samples = samples(&Match { kind, path, ..Match::default() });
-        ProbedPath { hosts: hosts.clone(), samples, options: None, canary: None }
+        let samples = samples(&Match {
+            kind,
+            path,
+            ..Match::default()
+        });
+        ProbedPath {
+            hosts: hosts.clone(),
+            samples,
+            options: None,
+            canary: None,
+        }
     };
     matches.chain([&Value::Null]).map(probed).collect()
 }
@@ -131,7 +173,12 @@ fn location_samples(block: &Block) -> Vec<String> {
 /// Returns paths that match, and then paths at the boundary of the match.
 fn samples(matching: &Match) -> Vec<String> {
     let mut paths = haptic_compare::sample_paths(&matching.path, matching.kind == PathType::Regex);
-    paths.extend(paths.first().map(|first| first.to_ascii_uppercase()).filter(|upper| !upper.contains('%')));
+    paths.extend(
+        paths
+            .first()
+            .map(|first| first.to_ascii_uppercase())
+            .filter(|upper| !upper.contains('%')),
+    );
     paths.push("/".to_owned());
     paths
 }
@@ -160,7 +207,10 @@ impl ProbedPath<'_> {
         for (index, path) in self.samples.iter().enumerate() {
             let plain = Probe::new(host, path);
             let admitted = plain.admitted(options);
-            probes.extend(networks(options, OptionName::DenyList).map(|client| Probe { client, ..admitted.clone() }));
+            probes.extend(networks(options, OptionName::DenyList).map(|client| Probe {
+                client,
+                ..admitted.clone()
+            }));
             if index == 0 {
                 probes.extend(admitted.variants(options));
                 probes.extend(self.canary.into_iter().flat_map(|canary| admitted.for_canary(canary)));
@@ -168,7 +218,14 @@ impl ProbedPath<'_> {
             for canary in canaries {
                 probes.extend(plain.selecting(canary));
             }
-            probes.extend([Probe { is_https: false, ..plain.clone() }, plain, admitted]);
+            probes.extend([
+                Probe {
+                    is_https: false,
+                    ..plain.clone()
+                },
+                plain,
+                admitted,
+            ]);
         }
     }
 }
@@ -196,7 +253,10 @@ impl Probe {
 
     /// Returns the same request from a client that meets every requirement.
     fn admitted(&self, options: &Options) -> Self {
-        let mut probe = Self { has_certificate: options.has(OptionName::ClientCaSecret), ..self.clone() };
+        let mut probe = Self {
+            has_certificate: options.has(OptionName::ClientCaSecret),
+            ..self.clone()
+        };
         if options.has(OptionName::AuthUrl) {
             probe.auth_status = 200;
         }
@@ -217,30 +277,63 @@ impl Probe {
             .map_or(&[][..], items)
             .iter()
             .map(|origin| text(origin).replace('*', SAMPLE));
-        let origins =
-            origins.filter(|origin| origin.contains("://")).take(1).chain([format!("https://{SAMPLE}.invalid")]);
+        let origins = origins
+            .filter(|origin| origin.contains("://"))
+            .take(1)
+            .chain([format!("https://{SAMPLE}.invalid")]);
         let mut all = vec![
-            Self { is_https: false, ..self.clone() },
-            Self { client: UNLISTED_CLIENT.to_owned(), ..self.clone() },
-            Self { has_certificate: false, ..self.clone() },
-            Self { headers: Vec::new(), ..self.clone() },
-            Self { method: "POST", ..self.with("content-length", &u32::MAX.to_string()) },
+            Self {
+                is_https: false,
+                ..self.clone()
+            },
+            Self {
+                client: UNLISTED_CLIENT.to_owned(),
+                ..self.clone()
+            },
+            Self {
+                has_certificate: false,
+                ..self.clone()
+            },
+            Self {
+                headers: Vec::new(),
+                ..self.clone()
+            },
+            Self {
+                method: "POST",
+                ..self.with("content-length", &u32::MAX.to_string())
+            },
         ];
         all.extend(networks(options, OptionName::AllowList).map(|client| Self { client, ..self.clone() }));
         if options.has(OptionName::AuthUrl) {
-            all.extend([302, 401, 403, 500].map(|auth_status| Self { auth_status, ..self.clone() }));
+            all.extend([302, 401, 403, 500].map(|auth_status| Self {
+                auth_status,
+                ..self.clone()
+            }));
         }
-        for request in origins.filter(|_| options.has(OptionName::Cors)).map(|origin| self.with("origin", &origin)) {
-            all.push(Self { method: "OPTIONS", ..request.with("access-control-request-method", "PUT") });
-            all.extend([Self { method: "OPTIONS", ..request.clone() }, request]);
+        for request in origins
+            .filter(|_| options.has(OptionName::Cors))
+            .map(|origin| self.with("origin", &origin))
+        {
+            all.push(Self {
+                method: "OPTIONS",
+                ..request.with("access-control-request-method", "PUT")
+            });
+            all.extend([
+                Self {
+                    method: "OPTIONS",
+                    ..request.clone()
+                },
+                request,
+            ]);
         }
         all
     }
 
     fn for_canary(&self, canary: &Canary) -> Vec<Self> {
         let share = canary.weight.min(canary.total) * 1000 / canary.total.max(1);
-        let mut all: Vec<_> =
-            [share.saturating_sub(10), (share + 10).min(999)].map(|draw| Self { draw, ..self.clone() }).into();
+        let mut all: Vec<_> = [share.saturating_sub(10), (share + 10).min(999)]
+            .map(|draw| Self { draw, ..self.clone() })
+            .into();
         all.extend(self.selecting(canary));
         all
     }
@@ -250,7 +343,12 @@ impl Probe {
         let mut all = Vec::new();
         for value in ["always", "never"].into_iter().chain(canary.value.as_deref()) {
             all.extend(canary.header.as_ref().map(|name| self.with(name, value)));
-            all.extend(canary.cookie.as_ref().map(|name| self.with("cookie", &format!("a=1; {name}={value}"))));
+            all.extend(
+                canary
+                    .cookie
+                    .as_ref()
+                    .map(|name| self.with("cookie", &format!("a=1; {name}={value}"))),
+            );
         }
         all
     }
@@ -263,7 +361,11 @@ impl Probe {
 
     /// Returns the input of the filter `haptic_explain_effects`.
     pub(super) fn input(&self, order: RandomOrder, socket: Option<&str>) -> Value {
-        let draw = if order == RandomOrder::Original { self.draw } else { 999 - self.draw };
+        let draw = if order == RandomOrder::Original {
+            self.draw
+        } else {
+            999 - self.draw
+        };
         json!({
             "request": {
                 "method": self.method, "isHttps": self.is_https, "authority": self.host, "host": self.host,
@@ -278,13 +380,25 @@ impl Probe {
 impl fmt::Display for Probe {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.is_https { "https" } else { "http" };
-        write!(formatter, "{} {scheme}://{}{}{QUERY}", self.method, self.host, self.path)?;
-        let mut circumstances: Vec<_> = self.headers.iter().map(|(name, value)| format!("{name}: {value}")).collect();
+        write!(
+            formatter,
+            "{} {scheme}://{}{}{QUERY}",
+            self.method, self.host, self.path
+        )?;
+        let mut circumstances: Vec<_> = self
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect();
         circumstances.extend((self.client != UNLISTED_CLIENT).then(|| format!("from {}", self.client)));
         circumstances.extend(self.has_certificate.then(|| "with a client certificate".to_owned()));
         circumstances
             .extend((self.auth_status != 401).then(|| format!("authentication responds with {}", self.auth_status)));
         circumstances.extend((self.draw != MEDIAN).then(|| format!("random number {} of 1000", self.draw)));
-        if circumstances.is_empty() { Ok(()) } else { write!(formatter, " ({})", circumstances.join(", ")) }
+        if circumstances.is_empty() {
+            Ok(())
+        } else {
+            write!(formatter, " ({})", circumstances.join(", "))
+        }
     }
 }

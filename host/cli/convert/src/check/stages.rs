@@ -21,16 +21,26 @@ pub(super) fn groups(sets: impl Iterator<Item = Vec<usize>>) -> DeletionGroups {
     let mut joined: Vec<BTreeSet<usize>> = Vec::new();
     for set in sets.collect::<BTreeSet<_>>() {
         let mut group = BTreeSet::from_iter(set.clone());
-        group.extend(joined.extract_if(.., |other| set.iter().any(|member| other.contains(member))).flatten());
+        group.extend(
+            joined
+                .extract_if(.., |other| set.iter().any(|member| other.contains(member)))
+                .flatten(),
+        );
         joined.push(group);
     }
-    let positions = joined.iter().enumerate().flat_map(|(at, group)| group.iter().map(move |member| (*member, at)));
+    let positions = joined
+        .iter()
+        .enumerate()
+        .flat_map(|(at, group)| group.iter().map(move |member| (*member, at)));
     let with_stages = |group: &BTreeSet<usize>| {
         let members: Vec<_> = group.iter().copied().collect();
         let stages = stages(&members);
         (members, stages)
     };
-    DeletionGroups { positions: positions.collect(), groups: joined.iter().map(with_stages).collect() }
+    DeletionGroups {
+        positions: positions.collect(),
+        groups: joined.iter().map(with_stages).collect(),
+    }
 }
 
 /// Returns the empty set, and then proper subsets.
@@ -39,7 +49,9 @@ fn stages(members: &[usize]) -> Vec<Vec<usize>> {
     let select =
         |is_deleted: &dyn Fn(usize) -> bool| (0..count).filter(|at| is_deleted(*at)).map(|at| members[at]).collect();
     if count <= MAX_EXHAUSTIVE {
-        return (0..(1_usize << count) - 1).map(|bits| select(&|at| bits >> at & 1 == 1)).collect();
+        return (0..(1_usize << count) - 1)
+            .map(|bits| select(&|at| bits >> at & 1 == 1))
+            .collect();
     }
     let mut stages = vec![Vec::new()];
     if count <= MAX_SINGLED_OUT {
@@ -61,7 +73,11 @@ impl DeletionGroups {
     }
 
     pub(super) fn stage_count(&self) -> usize {
-        self.groups.iter().map(|(_, stages)| stages.len()).max().unwrap_or_default()
+        self.groups
+            .iter()
+            .map(|(_, stages)| stages.len())
+            .max()
+            .unwrap_or_default()
     }
 
     pub(super) fn has_stage(&self, group: usize, stage: usize) -> bool {
@@ -69,7 +85,12 @@ impl DeletionGroups {
     }
 
     pub(super) fn deleted(&self, stage: usize) -> BTreeSet<usize> {
-        self.groups.iter().filter_map(|(_, stages)| stages.get(stage)).flatten().copied().collect()
+        self.groups
+            .iter()
+            .filter_map(|(_, stages)| stages.get(stage))
+            .flatten()
+            .copied()
+            .collect()
     }
 
     /// Returns the members of the groups whose subsets are not all checked.
@@ -90,8 +111,16 @@ mod tests {
         for count in [2, MAX_EXHAUSTIVE, MAX_SINGLED_OUT, 16, 17, 100] {
             let stages = stages(&(0..count).collect::<Vec<_>>());
             assert!(stages.len() <= 31 && stages[0].is_empty(), "{count}: {stages:?}");
-            for (deleted, staying) in (0..count).flat_map(|a| (0..count).map(move |b| (a, b))).filter(|(a, b)| a != b) {
-                assert!(stages.iter().any(|stage| stage.contains(&deleted) && !stage.contains(&staying)), "{count}");
+            for (deleted, staying) in (0..count)
+                .flat_map(|a| (0..count).map(move |b| (a, b)))
+                .filter(|(a, b)| a != b)
+            {
+                assert!(
+                    stages
+                        .iter()
+                        .any(|stage| stage.contains(&deleted) && !stage.contains(&staying)),
+                    "{count}"
+                );
             }
         }
     }

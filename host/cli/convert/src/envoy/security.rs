@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use super::PolicyConverter;
 
 /// The algorithms of public keys. Envoy accepts each one for which the key set has a key.
-const ALGORITHMS: [&str; 9] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
+const ALGORITHMS: [&str; 9] = [
+    "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA",
+];
 
 impl PolicyConverter<'_> {
     pub(super) fn read_security(&mut self) {
@@ -46,7 +48,9 @@ impl PolicyConverter<'_> {
     fn read_addresses(&mut self) {
         let rules = items(self.get("authorization/rules")).to_vec();
         let has_only = |value: &Value, known: &[&str]| {
-            value.as_object().is_some_and(|fields| fields.keys().all(|key| known.contains(&key.as_str())))
+            value
+                .as_object()
+                .is_some_and(|fields| fields.keys().all(|key| known.contains(&key.as_str())))
         };
         let is_plain = |rule: &Value| {
             has_only(rule, &["name", "action", "principal"]) && has_only(&rule["principal"], &["clientCIDRs"])
@@ -111,7 +115,9 @@ impl PolicyConverter<'_> {
         };
         let service = self.get(path).clone();
         let is_service = service["kind"].as_str().is_none_or(|kind| kind == "Service");
-        let Some(port) = service["port"].as_u64().filter(|_| is_service) else { return };
+        let Some(port) = service["port"].as_u64().filter(|_| is_service) else {
+            return;
+        };
         self.take(path);
         let namespace = service["namespace"].as_str().unwrap_or(self.namespace);
         if namespace != self.namespace {
@@ -124,7 +130,10 @@ impl PolicyConverter<'_> {
             Value::String(path) => path,
             _ => format!("{}$request_uri", text(&self.take("extAuth/http/path"))),
         };
-        self.set("authUrl", format!("http://{}.{namespace}.svc:{port}{target}", text(&service["name"])));
+        self.set(
+            "authUrl",
+            format!("http://{}.{namespace}.svc:{port}{target}", text(&service["name"])),
+        );
         self.copy("extAuth/http", &[("headersToBackend", "authResponseHeaders")]);
         self.take("extAuth/headersToExtAuth");
         self.take_if("extAuth/failOpen", false);
@@ -134,7 +143,9 @@ impl PolicyConverter<'_> {
     }
 
     fn read_jwt(&mut self) {
-        let [provider] = items(self.get("jwt/providers")) else { return };
+        let [provider] = items(self.get("jwt/providers")) else {
+            return;
+        };
         // Without an issuer or an audience, Envoy accepts any. A RoutePolicy requires both.
         if provider["issuer"].is_null()
             || items(&provider["audiences"]).is_empty()
@@ -143,10 +154,17 @@ impl PolicyConverter<'_> {
             return;
         }
         let header = |claim: &Value| json!({ "name": claim["header"], "claim": claim["claim"] });
-        let headers: Vec<_> = items(&self.take("jwt/providers/0/claimToHeaders")).iter().map(header).collect();
+        let headers: Vec<_> = items(&self.take("jwt/providers/0/claimToHeaders"))
+            .iter()
+            .map(header)
+            .collect();
         self.copy(
             "jwt/providers/0",
-            &[("issuer", "jwtIssuer"), ("audiences", "jwtAudiences"), ("remoteJWKS/uri", "jwtJwksUrl")],
+            &[
+                ("issuer", "jwtIssuer"),
+                ("audiences", "jwtAudiences"),
+                ("remoteJWKS/uri", "jwtJwksUrl"),
+            ],
         );
         self.set("jwtAlgorithms", json!(ALGORITHMS));
         self.set("jwtClaimHeaders", Some(headers).filter(|list| !list.is_empty()));
@@ -159,16 +177,27 @@ impl PolicyConverter<'_> {
         if self.get("oidc/provider/issuer").is_null() || self.get("oidc/clientID").is_null() {
             return;
         }
-        let Some(secret) = self.take_secret("oidc/clientSecret") else { return };
-        self.copy("oidc", &[("provider/issuer", "oidcIssuer"), ("clientID", "oidcClientId")]);
+        let Some(secret) = self.take_secret("oidc/clientSecret") else {
+            return;
+        };
+        self.copy(
+            "oidc",
+            &[("provider/issuer", "oidcIssuer"), ("clientID", "oidcClientId")],
+        );
         self.set("oidcSecret", secret);
         let mut scopes = items(&self.take("oidc/scopes")).to_vec();
         if !scopes.is_empty() && !scopes.contains(&json!("openid")) {
             scopes.insert(0, json!("openid"));
         }
         self.set("oidcScopes", Some(scopes).filter(|list| !list.is_empty()));
-        let url = self.get("oidc/redirectURL").as_str().unwrap_or("https://host/oauth2/callback");
-        if let Some(path) = regex!("://[^/]+(/[A-Za-z0-9._~/-]+)$").captures(url).map(|found| found[1].to_owned()) {
+        let url = self
+            .get("oidc/redirectURL")
+            .as_str()
+            .unwrap_or("https://host/oauth2/callback");
+        if let Some(path) = regex!("://[^/]+(/[A-Za-z0-9._~/-]+)$")
+            .captures(url)
+            .map(|found| found[1].to_owned())
+        {
             self.take("oidc/redirectURL");
             self.set("oidcRedirectPath", path);
         }
@@ -186,7 +215,9 @@ impl PolicyConverter<'_> {
     /// Takes a reference to a Secret of the policy's own namespace.
     fn take_secret(&mut self, path: &str) -> Option<String> {
         let reference = self.get(path);
-        let is_own = reference["namespace"].as_str().is_none_or(|namespace| namespace == self.namespace);
+        let is_own = reference["namespace"]
+            .as_str()
+            .is_none_or(|namespace| namespace == self.namespace);
         let name = reference["name"].as_str().filter(|_| is_own)?.to_owned();
         self.take(path);
         Some(name)

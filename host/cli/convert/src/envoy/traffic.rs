@@ -10,12 +10,21 @@ impl PolicyConverter<'_> {
     pub(super) fn read_traffic(&mut self) {
         self.copy(
             "timeout",
-            &[("tcp/connectTimeout", "connectTimeout"), ("http/streamIdleTimeout", "responseTimeout")],
+            &[
+                ("tcp/connectTimeout", "connectTimeout"),
+                ("http/streamIdleTimeout", "responseTimeout"),
+            ],
         );
-        self.copy("circuitBreaker", &[("perEndpoint/maxConnections", "serverMaxConnections")]);
+        self.copy(
+            "circuitBreaker",
+            &[("perEndpoint/maxConnections", "serverMaxConnections")],
+        );
         // In Kubernetes, `M` is a power of ten.
         let limit = self.take("requestBuffer/limit");
-        self.set("maxBodySize", limit.as_u64().or(values::size(text(&limit), Multiples::Decimal)));
+        self.set(
+            "maxBodySize",
+            limit.as_u64().or(values::size(text(&limit), Multiples::Decimal)),
+        );
         let version = self.take("proxyProtocol/version");
         self.set("proxyProtocol", version.as_str().map(str::to_ascii_lowercase));
         self.read_balancing();
@@ -36,12 +45,21 @@ impl PolicyConverter<'_> {
             ("LeastRequest", _) => ("loadBalance", "leastconn".to_owned()),
             ("Random", _) => ("loadBalance", "random".to_owned()),
             ("ConsistentHash", "SourceIP") => ("hashBy", "$remote_addr".to_owned()),
-            ("ConsistentHash", "Header") => {
-                ("hashBy", format!("$http_{}", text(&hash["header"]["name"]).to_ascii_lowercase().replace('-', "_")))
-            }
+            ("ConsistentHash", "Header") => (
+                "hashBy",
+                format!(
+                    "$http_{}",
+                    text(&hash["header"]["name"]).to_ascii_lowercase().replace('-', "_")
+                ),
+            ),
             _ => return,
         };
-        for path in ["type", "consistentHash/type", "consistentHash/header", "consistentHash/tableSize"] {
+        for path in [
+            "type",
+            "consistentHash/type",
+            "consistentHash/header",
+            "consistentHash/tableSize",
+        ] {
             self.take(&format!("loadBalancer/{path}"));
         }
         self.set(field, value);
@@ -50,9 +68,11 @@ impl PolicyConverter<'_> {
     /// Writes the defaults of Envoy Gateway too, because haptic has others.
     fn read_health_checks(&mut self) {
         if self.take_if("healthCheck/active/type", "HTTP") || self.take_if("healthCheck/active/type", "TCP") {
-            for (field, default) in
-                [("checkInterval", json!("3s")), ("checkTimeout", json!("1s")), ("checkRise", json!(1))]
-            {
+            for (field, default) in [
+                ("checkInterval", json!("3s")),
+                ("checkTimeout", json!("1s")),
+                ("checkRise", json!(1)),
+            ] {
                 self.set(field, default);
             }
             let fields = [
@@ -71,7 +91,10 @@ impl PolicyConverter<'_> {
             self.set("outlierErrors", 5);
             self.copy(
                 "healthCheck/passive",
-                &[("consecutive5XxErrors", "outlierErrors"), ("baseEjectionTime", "outlierEjectionTime")],
+                &[
+                    ("consecutive5XxErrors", "outlierErrors"),
+                    ("baseEjectionTime", "outlierEjectionTime"),
+                ],
             );
             self.take_if("healthCheck/passive/splitExternalLocalOriginErrors", false);
             self.take_if("healthCheck/passive", json!({}));
@@ -86,7 +109,10 @@ impl PolicyConverter<'_> {
         self.set("retries", 2);
         self.copy("retry", &[("numRetries", "retries")]);
         let on = self.get("retry/retryOn").clone();
-        let triggers = on.get("triggers").cloned().unwrap_or(json!(["connect-failure", "retriable-status-codes"]));
+        let triggers = on
+            .get("triggers")
+            .cloned()
+            .unwrap_or(json!(["connect-failure", "retriable-status-codes"]));
         let statuses = on.get("httpStatusCodes").cloned().unwrap_or(json!([503]));
         let mut conditions = Vec::new();
         for trigger in items(&triggers) {
@@ -113,7 +139,10 @@ impl PolicyConverter<'_> {
             if all.iter().any(|compressor| compressor["type"] == "Gzip") {
                 self.set("compression", true);
                 self.take(field);
-                let others = all.iter().map(|compressor| text(&compressor["type"])).filter(|kind| *kind != "Gzip");
+                let others = all
+                    .iter()
+                    .map(|compressor| text(&compressor["type"]))
+                    .filter(|kind| *kind != "Gzip");
                 self.remarks
                     .unconverted
                     .extend(others.map(|kind| format!("spec.{field} with {kind}; clients get gzip")));
@@ -129,7 +158,9 @@ impl PolicyConverter<'_> {
                 json!([{ "sourceCIDR": { "type": "Distinct", "value": "0.0.0.0/0" } }]),
                 json!([{ "sourceCIDR": { "type": "Distinct", "value": "0.0.0.0/0", "invert": false } }]),
             ];
-            let unit = ["Second", "Minute", "Hour", "Day"].into_iter().find(|unit| rule["limit"]["unit"] == *unit)?;
+            let unit = ["Second", "Minute", "Hour", "Day"]
+                .into_iter()
+                .find(|unit| rule["limit"]["unit"] == *unit)?;
             let is_plain = selectors.contains(&rule["clientSelectors"]) && rule.as_object()?.len() == 2;
             is_plain.then(|| format!("{}/1{}", rule["limit"]["requests"], unit[..1].to_ascii_lowercase()))
         };

@@ -23,11 +23,20 @@ pub(super) struct HostCertificate {
 
 /// Reports the hosts that a certificate may serve by its own names. The converter does not read certificates.
 pub(super) fn report_unlisted_hosts(source: &mut SourceIngress, has_listener: impl Fn(&str) -> bool) {
-    let SourceIngress { ingress, outline, rules, attempt_remarks, .. } = source;
+    let SourceIngress {
+        ingress,
+        outline,
+        rules,
+        attempt_remarks,
+        ..
+    } = source;
     // An issuer puts only the listed hosts into a certificate.
     let is_issued = metadata::has_issuer(ingress) || metadata::has_default_issuer(ingress);
     let is_nginx = outline.plain.has(OptionName::LikeNginx) && !is_issued;
-    let Some(certificate) = outline.certificates.iter().find(|certificate| is_nginx || certificate.hosts.is_empty())
+    let Some(certificate) = outline
+        .certificates
+        .iter()
+        .find(|certificate| is_nginx || certificate.hosts.is_empty())
     else {
         return;
     };
@@ -41,14 +50,26 @@ pub(super) fn report_unlisted_hosts(source: &mut SourceIngress, has_listener: im
 
 impl<'a> CertificateIndex<'a> {
     pub(super) fn new(sources: &'a [SourceIngress]) -> Self {
-        let mut all = Self { sources, listings: BTreeMap::new(), aliases: BTreeMap::new() };
+        let mut all = Self {
+            sources,
+            listings: BTreeMap::new(),
+            aliases: BTreeMap::new(),
+        };
         for (index, SourceIngress { outline, .. }) in sources.iter().enumerate() {
             for certificate in &outline.certificates {
                 for host in &certificate.hosts {
-                    all.listings.entry(host).or_default().push((index, certificate.secret()));
+                    all.listings
+                        .entry(host)
+                        .or_default()
+                        .push((index, certificate.secret()));
                 }
             }
-            for (alias, host) in outline.plan.annotated.iter().flat_map(|annotated| &annotated.extra_hosts) {
+            for (alias, host) in outline
+                .plan
+                .annotated
+                .iter()
+                .flat_map(|annotated| &annotated.extra_hosts)
+            {
                 all.aliases.entry(alias).or_insert(host);
             }
         }
@@ -59,23 +80,34 @@ impl<'a> CertificateIndex<'a> {
     pub(super) fn find(&self, host: &str, user: usize) -> Option<HostCertificate> {
         let from_aliased_host = || {
             let found = self.find_listed(self.aliases.get(host)?, user)?;
-            Some(HostCertificate { name: host.to_owned(), ..found })
+            Some(HostCertificate {
+                name: host.to_owned(),
+                ..found
+            })
         };
         self.find_listed(host, user).or_else(from_aliased_host)
     }
 
     fn find_listed(&self, host: &str, user: usize) -> Option<HostCertificate> {
         // The wildcard of a certificate matches exactly one label.
-        let (name, listings) = with_wildcards(host).take(2).find_map(|name| self.listings.get_key_value(&*name))?;
+        let (name, listings) = with_wildcards(host)
+            .take(2)
+            .find_map(|name| self.listings.get_key_value(&*name))?;
         let namespace = &self.sources[user].ingress.name.namespace;
         // Each namespace has its own copy of a wildcard certificate.
-        let own = listings.iter().find(|(_, secret)| *name != host && secret.namespace == *namespace);
+        let own = listings
+            .iter()
+            .find(|(_, secret)| *name != host && secret.namespace == *namespace);
         let (first, secret) = own.unwrap_or(&listings[0]);
         // Of the Ingresses that share the Secret, only one needs to request it.
         let requests = |(source, other): &&(usize, ObjectName)| {
             other == secret && metadata::has_issuer(&self.sources[*source].ingress)
         };
         let source = listings.iter().find(requests).map_or(*first, |(source, _)| *source);
-        Some(HostCertificate { name: (*name).to_owned(), source, secret: secret.clone() })
+        Some(HostCertificate {
+            name: (*name).to_owned(),
+            source,
+            secret: secret.clone(),
+        })
     }
 }

@@ -28,7 +28,10 @@ struct PlannedPolicy {
 
 impl<'a> PolicyBuilder<'a> {
     pub(super) fn new(sources: &'a [SourceIngress]) -> Self {
-        Self { sources, by_namespace: BTreeMap::new() }
+        Self {
+            sources,
+            by_namespace: BTreeMap::new(),
+        }
     }
 
     /// Returns each rule of an Ingress with filters in place of its fields, unless the defaults of its route have its
@@ -49,7 +52,10 @@ impl<'a> PolicyBuilder<'a> {
             rule.action.fields.extend(redirect);
             if rule.origin == RuleOrigin::NotFound && outline.inherited().is_none() {
                 // Without the defaults of an Ingress, a rule without a backend responds with 500.
-                rule.action.fields.entry(field_name(OptionName::FixedResponseStatus.key_name())).or_insert(json!(404));
+                rule.action
+                    .fields
+                    .entry(field_name(OptionName::FixedResponseStatus.key_name()))
+                    .or_insert(json!(404));
             }
             rule.action.fields.sort_keys();
         }
@@ -77,7 +83,12 @@ impl<'a> PolicyBuilder<'a> {
             let Some(&owner) = users.first() else { continue };
             let originals = OriginalObjects::new("Ingress", users.iter().map(|user| &self.sources[*user].ingress.name));
             let mut policy = manifest(POLICY_KIND, &name, Some(originals), fields);
-            metadata::copy(&self.sources[owner].ingress, installation, MetadataTarget::Policy, &mut policy);
+            metadata::copy(
+                &self.sources[owner].ingress,
+                installation,
+                MetadataTarget::Policy,
+                &mut policy,
+            );
             output.by_source[owner].insert(0, policy);
         }
     }
@@ -89,7 +100,9 @@ impl<'a> PolicyBuilder<'a> {
         }
         let ingress = &self.sources[source].ingress.name;
         let policies = self.by_namespace.entry(&ingress.namespace).or_default();
-        let is_shareable = !fields.keys().any(|field| field_effect(field) == Some(OptionEffect::Stateful));
+        let is_shareable = !fields
+            .keys()
+            .any(|field| field_effect(field) == Some(OptionEffect::Stateful));
         let fits =
             |policy: &&mut PlannedPolicy| policy.fields == fields && (is_shareable || policy.users.contains(&source));
         if let Some(policy) = policies.iter_mut().find(fits) {
@@ -98,15 +111,21 @@ impl<'a> PolicyBuilder<'a> {
         }
         let name = names.allocate(POLICY_KIND, ingress, "");
         let filter = Filter::policy(&name.name);
-        policies.push(PlannedPolicy { name, fields, users: BTreeSet::from([source]) });
+        policies.push(PlannedPolicy {
+            name,
+            fields,
+            users: BTreeSet::from([source]),
+        });
         Some(filter)
     }
 }
 
 /// Returns the fields that all paths of an Ingress share.
 fn common_fields(rules: &[ConvertedRule]) -> PolicyFields {
-    let mut path_fields =
-        rules.iter().filter(|rule| rule.origin < RuleOrigin::Implicit).map(|rule| &rule.action.fields);
+    let mut path_fields = rules
+        .iter()
+        .filter(|rule| rule.origin < RuleOrigin::Implicit)
+        .map(|rule| &rule.action.fields);
     let mut common = path_fields.next().cloned().unwrap_or_default();
     for fields in path_fields {
         common.retain(|field, value| fields.get(field) == Some(value));

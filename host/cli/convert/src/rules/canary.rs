@@ -12,8 +12,14 @@ const MAX_WEIGHT: u64 = 1_000_000;
 pub(super) fn split(mut main: ConvertedRule, canary: &Canary, backend: Option<BackendRef>) -> Vec<ConvertedRule> {
     let own = main.action.backends.clone();
     let other = Vec::from_iter(backend);
-    let exact = |name: &str, value: &str| HeaderMatch::Exact { name: name.to_owned(), value: value.to_owned() };
-    let regex = |name: &str, value: String| HeaderMatch::RegularExpression { name: name.to_owned(), value };
+    let exact = |name: &str, value: &str| HeaderMatch::Exact {
+        name: name.to_owned(),
+        value: value.to_owned(),
+    };
+    let regex = |name: &str, value: String| HeaderMatch::RegularExpression {
+        name: name.to_owned(),
+        value,
+    };
     let mut choices = match (&canary.header, &canary.value, &canary.pattern) {
         (None, ..) => Vec::new(),
         (Some(name), Some(value), _) => vec![(exact(name, value), &other)],
@@ -21,7 +27,12 @@ pub(super) fn split(mut main: ConvertedRule, canary: &Canary, backend: Option<Ba
         (Some(name), None, None) => vec![(exact(name, "always"), &other), (exact(name, "never"), &own)],
     };
     if let Some(name) = &canary.cookie {
-        let cookie = |value| regex("Cookie", format!("(?:.*; *)?{}={value}(?:;.*)?", pattern::escape(name, "-_")));
+        let cookie = |value| {
+            regex(
+                "Cookie",
+                format!("(?:.*; *)?{}={value}(?:;.*)?", pattern::escape(name, "-_")),
+            )
+        };
         choices.extend([(cookie("always"), &other), (cookie("never"), &own)]);
     }
     if canary.weight == 0 && choices.last().is_some_and(|(_, backends)| *backends == &own) {
@@ -29,7 +40,10 @@ pub(super) fn split(mut main: ConvertedRule, canary: &Canary, backend: Option<Ba
     }
     let choose = |(header, backends): (HeaderMatch, &Vec<BackendRef>)| ConvertedRule {
         header: Some(header),
-        action: RuleAction { backends: backends.clone(), ..main.action.clone() },
+        action: RuleAction {
+            backends: backends.clone(),
+            ..main.action.clone()
+        },
         ..main.clone()
     };
     let mut rules: Vec<_> = choices.into_iter().map(choose).collect();

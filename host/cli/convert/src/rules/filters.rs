@@ -22,21 +22,34 @@ pub(super) enum HeaderDirection {
 
 /// Removes the options that the returned filters replace.
 pub(super) fn header_filters(options: &mut Options) -> Vec<Filter> {
-    let request = header_edits(options, HeaderDirection::Request)
-        .map(|edits| Filter::RequestHeaderModifier { request_header_modifier: edits });
-    let response = header_edits(options, HeaderDirection::Response)
-        .map(|edits| Filter::ResponseHeaderModifier { response_header_modifier: edits });
+    let request = header_edits(options, HeaderDirection::Request).map(|edits| Filter::RequestHeaderModifier {
+        request_header_modifier: edits,
+    });
+    let response = header_edits(options, HeaderDirection::Response).map(|edits| Filter::ResponseHeaderModifier {
+        response_header_modifier: edits,
+    });
     request.into_iter().chain(response).collect()
 }
 
 /// Removes the options that the returned rewrite replaces. `effective` also has those that the rule gets elsewhere.
 pub(super) fn rewrite(options: &mut Options, effective: &Options, matching: &Match) -> Rewrite {
-    if effective.iter().filter_map(|(name, _)| OptionName::find(name)).any(|option| option.url_use() == UrlUse::Read) {
+    if effective
+        .iter()
+        .filter_map(|(name, _)| OptionName::find(name))
+        .any(|option| option.url_use() == UrlUse::Read)
+    {
         return Rewrite::default();
     }
-    let prefix = (matching.kind == PathType::Prefix).then(|| options.remove(OptionName::ReplacePrefix)).flatten();
-    let replace = |prefix: Value| PathEdit::ReplacePrefixMatch { replace_prefix_match: text(&prefix).to_owned() };
-    Rewrite { hostname: take_host(options), path: prefix.map(replace) }
+    let prefix = (matching.kind == PathType::Prefix)
+        .then(|| options.remove(OptionName::ReplacePrefix))
+        .flatten();
+    let replace = |prefix: Value| PathEdit::ReplacePrefixMatch {
+        replace_prefix_match: text(&prefix).to_owned(),
+    };
+    Rewrite {
+        hostname: take_host(options),
+        path: prefix.map(replace),
+    }
 }
 
 /// Removes `upstream-host` if it is a fixed name.
@@ -71,14 +84,21 @@ fn header_edits(options: &mut Options, direction: HeaderDirection) -> Option<Hea
     let list = |option| options.get(option).cloned().unwrap_or(json!([]));
     let set: Vec<Header> = serde_json::from_value(list(direction.set())).ok()?;
     let mut removed: Vec<String> = serde_json::from_value(list(direction.removed())).ok()?;
-    let mut names: Vec<_> =
-        set.iter().map(|[name, _]| name).chain(&removed).map(|header| header.to_ascii_lowercase()).collect();
+    let mut names: Vec<_> = set
+        .iter()
+        .map(|[name, _]| name)
+        .chain(&removed)
+        .map(|header| header.to_ascii_lowercase())
+        .collect();
     if direction == HeaderDirection::Request {
         // An option also removes the spellings with `_`, which CGI-style servers take for the same header.
         if removed.iter().any(|name| name.matches('-').count() > 1) {
             return None;
         }
-        let twins = names.iter().filter(|name| name.contains('-')).map(|name| name.replace('-', "_"));
+        let twins = names
+            .iter()
+            .filter(|name| name.contains('-'))
+            .map(|name| name.replace('-', "_"));
         removed.extend(twins.filter(|twin| !names.contains(twin)));
     }
     names.sort_unstable();
@@ -96,7 +116,10 @@ fn header_edits(options: &mut Options, direction: HeaderDirection) -> Option<Hea
     options.remove(direction.set());
     options.remove(direction.removed());
     Some(HeaderEdits {
-        set: set.into_iter().map(|[name, value]| HeaderValue { name, value }).collect(),
+        set: set
+            .into_iter()
+            .map(|[name, value]| HeaderValue { name, value })
+            .collect(),
         remove: removed,
     })
 }

@@ -40,7 +40,11 @@ pub(super) fn templates(options: &Options) -> impl Iterator<Item = &str> {
 }
 
 fn has_rewrite(target: &Target) -> bool {
-    target.policy.rules.iter().any(|rule| matches!(rule, Rule::Rewrite { .. }))
+    target
+        .policy
+        .rules
+        .iter()
+        .any(|rule| matches!(rule, Rule::Rewrite { .. }))
 }
 
 /// Returns whether an option needs no field, because the hosts, matches, backends and targets already reflect it, or
@@ -67,7 +71,11 @@ fn snippet_context(option: &str) -> Option<&'static str> {
 
 impl<'a> ConvertedOptions<'a> {
     pub(super) fn new(options: &Options, target: Option<&'a Target>) -> Self {
-        Self { options: options.clone(), target, path_edit: None }
+        Self {
+            options: options.clone(),
+            target,
+            path_edit: None,
+        }
     }
 
     /// Returns whether an option uses the groups of the path's pattern.
@@ -95,7 +103,9 @@ impl<'a> ConvertedOptions<'a> {
     /// Replaces the options whose effect depends on the path or on the host by that effect.
     fn apply_target(&mut self, target: &Target, settings: &Value) {
         let Target { filters, policy, .. } = target;
-        let redirects = filters.https.map_or(settings["https_redirect"] == true, |status| status > 0);
+        let redirects = filters
+            .https
+            .map_or(settings["https_redirect"] == true, |status| status > 0);
         self.set(OptionName::HttpsRedirect, redirects);
         if !has_rewrite(target) {
             self.take(OptionName::RewriteTarget);
@@ -107,8 +117,10 @@ impl<'a> ConvertedOptions<'a> {
             self.take(OptionName::ReplacePrefix);
             self.set(OptionName::ReplacePath, json!(policy.replace_path));
         }
-        let cookie_path =
-            policy.affinity.as_ref().and_then(|affinity| regex!("; Path=(/[^;]+)").captures(&affinity.attributes));
+        let cookie_path = policy
+            .affinity
+            .as_ref()
+            .and_then(|affinity| regex!("; Path=(/[^;]+)").captures(&affinity.attributes));
         if let Some(path) = cookie_path {
             self.set(OptionName::AffinityCookiePath, &path[1]);
         }
@@ -122,13 +134,19 @@ impl<'a> ConvertedOptions<'a> {
         let is_auth = |option: &str| {
             OptionGroup::ExternalAuth.contains(option) && option != OptionName::AuthResponseHeaders.as_str()
         };
-        let has_own_auth = self.options.iter().any(|(option, value)| is_auth(option) && !is_default(option, value));
+        let has_own_auth = self
+            .options
+            .iter()
+            .any(|(option, value)| is_auth(option) && !is_default(option, value));
         if has_own_auth && defaults.has(OptionName::AuthUrl) && self.options.has(OptionName::AuthUrl) {
             self.set(OptionName::DefaultAuth, false);
         }
         self.options.retain(|option, value| {
-            let is_inherited =
-                if OptionGroup::ExternalAuth.contains(option) { !has_own_auth } else { is_restriction(option) };
+            let is_inherited = if OptionGroup::ExternalAuth.contains(option) {
+                !has_own_auth
+            } else {
+                is_restriction(option)
+            };
             !is_inherited || !is_default(option, value)
         });
     }
@@ -153,7 +171,8 @@ impl<'a> ConvertedOptions<'a> {
         let secret = self.take(OptionName::ClientCaSecret);
         let mode = self.options.get_or_set(OptionName::ClientCertificate, "required");
         let Some((namespace, name)) = text(&secret).split_once('/').filter(|_| *mode != "off") else {
-            self.options.retain(|option, _| !OptionGroup::ClientCertificate.contains(option));
+            self.options
+                .retain(|option, _| !OptionGroup::ClientCertificate.contains(option));
             return None;
         };
         Some(ObjectName::new(namespace, name))
@@ -164,17 +183,31 @@ impl<'a> ConvertedOptions<'a> {
 
 impl IngressConverter<'_> {
     pub(super) fn action(&mut self, mut converted: ConvertedOptions<'_>, matching: &Match) -> RuleAction {
-        let inherited = self.outline.inherited().map(|(_, options)| options.clone()).unwrap_or_default();
+        let inherited = self
+            .outline
+            .inherited()
+            .map(|(_, options)| options.clone())
+            .unwrap_or_default();
         let client_ca = self.reduce_options(&mut converted, &inherited);
-        let ConvertedOptions { mut options, path_edit, .. } = converted;
+        let ConvertedOptions {
+            mut options, path_edit, ..
+        } = converted;
         let effective = options.clone();
-        let is_grpc =
-            options.get(OptionName::BackendProtocol).is_some_and(|protocol| text(protocol).starts_with("grpc"));
-        let mut action = RuleAction { client_ca, is_grpc, ..RuleAction::default() };
+        let is_grpc = options
+            .get(OptionName::BackendProtocol)
+            .is_some_and(|protocol| text(protocol).starts_with("grpc"));
+        let mut action = RuleAction {
+            client_ca,
+            is_grpc,
+            ..RuleAction::default()
+        };
         let provided = self.refer_to_policies(&mut options, &mut action.filters);
         let redirects = options.remove(OptionName::HttpsRedirect).is_some();
-        action.https_redirect =
-            Some(redirects).filter(|_| !provided.iter().any(|option| option == OptionName::HttpsRedirect.as_str()));
+        action.https_redirect = Some(redirects).filter(|_| {
+            !provided
+                .iter()
+                .any(|option| option == OptionName::HttpsRedirect.as_str())
+        });
         // A filter would add to an inherited option, but a field replaces it.
         let (mut overrides, mut options) = options.split_by(&inherited);
         overrides.retain(|option, value| inherited.by_name(option) != Some(value));
@@ -184,7 +217,9 @@ impl IngressConverter<'_> {
             url_rewrite.path = url_rewrite.path.or(path_edit);
             standard::extract(&mut options, &mut action, &mut url_rewrite);
         }
-        action.filters.extend((url_rewrite != Rewrite::default()).then_some(Filter::UrlRewrite { url_rewrite }));
+        action
+            .filters
+            .extend((url_rewrite != Rewrite::default()).then_some(Filter::UrlRewrite { url_rewrite }));
         for (option, value) in options.iter().chain(overrides.iter()) {
             match self.table.field(option, value, self.namespace) {
                 Some(field) => action.fields.extend([field]),
@@ -201,7 +236,11 @@ impl IngressConverter<'_> {
         let roles = &self.outline.roles;
         match converted.target {
             Some(target) => converted.apply_target(target, settings),
-            None => _ = converted.options.get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone()),
+            None => {
+                _ = converted
+                    .options
+                    .get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone())
+            }
         }
         let client_ca = converted.take_client_ca();
         converted.remove_defaults(&self.outline.defaults, |option| {
@@ -215,7 +254,10 @@ impl IngressConverter<'_> {
         if let prefix @ Value::String(_) = converted.take(OptionName::ForwardedPrefix) {
             converted.append(OptionName::RequestHeaders, json!(["X-Forwarded-Prefix", prefix]));
         }
-        let conditions = converted.options.get_mut(OptionName::RetryOn).and_then(Value::as_array_mut);
+        let conditions = converted
+            .options
+            .get_mut(OptionName::RetryOn)
+            .and_then(Value::as_array_mut);
         if conditions.is_some_and(|all| all.extract_if(.., |condition| *condition == "non-idempotent").count() > 0) {
             self.report_unconverted("the retries of requests that are not idempotent".to_owned());
         }
@@ -232,8 +274,13 @@ impl IngressConverter<'_> {
         let mut provided = Vec::new();
         for policy in &self.policies {
             let fields = policy.spec().as_object().into_iter().flatten();
-            let own: Vec<_> = fields.filter_map(|(field, _)| self.table.option_for_field(field)).collect();
-            if own.iter().any(|option| is_applied(option) || *option == OptionName::ClientCaSecret.as_str()) {
+            let own: Vec<_> = fields
+                .filter_map(|(field, _)| self.table.option_for_field(field))
+                .collect();
+            if own
+                .iter()
+                .any(|option| is_applied(option) || *option == OptionName::ClientCaSecret.as_str())
+            {
                 continue;
             }
             let filter = Filter::policy(&policy.name.name);
@@ -252,8 +299,9 @@ impl IngressConverter<'_> {
     /// Reports an option without a field.
     fn report_unconverted_option(&mut self, option: &str, value: &Value) {
         if let Some(context) = snippet_context(option) {
-            return self
-                .report_blocker(format!("the nginx snippet for the {context}, which no annotation has on its own"));
+            return self.report_blocker(format!(
+                "the nginx snippet for the {context}, which no annotation has on its own"
+            ));
         }
         let declared = OptionName::find(option);
         let has_role = self.outline.roles.get(option).is_some_and(|role| *role != Role::Limit);

@@ -26,7 +26,10 @@ pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstal
             sources[owner].rules[index].shares_route |= owner != other;
             continue;
         }
-        let part = format!("the precedence of {} and a path of Ingress {}", rule.path, sources[other].ingress.name);
+        let part = format!(
+            "the precedence of {} and a path of Ingress {}",
+            rule.path, sources[other].ingress.name
+        );
         if competitor.restricts_access {
             sources[owner].keep(format!("{part}, which restricts access"));
             is_resolved = false;
@@ -38,9 +41,16 @@ pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstal
         let rules = &mut sources[owner].rules;
         let rule = &rules[index];
         let header = Some(header);
-        if !rules.iter().any(|other| (&other.host, &other.path, &other.header) == (&rule.host, &rule.path, &header)) {
+        if !rules
+            .iter()
+            .any(|other| (&other.host, &other.path, &other.header) == (&rule.host, &rule.path, &header))
+        {
             let matches = rule.matches.iter().filter(|path| path.is_pattern()).cloned().collect();
-            rules.push(ConvertedRule { matches, header, ..rule.clone() });
+            rules.push(ConvertedRule {
+                matches,
+                header,
+                ..rule.clone()
+            });
         }
     }
     is_resolved
@@ -51,7 +61,9 @@ pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstal
 fn can_share_route(one: &SourceIngress, other: &SourceIngress, installation: &TargetInstallation) -> bool {
     one.ingress.name.namespace == other.ingress.name.namespace
         && one.outline.inherited() == other.outline.inherited()
-        && [one, other].iter().all(|source| installation.attached_policies(&source.ingress.name, "").is_empty())
+        && [one, other]
+            .iter()
+            .all(|source| installation.attached_policies(&source.ingress.name, "").is_empty())
 }
 
 /// Returns each pair of rules whose patterns may match the same request, in both orders.
@@ -78,9 +90,20 @@ fn competing_patterns(sources: &[SourceIngress]) -> Vec<(RulePosition, RulePosit
 fn remove_shadowed(sources: &mut [SourceIngress]) {
     let mut claimed = BTreeSet::new();
     let mut with_root = BTreeSet::new();
-    for origin in [RuleOrigin::Path, RuleOrigin::DefaultBackend, RuleOrigin::Implicit, RuleOrigin::NotFound] {
-        for SourceIngress { attempt_remarks, rules, .. } in &mut *sources {
-            for ConvertedRule { host, matches, header, .. } in rules.iter_mut().filter(|rule| rule.origin == origin) {
+    for origin in [
+        RuleOrigin::Path,
+        RuleOrigin::DefaultBackend,
+        RuleOrigin::Implicit,
+        RuleOrigin::NotFound,
+    ] {
+        for SourceIngress {
+            attempt_remarks, rules, ..
+        } in &mut *sources
+        {
+            for ConvertedRule {
+                host, matches, header, ..
+            } in rules.iter_mut().filter(|rule| rule.origin == origin)
+            {
                 let count = matches.len();
                 if origin == RuleOrigin::Path && matches.contains(&PathMatch::root()) {
                     with_root.insert(host.clone());

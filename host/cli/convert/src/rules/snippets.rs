@@ -35,8 +35,11 @@ const LOCATION: SnippetContext = SnippetContext {
     snippet: OptionName::NginxLocationSnippet,
     annotation: "configuration-snippet",
 };
-const AUTH: SnippetContext =
-    SnippetContext { block: OptionName::AuthBlock, snippet: OptionName::NginxAuthSnippet, annotation: "auth-snippet" };
+const AUTH: SnippetContext = SnippetContext {
+    block: OptionName::AuthBlock,
+    snippet: OptionName::NginxAuthSnippet,
+    annotation: "auth-snippet",
+};
 
 // === impl Snippets ===
 
@@ -48,7 +51,10 @@ impl<'a> Snippets<'a> {
                 && other.ingress.name != own.ingress.name
                 && !other.ingress.hosts.is_disjoint(&own.ingress.hosts)
         };
-        Self { own, neighbours: sources.iter().filter(is_neighbour).collect() }
+        Self {
+            own,
+            neighbours: sources.iter().filter(is_neighbour).collect(),
+        }
     }
 
     /// Replaces the options with the translated snippets. One remains if its text is unknown.
@@ -83,14 +89,17 @@ impl<'a> Snippets<'a> {
         if let Some((text, _)) = own.as_ref().filter(|(_, own)| own == block) {
             return Some((*text).clone());
         }
-        self.neighbours.iter().filter_map(|neighbour| context.find(neighbour)).find_map(|(text, mut combined)| {
-            if combined == *block {
-                return Some(text.clone());
-            }
-            let (own_text, own_block) = own.clone()?;
-            combined.append(own_block);
-            (combined == *block).then(|| format!("{text}\n{own_text}"))
-        })
+        self.neighbours
+            .iter()
+            .filter_map(|neighbour| context.find(neighbour))
+            .find_map(|(text, mut combined)| {
+                if combined == *block {
+                    return Some(text.clone());
+                }
+                let (own_text, own_block) = own.clone()?;
+                combined.append(own_block);
+                (combined == *block).then(|| format!("{text}\n{own_text}"))
+            })
     }
 }
 
@@ -103,8 +112,9 @@ impl SnippetContext {
         let native = annotations.get(&format!("haptic.rs/{}", self.snippet.key_name()));
         let usual = annotations.get(&format!("nginx.ingress.kubernetes.io/{}", self.annotation));
         let is_key = |key: &str| key.rsplit_once('/').is_some_and(|(_, name)| name == self.annotation);
-        let text =
-            native.or(usual).or_else(|| annotations.iter().find(|(key, _)| is_key(key)).map(|(_, text)| text))?;
+        let text = native
+            .or(usual)
+            .or_else(|| annotations.iter().find(|(key, _)| is_key(key)).map(|(_, text)| text))?;
         Some((text, read_block(source.outline.plain.get(self.block)?)))
     }
 }
@@ -114,13 +124,27 @@ fn read_block(option: &Value) -> Block {
 }
 
 fn only_edits_headers(block: &Block) -> bool {
-    let edits = Block { request: block.request.clone(), response: block.response.clone(), ..Block::default() };
-    *block == edits && block.response.iter().all(|[operation, name, _]| operation == "set" && !name.contains('*'))
+    let edits = Block {
+        request: block.request.clone(),
+        response: block.response.clone(),
+        ..Block::default()
+    };
+    *block == edits
+        && block
+            .response
+            .iter()
+            .all(|[operation, name, _]| operation == "set" && !name.contains('*'))
 }
 
 fn add_edits(converted: &mut ConvertedOptions<'_>, block: Block) {
-    let request = block.request.into_iter().map(|[name, value]| (HeaderDirection::Request, name, value));
-    let response = block.response.into_iter().map(|[_, name, value]| (HeaderDirection::Response, name, value));
+    let request = block
+        .request
+        .into_iter()
+        .map(|[name, value]| (HeaderDirection::Request, name, value));
+    let response = block
+        .response
+        .into_iter()
+        .map(|[_, name, value]| (HeaderDirection::Response, name, value));
     for (direction, name, value) in request.chain(response) {
         if value.is_empty() {
             converted.append(direction.removed(), json!(name));

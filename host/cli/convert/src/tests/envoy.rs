@@ -15,7 +15,9 @@ fn convert_policy(kind: &str, mut spec: Value, mut objects: Vec<Value>) -> Conve
     objects.push(
         json!({ "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }),
     );
-    envoy::convert(&objects, &installation(), |_, _| String::new()).pop().unwrap()
+    envoy::convert(&objects, &installation(), |_, _| String::new())
+        .pop()
+        .unwrap()
 }
 
 /// Returns the paths of the fields that are not converted.
@@ -30,7 +32,11 @@ fn address_rule(action: &str, network: &str) -> Value {
 #[test]
 fn address_rules_become_lists_if_those_that_deny_come_first() {
     let rules = [address_rule("Deny", "10.9.0.0/16"), address_rule("Allow", "10.0.0.0/8")];
-    let result = convert_policy("SecurityPolicy", json!({ "authorization": { "rules": rules } }), Vec::new());
+    let result = convert_policy(
+        "SecurityPolicy",
+        json!({ "authorization": { "rules": rules } }),
+        Vec::new(),
+    );
     let target = json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "web" });
     let expected = json!({ "targetRefs": [target], "allowList": ["10.0.0.0/8"], "denyList": ["10.9.0.0/16"] });
     assert_eq!(result.objects[0]["spec"], expected);
@@ -44,12 +50,19 @@ fn access_control_that_cannot_be_converted_closes_the_routes() {
     for (spec, field) in [
         (json!({ "authorization": { "rules": rules } }), "spec.authorization"),
         (json!({ "jwt": { "providers": [provider] } }), "spec.jwt"),
-        (json!({ "basicAuth": { "users": { "namespace": "other", "name": "users" } } }), "spec.basicAuth"),
+        (
+            json!({ "basicAuth": { "users": { "namespace": "other", "name": "users" } } }),
+            "spec.basicAuth",
+        ),
         (json!({ "laterFeature": true }), "spec.laterFeature"),
     ] {
         let result = convert_policy("SecurityPolicy", spec, Vec::new());
         assert_eq!(unconverted(&result), [field]);
-        assert_eq!(result.objects[0]["spec"]["denyList"], json!(["0.0.0.0/0", "::/0"]), "{field}");
+        assert_eq!(
+            result.objects[0]["spec"]["denyList"],
+            json!(["0.0.0.0/0", "::/0"]),
+            "{field}"
+        );
         assert_eq!(result.objects[0]["spec"]["fixedResponseStatus"], 403, "{field}");
     }
 }
@@ -73,12 +86,20 @@ fn a_selector_becomes_references_with_at_most_16_in_each_policy() {
     let selector = json!({ "kind": "HTTPRoute", "matchLabels": { "tier": "api" } });
     let spec = json!({ "targetSelectors": [selector], "loadBalancer": { "type": "Random" } });
     let result = convert_policy("BackendTrafficPolicy", spec, (0..20).map(route).collect());
-    let counts: Vec<_> = result.objects.iter().map(|policy| items(&policy["spec"]["targetRefs"]).len()).collect();
+    let counts: Vec<_> = result
+        .objects
+        .iter()
+        .map(|policy| items(&policy["spec"]["targetRefs"]).len())
+        .collect();
     assert_eq!(counts, [16, 1]);
     assert!(result.remarks.has_no_difference());
 }
 
 #[test]
 fn a_policy_of_another_kind_is_kept() {
-    assert!(is_kept(&convert_policy("ClientTrafficPolicy", json!({ "tls": { "minVersion": "1.3" } }), Vec::new())));
+    assert!(is_kept(&convert_policy(
+        "ClientTrafficPolicy",
+        json!({ "tls": { "minVersion": "1.3" } }),
+        Vec::new()
+    )));
 }

@@ -14,8 +14,16 @@ fn a_value_is_written_in_the_form_of_its_field() {
         (OptionName::ResponseTimeout, json!(120_000), json!("2m")),
         (OptionName::MaxBodySize, json!(2_097_152), json!("2Mi")),
         (OptionName::MaxBodySize, json!(1000), json!(1000)),
-        (OptionName::RateLimit, json!([[10, 1000, 9], [10, 60_000, 19]]), json!(["10/1s", "10/1m burst 20"])),
-        (OptionName::JwtRequiredClaims, json!([["groups", ["a", "b,c"]]]), json!([r#"groups in (a, "b,c")"#])),
+        (
+            OptionName::RateLimit,
+            json!([[10, 1000, 9], [10, 60_000, 19]]),
+            json!(["10/1s", "10/1m burst 20"]),
+        ),
+        (
+            OptionName::JwtRequiredClaims,
+            json!([["groups", ["a", "b,c"]]]),
+            json!([r#"groups in (a, "b,c")"#]),
+        ),
         (OptionName::ClientCaSecret, json!("shop/ca"), json!("ca")),
         (OptionName::ClientCaSecret, json!("team/ca"), json!("team/ca")),
     ] {

@@ -45,8 +45,15 @@ pub(super) fn installation() -> TargetInstallation {
 
 /// Returns an installation that has one object in the namespace `shop`.
 pub(super) fn installation_with(kind: &str, name: &str, manifest: Value) -> TargetInstallation {
-    let object = ExistingObject { kind: kind.to_owned(), name: ObjectName::new("shop", name), manifest };
-    TargetInstallation { existing: vec![object], ..installation() }
+    let object = ExistingObject {
+        kind: kind.to_owned(),
+        name: ObjectName::new("shop", name),
+        manifest,
+    };
+    TargetInstallation {
+        existing: vec![object],
+        ..installation()
+    }
 }
 
 /// Converts Ingresses in a cluster that forwards every request in every state.
@@ -61,7 +68,11 @@ pub(super) fn convert_one(ingress: TestIngress, installation: &TargetInstallatio
 /// Returns the result for the Ingress `NAMESPACE/NAME`.
 pub(super) fn find_result<'a>(conversion: &'a Conversion, name: &str) -> &'a ConvertedObjects {
     let source = format!("Ingress {name}");
-    conversion.converted.iter().find(|result| result.source == source).unwrap()
+    conversion
+        .converted
+        .iter()
+        .find(|result| result.source == source)
+        .unwrap()
 }
 
 /// Returns whether an Ingress is left as it is, with a reason.
@@ -87,13 +98,23 @@ pub(super) fn rules(result: &ConvertedObjects) -> &[Value] {
 /// Returns the effects of a request that a route passes to its backend.
 pub(super) fn forwarded(route: &str) -> RequestEffects {
     let details = BTreeMap::from([("decision".to_owned(), "backend".to_owned())]);
-    RequestEffects { route: route.to_owned(), status: None, is_reply: false, details }
+    RequestEffects {
+        route: route.to_owned(),
+        status: None,
+        is_reply: false,
+        details,
+    }
 }
 
 /// Returns the effects of a request to which a route responds itself.
 pub(super) fn rejected(route: &str, status: u16) -> RequestEffects {
     let details = BTreeMap::from([("decision".to_owned(), status.to_string())]);
-    RequestEffects { route: route.to_owned(), status: Some(status), is_reply: true, details }
+    RequestEffects {
+        route: route.to_owned(),
+        status: Some(status),
+        is_reply: true,
+        details,
+    }
 }
 
 fn native_keys() -> Value {
@@ -144,7 +165,11 @@ impl TestIngress {
     }
 
     pub(super) fn with_path(mut self, kind: PathType, path: &str) -> Self {
-        let matching = Match { kind, path: path.to_owned(), ..Match::default() };
+        let matching = Match {
+            kind,
+            path: path.to_owned(),
+            ..Match::default()
+        };
         self.path_mut()["route"]["match"] = json!(matching);
         self
     }
@@ -208,12 +233,18 @@ impl ClusterSimulator for FakeCluster {
     fn observe(&mut self, state: &MigrationState<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<SimulationResult> {
         let paths = batches.iter().flatten().map(|input| text(&input["request"]["path"]));
         let effects = paths.map(|path| (self.respond)(state, path)).collect();
-        let finding = self.finding.filter(|_| !state.applied.is_empty()).map(|cause| ObjectFinding {
-            kind: "HTTPRoute".to_owned(),
-            name: ObjectName::new("shop", "web"),
-            cause,
-            message: String::new(),
-        });
-        Ok(SimulationResult { effects, findings: Vec::from_iter(finding) })
+        let finding = self
+            .finding
+            .filter(|_| !state.applied.is_empty())
+            .map(|cause| ObjectFinding {
+                kind: "HTTPRoute".to_owned(),
+                name: ObjectName::new("shop", "web"),
+                cause,
+                message: String::new(),
+            });
+        Ok(SimulationResult {
+            effects,
+            findings: Vec::from_iter(finding),
+        })
     }
 }

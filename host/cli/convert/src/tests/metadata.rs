@@ -11,9 +11,15 @@ fn labels_and_annotations_go_where_other_tools_read_them() {
         .with_certificate(HOST)
         .with_annotation(dns_target, "tunnel.example")
         .with_annotation("external-dns.kubernetes.io/ttl", "60")
-        .with_annotation("external-dns.alpha.kubernetes.io/ingress-hostname-source", "defined-hosts-only")
+        .with_annotation(
+            "external-dns.alpha.kubernetes.io/ingress-hostname-source",
+            "defined-hosts-only",
+        )
         .with_annotation("team.example/public", "true")
-        .with_annotation("argocd.argoproj.io/tracking-id", "shop:networking.k8s.io/Ingress:shop/web")
+        .with_annotation(
+            "argocd.argoproj.io/tracking-id",
+            "shop:networking.k8s.io/Ingress:shop/web",
+        )
         .with_annotation("nginx.ingress.kubernetes.io/proxy-body-size", "2m");
     web.input.metadata = json!({ "uid": "1", "labels": { "zone": "public", "app.kubernetes.io/instance": "shop" } });
     let result = convert_one(web, &installation());
@@ -27,7 +33,10 @@ fn labels_and_annotations_go_where_other_tools_read_them() {
     });
     assert_eq!(route["labels"], json!({ "zone": "public" }));
     assert_eq!(route["annotations"], expected);
-    assert_eq!(find_object(&result, "ListenerSet")["metadata"]["annotations"][dns_target], "tunnel.example");
+    assert_eq!(
+        find_object(&result, "ListenerSet")["metadata"]["annotations"][dns_target],
+        "tunnel.example"
+    );
 }
 
 #[test]
@@ -41,9 +50,16 @@ fn the_instance_label_of_a_manifest_that_was_never_applied_is_copied() {
 
 #[test]
 fn a_manifest_without_a_namespace_gives_objects_without_one() {
-    let mut web = TestIngress::new("default/web", HOST).with_certificate(HOST).with_allow_list(OFFICE_NETWORK);
+    let mut web = TestIngress::new("default/web", HOST)
+        .with_certificate(HOST)
+        .with_allow_list(OFFICE_NETWORK);
     web.input.is_namespace_implied = true;
     let result = convert_one(web, &installation());
     assert_eq!(kinds(&result), ["RoutePolicy", "ListenerSet", "HTTPRoute"]);
-    assert!(result.objects.iter().all(|object| object["metadata"].get("namespace").is_none()));
+    assert!(
+        result
+            .objects
+            .iter()
+            .all(|object| object["metadata"].get("namespace").is_none())
+    );
 }

@@ -43,7 +43,9 @@ fn ingresses_with_the_same_options_share_a_policy() {
 #[test]
 fn a_named_policy_is_referred_to_instead_of_copied() {
     let policy = json!({ "spec": { "allowList": [OFFICE_NETWORK] } });
-    let ingress = web().with_annotation("haptic.rs/route-policy", "office").with_allow_list(OFFICE_NETWORK);
+    let ingress = web()
+        .with_annotation("haptic.rs/route-policy", "office")
+        .with_allow_list(OFFICE_NETWORK);
     let result = convert_one(ingress, &installation_with("RoutePolicy", "office", policy));
     assert_eq!(kinds(&result), ["HTTPRoute"]);
     assert_eq!(filters(&result)[0]["extensionRef"]["name"], "office");
@@ -58,7 +60,10 @@ fn only_an_option_that_differs_from_the_defaults_of_the_controller_needs_a_polic
     };
     let inherited = convert_size(1024);
     assert_eq!(kinds(&inherited), ["HTTPRoute"]);
-    assert_eq!(inherited.objects[0]["metadata"]["annotations"]["haptic.rs/ingress-defaults"], "ingress-nginx");
+    assert_eq!(
+        inherited.objects[0]["metadata"]["annotations"]["haptic.rs/ingress-defaults"],
+        "ingress-nginx"
+    );
     assert_eq!(*policy_spec(&convert_size(2048)), json!({ "maxBodySize": "2Ki" }));
     assert_eq!(*policy_spec(&convert_size(0)), json!({ "maxBodySize": 0 }));
 }
@@ -72,13 +77,19 @@ fn an_option_without_a_field_keeps_its_ingress_only_if_it_restricts_access() {
     assert_eq!(result.remarks.unconverted.len(), 1);
 
     // A field cannot hold an empty list.
-    assert!(is_kept(&convert_one(web().with_option(OptionName::AllowList, json!([])), &installation())));
+    assert!(is_kept(&convert_one(
+        web().with_option(OptionName::AllowList, json!([])),
+        &installation()
+    )));
 }
 
 #[test]
 fn a_fixed_header_becomes_a_filter_and_one_with_a_variable_a_field() {
     let convert_header = |value: &str| {
-        convert_one(web().with_option(OptionName::RequestHeaders, json!([["X-Team", value]])), &installation())
+        convert_one(
+            web().with_option(OptionName::RequestHeaders, json!([["X-Team", value]])),
+            &installation(),
+        )
     };
     let fixed = convert_header("shop");
     let edits = json!({ "set": [{ "name": "X-Team", "value": "shop" }], "remove": ["x_team"] });
@@ -86,13 +97,19 @@ fn a_fixed_header_becomes_a_filter_and_one_with_a_variable_a_field() {
     assert_eq!(filters(&fixed)[0]["requestHeaderModifier"], edits);
 
     let variable = convert_header("$host");
-    assert_eq!(*policy_spec(&variable), json!({ "requestHeaders": [{ "name": "X-Team", "value": "$host" }] }));
+    assert_eq!(
+        *policy_spec(&variable),
+        json!({ "requestHeaders": [{ "name": "X-Team", "value": "$host" }] })
+    );
 }
 
 #[test]
 fn a_snippet_that_only_sets_headers_becomes_a_filter() {
     let ingress = web().with_option(OptionName::LocationBlock, json!({ "request": [["X-Team", "shop"]] }));
-    assert_eq!(filter_types(&convert_one(ingress, &installation())), ["RequestHeaderModifier"]);
+    assert_eq!(
+        filter_types(&convert_one(ingress, &installation())),
+        ["RequestHeaderModifier"]
+    );
 }
 
 #[test]
@@ -101,7 +118,10 @@ fn any_other_snippet_needs_its_text() {
     assert!(is_kept(&convert_one(translated(), &installation())));
 
     let annotated = translated().with_annotation("nginx.ingress.kubernetes.io/configuration-snippet", "deny all;");
-    assert_eq!(*policy_spec(&convert_one(annotated, &installation())), json!({ "nginxLocationSnippet": "deny all;" }));
+    assert_eq!(
+        *policy_spec(&convert_one(annotated, &installation())),
+        json!({ "nginxLocationSnippet": "deny all;" })
+    );
 }
 
 #[test]
@@ -113,7 +133,13 @@ fn a_server_snippet_that_protects_another_ingress_needs_ordered_deletion() {
             .with_option(OptionName::ServerBlock, block.clone());
         protecting.policy_mut()["server"] = block;
         let api = TestIngress::new("shop/api", HOST).with_path(PathType::Prefix, "/api");
-        let conversion = convert_all(vec![api, protecting], &TargetInstallation { deletion, ..installation() });
+        let conversion = convert_all(
+            vec![api, protecting],
+            &TargetInstallation {
+                deletion,
+                ..installation()
+            },
+        );
         assert_eq!(find_result(&conversion, "shop/web").kept, expects_kept);
         assert!(!find_result(&conversion, "shop/api").kept);
     }
@@ -121,7 +147,10 @@ fn a_server_snippet_that_protects_another_ingress_needs_ordered_deletion() {
 
 #[test]
 fn standard_fields_replace_every_option_except_access_control() {
-    let mut installation = TargetInstallation { fidelity: Fidelity::PreferStandard, ..installation() };
+    let mut installation = TargetInstallation {
+        fidelity: Fidelity::PreferStandard,
+        ..installation()
+    };
     installation.settings["https_redirect"] = json!(true);
     let ingress = || {
         web()
@@ -135,9 +164,15 @@ fn standard_fields_replace_every_option_except_access_control() {
     let open = convert_one(ingress(), &installation);
     assert_eq!(kinds(&open), ["ListenerSet", "HTTPRoute", "HTTPRoute"]);
     assert_eq!(filter_types(&open), ["CORS", "URLRewrite"]);
-    assert_eq!(rules(&open)[0]["matches"], json!([{ "path": { "type": "PathPrefix", "value": "/api" } }]));
+    assert_eq!(
+        rules(&open)[0]["matches"],
+        json!([{ "path": { "type": "PathPrefix", "value": "/api" } }])
+    );
     assert_eq!(rules(&open)[0]["timeouts"], json!({ "backendRequest": "300s" }));
-    assert_eq!(open.objects[2]["spec"]["rules"][0]["filters"][0]["requestRedirect"]["scheme"], "https");
+    assert_eq!(
+        open.objects[2]["spec"]["rules"][0]["filters"][0]["requestRedirect"]["scheme"],
+        "https"
+    );
 
     let protected = convert_one(ingress().with_allow_list(OFFICE_NETWORK), &installation);
     assert_eq!(policy_spec(&protected)["allowList"], json!([OFFICE_NETWORK]));

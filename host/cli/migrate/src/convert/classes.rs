@@ -36,8 +36,16 @@ pub(super) fn select(
         }
     }
     let selection = &mut migration.selection;
-    let present: BTreeSet<_> = selection.ingresses.iter().map(|ingress| object_name(&ingress.object)).collect();
-    let related: BTreeSet<_> = selection.also_served.drain(..).map(|ingress| object_name(&ingress.object)).collect();
+    let present: BTreeSet<_> = selection
+        .ingresses
+        .iter()
+        .map(|ingress| object_name(&ingress.object))
+        .collect();
+    let related: BTreeSet<_> = selection
+        .also_served
+        .drain(..)
+        .map(|ingress| object_name(&ingress.object))
+        .collect();
     for ingress in migration.input.objects_by_kind("Ingress").map(ParsedIngress::read) {
         let name = object_name(&ingress.object);
         let is_served =
@@ -56,11 +64,18 @@ fn own_controller(migration: &Migration<'_>) -> String {
         return setting.as_str().unwrap_or(INGRESS_CONTROLLER).to_owned();
     }
     let selection = &migration.selection;
-    let controllers: BTreeSet<_> =
-        selection.ingresses.iter().filter_map(|ingress| selection.class_controller(ingress.class.as_deref())).collect();
-    let only = controllers.first().filter(|_| controllers.len() == 1 && selection.class_names().len() <= 1);
+    let controllers: BTreeSet<_> = selection
+        .ingresses
+        .iter()
+        .filter_map(|ingress| selection.class_controller(ingress.class.as_deref()))
+        .collect();
+    let only = controllers
+        .first()
+        .filter(|_| controllers.len() == 1 && selection.class_names().len() <= 1);
     let own = controllers.get(INGRESS_CONTROLLER).or(only);
-    own.copied().unwrap_or(migration.controller.controller_class()).to_owned()
+    own.copied()
+        .unwrap_or(migration.controller.controller_class())
+        .to_owned()
 }
 
 fn skip_other_classes(
@@ -73,7 +88,9 @@ fn skip_other_classes(
     let is_own = |class: Option<&str>| selection.class_controller(class) == Some(controller);
     let has_known_class = used.iter().any(|class| is_own(Some(class)));
     // Without its IngressClass, a class is assumed to be haptic's if it has the usual name or is the only one.
-    let usual = [OWN_CLASS, migration.controller.class_name()].into_iter().find(|class| used.contains(class));
+    let usual = [OWN_CLASS, migration.controller.class_name()]
+        .into_iter()
+        .find(|class| used.contains(class));
     let assumed = usual.or(used.first().copied().filter(|_| used.len() == 1));
     let assumed = assumed.filter(|class| !has_known_class && selection.class_controller(Some(class)).is_none());
     let takes_classless = migration.controller.switch("--watch-ingress-without-class") == Some(true)
@@ -83,12 +100,17 @@ fn skip_other_classes(
         class => is_own(class) || class == assumed,
     };
     let is_guessed = |ingress: &&ParsedIngress| is_served(ingress) && !is_own(ingress.class.as_deref());
-    let guessed: BTreeSet<_> = selection.ingresses.iter().filter(is_guessed).map(describe_class).collect();
+    let guessed: BTreeSet<_> = selection
+        .ingresses
+        .iter()
+        .filter(is_guessed)
+        .map(describe_class)
+        .collect();
     if !guessed.is_empty() {
         let classes = Vec::from_iter(guessed).join(" and ");
-        document
-            .unchecked
-            .push(format!("whether haptic serves the Ingresses {classes}; their IngressClass was not read"));
+        document.unchecked.push(format!(
+            "whether haptic serves the Ingresses {classes}; their IngressClass was not read"
+        ));
     }
     let mut skipped: BTreeMap<String, usize> = BTreeMap::new();
     for ingress in selection.ingresses.iter().filter(|ingress| !is_served(ingress)) {
@@ -108,17 +130,25 @@ fn skip_other_classes(
     document.notes.extend(skipped.iter().map(|(class, count)| {
         format!("The Ingresses {class} ({count} here) are skipped, because haptic does not serve them. --class converts a class.")
     }));
-    migration.selection.ingresses.retain(|ingress| served.contains(&object_name(&ingress.object)));
+    migration
+        .selection
+        .ingresses
+        .retain(|ingress| served.contains(&object_name(&ingress.object)));
     Ok(())
 }
 
 fn describe_class(ingress: &ParsedIngress) -> String {
-    ingress.class.as_ref().map_or("without a class".to_owned(), |class| format!("of the class {class}"))
+    ingress
+        .class
+        .as_ref()
+        .map_or("without a class".to_owned(), |class| format!("of the class {class}"))
 }
 
 /// Returns the controller that manages an Ingress, such as cert-manager for a challenge.
 fn ingress_owner(ingress: &ParsedIngress) -> Option<String> {
     let value = ingress.object.value();
-    let owner = items(&value["metadata"]["ownerReferences"]).iter().find(|owner| owner["controller"] == true)?;
+    let owner = items(&value["metadata"]["ownerReferences"])
+        .iter()
+        .find(|owner| owner["controller"] == true)?;
     Some(format!("{} {}", text(&owner["kind"]), text(&owner["name"])))
 }

@@ -104,7 +104,9 @@ impl<'a> Simulation<'a> {
         manifests.retain(|(kind, name), _| kind != "Ingress" || !deleted.contains(name));
         for manifest in applied {
             let key = (text(&manifest["kind"]).to_owned(), ObjectName::from_object(manifest));
-            let created = manifests.get(&key).map(|updated| updated["metadata"]["creationTimestamp"].clone());
+            let created = manifests
+                .get(&key)
+                .map(|updated| updated["metadata"]["creationTimestamp"].clone());
             let mut manifest = (*manifest).clone();
             manifest["metadata"]["creationTimestamp"] = created.unwrap_or(json!(OUTPUT_CREATED));
             manifests.insert(key, manifest);
@@ -123,14 +125,24 @@ impl ClusterSimulator for Simulation<'_> {
         if state.applied.is_empty() && state.deleted.is_empty() {
             let effects =
                 EffectsInspector::new(&self.before, &self.tracer, services).effects(batches, &mut self.cache)?;
-            return Ok(SimulationResult { effects, findings: Vec::new() });
+            return Ok(SimulationResult {
+                effects,
+                findings: Vec::new(),
+            });
         }
         let after = self.render(state)?;
         self.plugin_failures.extend(plugin_failures(&after));
-        let known: BTreeSet<_> =
-            self.before.findings.iter().map(|finding| (&finding.object, &finding.message)).collect();
+        let known: BTreeSet<_> = self
+            .before
+            .findings
+            .iter()
+            .map(|finding| (&finding.object, &finding.message))
+            .collect();
         let describe = |finding: &Finding| {
-            let object = finding.object.as_ref().filter(|_| !known.contains(&(&finding.object, &finding.message)))?;
+            let object = finding
+                .object
+                .as_ref()
+                .filter(|_| !known.contains(&(&finding.object, &finding.message)))?;
             let name = ObjectName::new(&object.namespace, &object.name);
             Some(ObjectFinding {
                 kind: object.kind.to_string(),
@@ -147,17 +159,30 @@ impl ClusterSimulator for Simulation<'_> {
 }
 
 fn objects(supporting_objects: &SupportingObjects, manifests: &ManifestsByName) -> Vec<Arc<RawObject>> {
-    supporting_objects.objects.iter().cloned().chain(manifests.values().filter_map(object)).collect()
+    supporting_objects
+        .objects
+        .iter()
+        .cloned()
+        .chain(manifests.values().filter_map(object))
+        .collect()
 }
 
 fn finding_cause(finding: &Finding) -> FindingCause {
     let is_shared_host = finding.has_detail(detail::INGRESS_OVERLAP) || finding.has_detail(detail::CLOSED_BY_NEIGHBOUR);
-    if is_shared_host || finding.referenced("Ingress").is_some() { FindingCause::Ingress } else { FindingCause::Other }
+    if is_shared_host || finding.referenced("Ingress").is_some() {
+        FindingCause::Ingress
+    } else {
+        FindingCause::Other
+    }
 }
 
 fn plugin_failures(rendering: &PreviewRender) -> impl Iterator<Item = String> {
     let calls = rendering.findings.iter().filter(|finding| finding.object.is_none());
-    let failures =
-        rendering.prepared.warnings.iter().chain(calls).filter(|finding| finding.code == FindingCode::PluginFailed);
+    let failures = rendering
+        .prepared
+        .warnings
+        .iter()
+        .chain(calls)
+        .filter(|finding| finding.code == FindingCode::PluginFailed);
     failures.map(|finding| format!("In this run, {}.", finding.message))
 }

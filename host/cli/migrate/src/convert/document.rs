@@ -17,19 +17,35 @@ pub(super) struct ConversionDocument {
 
 impl ConversionDocument {
     pub(super) fn has_no_difference(&self) -> bool {
-        self.converted.iter().all(|converted| converted.remarks.has_no_difference())
+        self.converted
+            .iter()
+            .all(|converted| converted.remarks.has_no_difference())
     }
 
     pub(super) fn summary(&self) -> String {
-        let originals: Vec<_> = self.converted.iter().filter(|converted| !converted.source.is_empty()).collect();
-        let equal = originals.iter().filter(|converted| converted.remarks.has_no_difference()).count();
-        let differences: usize = originals.iter().map(|converted| converted.remarks.differences.len()).sum();
+        let originals: Vec<_> = self
+            .converted
+            .iter()
+            .filter(|converted| !converted.source.is_empty())
+            .collect();
+        let equal = originals
+            .iter()
+            .filter(|converted| converted.remarks.has_no_difference())
+            .count();
+        let differences: usize = originals
+            .iter()
+            .map(|converted| converted.remarks.differences.len())
+            .sum();
         let is_checked =
             self.unchecked.is_empty() && originals.iter().all(|source| source.remarks.unchecked.is_empty());
         let mut summary = format!(
             "{equal} of {} objects converted {}, and {differences} of {} requests differ",
             originals.len(),
-            if is_checked { "exactly" } else { "without a known difference" },
+            if is_checked {
+                "exactly"
+            } else {
+                "without a known difference"
+            },
             self.requests
         );
         let mut comments = Vec::new();
@@ -45,10 +61,29 @@ impl ConversionDocument {
         // A line break in a name or a value would end the comment.
         let comment = |text: &str| format!("# {}\n", printable(text));
         let mut text: String = self.notes.iter().map(|note| comment(note)).collect();
-        text.extend(self.unchecked.iter().map(|part| comment(&format!("NOT CHECKED: {part}"))));
-        for ConvertedObjects { source, kept, remarks, objects } in &self.converted {
-            let Remarks { unconverted, differences, unchecked, notes } = remarks;
-            let heading = if *kept { format!("Keep {source}: nothing replaces it") } else { format!("From {source}") };
+        text.extend(
+            self.unchecked
+                .iter()
+                .map(|part| comment(&format!("NOT CHECKED: {part}"))),
+        );
+        for ConvertedObjects {
+            source,
+            kept,
+            remarks,
+            objects,
+        } in &self.converted
+        {
+            let Remarks {
+                unconverted,
+                differences,
+                unchecked,
+                notes,
+            } = remarks;
+            let heading = if *kept {
+                format!("Keep {source}: nothing replaces it")
+            } else {
+                format!("From {source}")
+            };
             let mut lines = Vec::from_iter((!source.is_empty()).then_some(heading));
             lines.extend(unconverted.iter().map(|what| format!("NOT CONVERTED: {what}")));
             for difference in differences {
@@ -59,7 +94,11 @@ impl ConversionDocument {
             lines.extend(notes.iter().map(|note| format!("Note: {note}")));
             let mut comments: String = lines.iter().map(|line| comment(line)).collect();
             for object in objects {
-                text.extend(["---\n", &std::mem::take(&mut comments), &haptic_api::yaml::write(object)?]);
+                text.extend([
+                    "---\n",
+                    &std::mem::take(&mut comments),
+                    &haptic_api::yaml::write(object)?,
+                ]);
             }
             text += &comments;
         }
@@ -67,6 +106,9 @@ impl ConversionDocument {
     }
 
     pub(super) fn json(&self) -> anyhow::Result<String> {
-        Ok(serde_json::to_string_pretty(self)?.lines().map(|line| printable(line) + "\n").collect())
+        Ok(serde_json::to_string_pretty(self)?
+            .lines()
+            .map(|line| printable(line) + "\n")
+            .collect())
     }
 }

@@ -40,7 +40,12 @@ impl<'a> EffectsInspector<'a> {
         tracer: &'a RouteTracer,
         services: &'a BTreeMap<String, ObjectName>,
     ) -> Self {
-        Self { rendering, snapshot: rendering.prepared.store.snapshot(), tracer, services }
+        Self {
+            rendering,
+            snapshot: rendering.prepared.store.snapshot(),
+            tracer,
+            services,
+        }
     }
 
     pub(super) fn effects(
@@ -49,31 +54,61 @@ impl<'a> EffectsInspector<'a> {
         cache: &mut EffectCache,
     ) -> anyhow::Result<Vec<RequestEffects>> {
         let _progress = haptic_command::output::progress("comparing requests");
-        let PreviewRender { rendered, loaded, prepared, .. } = self.rendering;
+        let PreviewRender {
+            rendered,
+            loaded,
+            prepared,
+            ..
+        } = self.rendering;
         let renderer = &prepared.renderer;
         let sources = &loaded.candidate.sources;
-        let results =
-            Explainer { rendered, snapshot: &self.snapshot, renderer, sources }.effects(self.tracer, batches, cache)?;
+        let results = Explainer {
+            rendered,
+            snapshot: &self.snapshot,
+            renderer,
+            sources,
+        }
+        .effects(self.tracer, batches, cache)?;
         results.into_iter().map(|result| self.describe(result)).collect()
     }
 
     fn describe(&self, result: Value) -> anyhow::Result<RequestEffects> {
         let rendered = &self.rendering.rendered;
-        let EngineDecision { route, backend, target, mut status, location, mut details } =
-            serde_json::from_value(result)?;
-        let server = backend
-            .as_ref()
-            .and_then(|name| rendered.plan.backends.get(name.as_str())?.servers.iter().find(|server| !server.disabled));
+        let EngineDecision {
+            route,
+            backend,
+            target,
+            mut status,
+            location,
+            mut details,
+        } = serde_json::from_value(result)?;
+        let server = backend.as_ref().and_then(|name| {
+            rendered
+                .plan
+                .backends
+                .get(name.as_str())?
+                .servers
+                .iter()
+                .find(|server| !server.disabled)
+        });
         let is_reply = backend.is_none();
         status = status.or((backend.is_some() && server.is_none()).then_some(503));
         let decision = match (server, status, location) {
             (Some(server), ..) => {
-                let keywords = server.keywords.iter().filter(|keyword| !IDENTIFIERS.contains(&&*keyword.name));
+                let keywords = server
+                    .keywords
+                    .iter()
+                    .filter(|keyword| !IDENTIFIERS.contains(&&*keyword.name));
                 let keywords = keywords.map(|keyword| {
-                    [&*keyword.name, keyword.value.as_deref().unwrap_or_default()].join(" ").trim().to_owned()
+                    [&*keyword.name, keyword.value.as_deref().unwrap_or_default()]
+                        .join(" ")
+                        .trim()
+                        .to_owned()
                 });
                 details.extend(
-                    keywords.reduce(|all, next| format!("{all}, {next}")).map(|all| ("server".to_owned(), all)),
+                    keywords
+                        .reduce(|all, next| format!("{all}, {next}"))
+                        .map(|all| ("server".to_owned(), all)),
                 );
                 let address = server.address.to_string();
                 let service = self.services.get(&address).map_or(address, ToString::to_string);
@@ -95,6 +130,11 @@ impl<'a> EffectsInspector<'a> {
         details.retain(|aspect, _| !aspect.contains(" x-haptic-"));
         details.insert("decision".to_owned(), decision);
         // nginx has this status for a closed connection.
-        Ok(RequestEffects { route, status: status.or(server.is_none().then_some(444)), is_reply, details })
+        Ok(RequestEffects {
+            route,
+            status: status.or(server.is_none().then_some(444)),
+            is_reply,
+            details,
+        })
     }
 }

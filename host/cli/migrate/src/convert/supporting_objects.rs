@@ -50,7 +50,10 @@ impl SupportingObjects {
         let used = ingresses.iter().map(|ingress| &*ingress.object).chain(input.custom());
         let mut namespaces: BTreeMap<&str, Value> = used.map(|object| (&*object.namespace, json!({}))).collect();
         namespaces.extend(
-            input.namespaces.iter().map(|namespace| (&*namespace.name, namespace.value()["metadata"]["labels"].take())),
+            input
+                .namespaces
+                .iter()
+                .map(|namespace| (&*namespace.name, namespace.value()["metadata"]["labels"].take())),
         );
         for (name, mut labels) in namespaces {
             labels["kubernetes.io/metadata.name"] = json!(name);
@@ -71,7 +74,9 @@ impl SupportingObjects {
                 let spec = json!({ "clusterIP": address, "clusterIPs": [address], "ports": ports });
                 manifests.push(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec }));
             }
-            let ports = items(&ports).iter().map(|port| json!({ "name": text(&port["name"]), "port": port["port"] }));
+            let ports = items(&ports)
+                .iter()
+                .map(|port| json!({ "name": text(&port["name"]), "port": port["port"] }));
             manifests.push(json!({
                 "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4",
                 "ports": ports.collect::<Value>(), "endpoints": [{ "addresses": [address] }],
@@ -79,7 +84,11 @@ impl SupportingObjects {
             services.insert(address, service);
         }
         let missing_services = unknown.keys().map(ToString::to_string).collect();
-        Self { objects: manifests.iter().filter_map(object).collect(), services, missing_services }
+        Self {
+            objects: manifests.iter().filter_map(object).collect(),
+            services,
+            missing_services,
+        }
     }
 }
 
@@ -87,15 +96,25 @@ impl SupportingObjects {
 fn assumed_ports(ingresses: &[ParsedIngress]) -> BTreeMap<ObjectName, Value> {
     let mut all: BTreeMap<_, Vec<Value>> = BTreeMap::new();
     for ingress in ingresses {
-        let backends = ingress.routes().map(|(_, path)| &path["backend"]).chain([&ingress.spec["defaultBackend"]]);
-        for service in backends.map(|backend| &backend["service"]).filter(|service| service.is_object()) {
+        let backends = ingress
+            .routes()
+            .map(|(_, path)| &path["backend"])
+            .chain([&ingress.spec["defaultBackend"]]);
+        for service in backends
+            .map(|backend| &backend["service"])
+            .filter(|service| service.is_object())
+        {
             let port = match &service["port"]["number"] {
                 Value::Null => json!({ "name": service["port"]["name"], "port": GUESSED_PORT }),
                 number => json!({ "name": format!("port-{number}"), "port": number }),
             };
-            let ports = all.entry(ObjectName::new(&ingress.object.namespace, text(&service["name"]))).or_default();
+            let ports = all
+                .entry(ObjectName::new(&ingress.object.namespace, text(&service["name"])))
+                .or_default();
             ports.extend(Some(port).filter(|port| !ports.contains(port)));
         }
     }
-    all.into_iter().map(|(service, ports)| (service, ports.into())).collect()
+    all.into_iter()
+        .map(|(service, ports)| (service, ports.into()))
+        .collect()
 }

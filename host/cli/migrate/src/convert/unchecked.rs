@@ -10,8 +10,12 @@ const MAX_NAMES: usize = 10;
 /// Returns the kinds that were not read. A dump does not show whether a cluster has none of a kind.
 pub(super) fn kinds(input: &MigrationInput) -> Vec<String> {
     let lacks = |kinds: &[&str]| input.is_dump && input.custom().all(|object| !kinds.contains(&&*object.kind));
-    let mut parts: Vec<_> =
-        input.custom.unread.iter().map(|resource| format!("{resource}, which could not be listed")).collect();
+    let mut parts: Vec<_> = input
+        .custom
+        .unread
+        .iter()
+        .map(|resource| format!("{resource}, which could not be listed"))
+        .collect();
     if lacks(&["RoutePolicy"]) {
         parts.push(
             "RoutePolicies, which were not read; one that targets an Ingress applies to its routes too".to_owned(),

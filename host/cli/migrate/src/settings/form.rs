@@ -75,7 +75,11 @@ impl SettingForm {
     ) -> Result<Value, String> {
         let switch = || boolean(text).ok_or_else(|| expected("true or false"));
         let words = || text.split([' ', '\t', '\n', ',']).filter(|word| !word.is_empty());
-        let config_map = || input.config_map(text).ok_or_else(|| format!("The ConfigMap {text} was not found."));
+        let config_map = || {
+            input
+                .config_map(text)
+                .ok_or_else(|| format!("The ConfigMap {text} was not found."))
+        };
         Ok(match self {
             Self::Text => plain(text)?.replace('\t', " ").replace('\r', "").into(),
             Self::Boolean => switch()?.into(),
@@ -86,9 +90,10 @@ impl SettingForm {
                 0 => Value::Null,
                 seconds => format!("{seconds}s").into(),
             },
-            Self::HaproxyTime => {
-                text.parse::<u64>().map_or_else(|_| text.to_owned(), |milliseconds| format!("{milliseconds}ms")).into()
-            }
+            Self::HaproxyTime => text
+                .parse::<u64>()
+                .map_or_else(|_| text.to_owned(), |milliseconds| format!("{milliseconds}ms"))
+                .into(),
             Self::List if text.starts_with("TLS_") => text.split(':').collect(),
             Self::List => words().collect(),
             Self::Count if text == "auto" => Value::Null,
@@ -100,11 +105,17 @@ impl SettingForm {
             Self::HeaderBytes => {
                 let product = words().try_fold(1_u64, |product, word| product.checked_mul(bytes(word)?));
                 let total = product.ok_or_else(|| expected("a size such as 16k"))?;
-                (total > DEFAULT_HEADER_BYTES).then_some(total.min(MAX_HEADER_BYTES)).into()
+                (total > DEFAULT_HEADER_BYTES)
+                    .then_some(total.min(MAX_HEADER_BYTES))
+                    .into()
             }
             Self::Hsts => hsts(controller)?.into(),
             Self::Proxies if switch()? => match controller.get("proxy-real-ip-cidr") {
-                Some(networks) => networks.split(',').map(str::trim).filter(|network| !network.is_empty()).collect(),
+                Some(networks) => networks
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|network| !network.is_empty())
+                    .collect(),
                 None => json!(["0.0.0.0/0"]),
             },
             Self::Proxies => Value::Null,
@@ -116,17 +127,21 @@ impl SettingForm {
                 (if oldest == "TLSv1" { "TLSv1.0" } else { oldest }).into()
             }
             // haptic lists the ciphers of TLS 1.3 separately, and nginx ignores them here. An exclusion adds no cipher.
-            Self::Ciphers => {
-                text.split(':').filter(|cipher| !cipher.starts_with('!') && !cipher.starts_with("TLS_")).collect()
-            }
+            Self::Ciphers => text
+                .split(':')
+                .filter(|cipher| !cipher.starts_with('!') && !cipher.starts_with("TLS_"))
+                .collect(),
             Self::Alpn => (!switch()?).then_some("http/1.1").into(),
-            Self::MediaTypes => {
-                ["text/html"].into_iter().chain(words().filter(|media_type| *media_type != "text/html")).collect()
-            }
+            Self::MediaTypes => ["text/html"]
+                .into_iter()
+                .chain(words().filter(|media_type| *media_type != "text/html"))
+                .collect(),
             Self::Prefix => json!([format!("{}/", plain(text)?)]),
             Self::Headers => {
-                let lines: String =
-                    config_map()?.iter().map(|(name, value)| format!("{name}: {}\n", value.trim())).collect();
+                let lines: String = config_map()?
+                    .iter()
+                    .map(|(name, value)| format!("{name}: {}\n", value.trim()))
+                    .collect();
                 (!lines.is_empty()).then_some(plain(&lines)?).into()
             }
             Self::TcpServices => tcp_services(&config_map()?)?,
@@ -154,27 +169,45 @@ pub(super) fn chart_tcp_services(services: &Value) -> Value {
 /// Parses entries of the form `PORT: NAMESPACE/SERVICE:PORT[:PROXY[:PROXY]]`.
 fn tcp_services(entries: &BTreeMap<String, String>) -> Result<Value, String> {
     let mut services = Value::Null;
-    let mut taken: Vec<u16> = entries.keys().filter_map(|port| port.parse().ok()).chain(POD_PORTS).collect();
+    let mut taken: Vec<u16> = entries
+        .keys()
+        .filter_map(|port| port.parse().ok())
+        .chain(POD_PORTS)
+        .collect();
     for (key, target) in entries {
         let invalid = || format!("The entry {key} is not of the form PORT: NAMESPACE/SERVICE:PORT.");
-        let public: u16 = key.parse().ok().filter(|port| ![0, 80, 443].contains(port)).ok_or_else(invalid)?;
+        let public: u16 = key
+            .parse()
+            .ok()
+            .filter(|port| ![0, 80, 443].contains(port))
+            .ok_or_else(invalid)?;
         let parts: Vec<&str> = target.trim().split(':').collect();
-        let [service, service_port, options @ ..] = parts.as_slice() else { return Err(invalid()) };
+        let [service, service_port, options @ ..] = parts.as_slice() else {
+            return Err(invalid());
+        };
         let (namespace, service) = split_name(service).ok_or_else(invalid)?;
         if options.first() == Some(&"PROXY") {
-            return Err(format!("The entry {key} expects a PROXY header. Use proxy_protocol_sources, for all ports."));
+            return Err(format!(
+                "The entry {key} expects a PROXY header. Use proxy_protocol_sources, for all ports."
+            ));
         }
         if options.iter().any(|option| !["", "PROXY"].contains(option)) {
-            return Err(format!("The entry {key} has an option for TLS, checks or PROXY version 2. Use a Gateway."));
+            return Err(format!(
+                "The entry {key} has an option for TLS, checks or PROXY version 2. Use a Gateway."
+            ));
         }
         // HAProxy runs unprivileged, so the Service maps a low port to a high one.
         let port = if public < 1024 || POD_PORTS.contains(&public) {
-            (10000 + public..=u16::MAX).find(|port| !taken.contains(port)).ok_or_else(invalid)?
+            (10000 + public..=u16::MAX)
+                .find(|port| !taken.contains(port))
+                .ok_or_else(invalid)?
         } else {
             public
         };
         taken.push(port);
-        let service_port = service_port.parse::<u16>().map_or_else(|_| json!(service_port), Value::from);
+        let service_port = service_port
+            .parse::<u16>()
+            .map_or_else(|_| json!(service_port), Value::from);
         services[format!("tcp-{public}")] = json!({
             "port": port, "namespace": namespace, "service": service, "service_port": service_port,
             "send_proxy": options.get(1) == Some(&"PROXY"),
@@ -185,25 +218,41 @@ fn tcp_services(entries: &BTreeMap<String, String>) -> Result<Value, String> {
 
 fn hsts(controller: &NginxInstallation) -> Result<String, String> {
     let switch = |key: &str, default| {
-        controller.get(key).map_or(Some(default), boolean).ok_or_else(|| format!("{key} is neither true nor false."))
+        controller
+            .get(key)
+            .map_or(Some(default), boolean)
+            .ok_or_else(|| format!("{key} is neither true nor false."))
     };
     if !switch("hsts", true)? {
         return Ok("false".to_owned());
     }
     let age = controller.get("hsts-max-age").unwrap_or("31536000");
     let age: u32 = age.parse().map_err(|_| "hsts-max-age is not a number of seconds.")?;
-    let subdomains = if switch("hsts-include-subdomains", true)? { "; includeSubDomains" } else { "" };
-    let preload = if switch("hsts-preload", false)? { "; preload" } else { "" };
+    let subdomains = if switch("hsts-include-subdomains", true)? {
+        "; includeSubDomains"
+    } else {
+        ""
+    };
+    let preload = if switch("hsts-preload", false)? {
+        "; preload"
+    } else {
+        ""
+    };
     Ok(format!("max-age={age}{subdomains}{preload}"))
 }
 
 /// Parses a time of nginx, and rounds it up.
 pub(super) fn nginx_seconds(text: &str) -> Option<u64> {
-    text.parse().ok().or_else(|| Some(values::milliseconds(text)?.div_ceil(1000)))
+    text.parse()
+        .ok()
+        .or_else(|| Some(values::milliseconds(text)?.div_ceil(1000)))
 }
 
 fn seconds(text: &str) -> Result<u32, String> {
-    text.parse().ok().filter(|seconds| *seconds > 0).ok_or_else(|| expected("a positive number of seconds"))
+    text.parse()
+        .ok()
+        .filter(|seconds| *seconds > 0)
+        .ok_or_else(|| expected("a positive number of seconds"))
 }
 
 fn bytes(text: &str) -> Option<u64> {
@@ -213,7 +262,11 @@ fn bytes(text: &str) -> Option<u64> {
 /// Rejects text that could not be printed as it is.
 fn plain(text: &str) -> Result<&str, String> {
     let has_control = text.contains(|character| is_control(character) && !matches!(character, '\n' | '\r' | '\t'));
-    if has_control { Err("The value has a control character.".to_owned()) } else { Ok(text) }
+    if has_control {
+        Err("The value has a control character.".to_owned())
+    } else {
+        Ok(text)
+    }
 }
 
 fn expected(form: &str) -> String {

@@ -28,18 +28,33 @@ pub(super) fn values(controller: &NginxInstallation) -> Vec<ShutdownValue> {
     let source = "--shutdown-grace-period";
     let delay = controller.get(source).and_then(|text| text.parse().ok()).unwrap_or(0);
     if delay > PRE_STOP_SECONDS {
-        values.push(ShutdownValue { name: "preStopSeconds", seconds: delay, source });
+        values.push(ShutdownValue {
+            name: "preStopSeconds",
+            seconds: delay,
+            source,
+        });
     }
 
     let source = "worker-shutdown-timeout";
-    let until_kill = controller.grace_period.unwrap_or(GRACE_PERIOD_SECONDS).saturating_sub(delay);
-    let drain = match controller.get(source).and_then(nginx_seconds).unwrap_or(WORKER_SHUTDOWN_SECONDS) {
+    let until_kill = controller
+        .grace_period
+        .unwrap_or(GRACE_PERIOD_SECONDS)
+        .saturating_sub(delay);
+    let drain = match controller
+        .get(source)
+        .and_then(nginx_seconds)
+        .unwrap_or(WORKER_SHUTDOWN_SECONDS)
+    {
         0 => until_kill,
         timeout if controller.grace_period.is_some() => timeout.min(until_kill),
         timeout => timeout,
     };
     if drain > DRAIN_SECONDS {
-        values.push(ShutdownValue { name: "drainSeconds", seconds: drain, source });
+        values.push(ShutdownValue {
+            name: "drainSeconds",
+            seconds: drain,
+            source,
+        });
     }
     values
 }
@@ -53,16 +68,28 @@ mod tests {
         for (timeout, delay, grace_period, expected) in [
             ("", "", None, vec![("drainSeconds", 240)]),
             ("10m", "", None, vec![("drainSeconds", 600)]),
-            ("600", "20", Some(300), vec![("preStopSeconds", 20), ("drainSeconds", 280)]),
+            (
+                "600",
+                "20",
+                Some(300),
+                vec![("preStopSeconds", 20), ("drainSeconds", 280)],
+            ),
             ("0", "", Some(900), vec![("drainSeconds", 900)]),
             ("", "", Some(30), vec![]),
         ] {
             let mut controller = NginxInstallation::default();
             controller.config_map = Some("edge/settings".to_owned());
             controller.grace_period = grace_period;
-            controller.settings.insert("worker-shutdown-timeout".to_owned(), timeout.to_owned());
-            controller.settings.insert("--shutdown-grace-period".to_owned(), delay.to_owned());
-            let found: Vec<_> = values(&controller).iter().map(|value| (value.name, value.seconds)).collect();
+            controller
+                .settings
+                .insert("worker-shutdown-timeout".to_owned(), timeout.to_owned());
+            controller
+                .settings
+                .insert("--shutdown-grace-period".to_owned(), delay.to_owned());
+            let found: Vec<_> = values(&controller)
+                .iter()
+                .map(|value| (value.name, value.seconds))
+                .collect();
             assert_eq!(found, expected, "{timeout} {delay} {grace_period:?}");
         }
     }

@@ -5,11 +5,26 @@ use std::{fmt::Write as _, time::Duration};
 use crate::bench::{BenchResults, BenchRow};
 
 pub(super) fn text(costs: &BenchResults) -> String {
-    let BenchResults { plugin, haptic, runtime, module_bytes, timeout, rows } = costs;
+    let BenchResults {
+        plugin,
+        haptic,
+        runtime,
+        module_bytes,
+        timeout,
+        rows,
+    } = costs;
     let mut text = format!("plugin {plugin}, {module_bytes} bytes, on haptic {haptic} with {runtime}\n\n");
     let width = rows.iter().map(|row| row.what.chars().count()).max().unwrap_or(0);
     let _ = writeln!(text, "{:<width$}      median         p99     n      memory  ended", "");
-    for BenchRow { what: description, runs, median, p99, memory_bytes, ended } in rows {
+    for BenchRow {
+        what: description,
+        runs,
+        median,
+        p99,
+        memory_bytes,
+        ended,
+    } in rows
+    {
         let memory = memory_bytes.map_or_else(|| "-".to_owned(), |bytes| format!("{} KiB", bytes >> 10));
         let over = if ended.is_some() && median > timeout {
             format!(", over the timeout of {timeout:?}")
@@ -19,8 +34,10 @@ pub(super) fn text(costs: &BenchResults) -> String {
         let ended = ended.as_deref().unwrap_or("-");
         let median = duration(*median);
         let p99 = duration(*p99);
-        let _ =
-            writeln!(text, "{description:<width$}  {median:>10}  {p99:>10}  {runs:>4}  {memory:>10}  {ended}{over}");
+        let _ = writeln!(
+            text,
+            "{description:<width$}  {median:>10}  {p99:>10}  {runs:>4}  {memory:>10}  {ended}{over}"
+        );
     }
     text
 }

@@ -21,8 +21,14 @@ pub(super) trait Expectation: PartialEq {
     fn difference(&self, actual: &Self) -> Vec<String> {
         let expected = self.lines();
         let actual = actual.lines();
-        let missing = expected.iter().filter(|line| !actual.contains(line)).map(|line| format!("- {line}"));
-        let surplus = actual.iter().filter(|line| !expected.contains(line)).map(|line| format!("+ {line}"));
+        let missing = expected
+            .iter()
+            .filter(|line| !actual.contains(line))
+            .map(|line| format!("- {line}"));
+        let surplus = actual
+            .iter()
+            .filter(|line| !expected.contains(line))
+            .map(|line| format!("+ {line}"));
         let mut lines: Vec<String> = missing.chain(surplus).collect();
         if lines.is_empty() {
             lines.push("the lines match, but their order or number differs:".to_owned());
@@ -87,21 +93,42 @@ impl ExpectedResult {
         };
         let [warnings, errors] =
             [&report.warnings, &report.errors].map(|found| Some(ExpectedFinding::list(found, rendered)));
-        Self { result: Some(result), warnings, errors, ..Self::default() }
+        Self {
+            result: Some(result),
+            warnings,
+            errors,
+            ..Self::default()
+        }
     }
 
     pub(super) fn response(response: Response) -> Self {
-        let Response { result, warnings, errors, .. } = response;
+        let Response {
+            result,
+            warnings,
+            errors,
+            ..
+        } = response;
         let [warnings, errors] = [warnings, errors].map(|found| Some(ExpectedFinding::list(&found, None)));
-        Self { result: Some(result), warnings, errors, ..Self::default() }
+        Self {
+            result: Some(result),
+            warnings,
+            errors,
+            ..Self::default()
+        }
     }
 
     pub(super) fn config_refused(message: String) -> Self {
-        Self { config_refused: Some(message), ..Self::default() }
+        Self {
+            config_refused: Some(message),
+            ..Self::default()
+        }
     }
 
     pub(super) fn failed(message: String) -> Self {
-        Self { failed: Some(message), ..Self::default() }
+        Self {
+            failed: Some(message),
+            ..Self::default()
+        }
     }
 
     /// Converts a filter's result. Returns an error for failures that a case cannot expect, such as a trap.
@@ -110,9 +137,15 @@ impl ExpectedResult {
             Ok(text) => {
                 let response = serde_json::from_str(&text)
                     .map_err(|error| format!("the filter's result is not valid JSON: {error}"))?;
-                Ok(Self { answer: Some(response), ..Self::default() })
+                Ok(Self {
+                    answer: Some(response),
+                    ..Self::default()
+                })
             }
-            Err(FilterError::Rejected { message, .. }) => Ok(Self { refused: Some(message), ..Self::default() }),
+            Err(FilterError::Rejected { message, .. }) => Ok(Self {
+                refused: Some(message),
+                ..Self::default()
+            }),
             Err(FilterError::Failed(failure)) => match failure.kind {
                 PluginFailureKind::Reported { message } => Ok(Self::failed(message)),
                 kind => Err(format!("the plugin {kind}")),
@@ -126,7 +159,13 @@ impl ExpectedResult {
         if report.contains(&true) && report.contains(&false) {
             return Err("`expect` needs `result`, `warnings` and `errors` to describe a report".to_owned());
         }
-        if !self.warnings.iter().chain(&self.errors).flatten().all(ExpectedFinding::has_one_location) {
+        if !self
+            .warnings
+            .iter()
+            .chain(&self.errors)
+            .flatten()
+            .all(ExpectedFinding::has_one_location)
+        {
             return Err(
                 "a finding needs `path`, `line` and `column`, or in a case with manifests only `object` or `path`"
                     .to_owned(),
@@ -139,8 +178,11 @@ impl ExpectedResult {
             (self.answer.is_some(), ExpectationLevel::Call),
             (self.refused.is_some(), ExpectationLevel::Call),
         ];
-        let present_fields: Vec<ExpectationLevel> =
-            present_fields.into_iter().filter(|(present_fields, _)| *present_fields).map(|(_, level)| level).collect();
+        let present_fields: Vec<ExpectationLevel> = present_fields
+            .into_iter()
+            .filter(|(present_fields, _)| *present_fields)
+            .map(|(_, level)| level)
+            .collect();
         match (present_fields.as_slice(), level) {
             ([only], _) if *only == level => Ok(()),
             (_, ExpectationLevel::Case) => {
@@ -162,7 +204,11 @@ impl Expectation for ExpectedResult {
         for (kind, findings) in [("warning", &self.warnings), ("error", &self.errors)] {
             lines.extend(findings.iter().flatten().map(|finding| format!("{kind} {finding}")));
         }
-        lines.extend(self.config_refused.iter().map(|message| format!("config rejected: {message}")));
+        lines.extend(
+            self.config_refused
+                .iter()
+                .map(|message| format!("config rejected: {message}")),
+        );
         lines.extend(self.answer.iter().map(|response| format!("answer {response}")));
         lines.extend(self.refused.iter().map(|message| format!("refused: {message}")));
         lines.extend(self.failed.iter().map(|message| format!("failed: {message}")));
@@ -175,11 +221,30 @@ impl Expectation for ExpectedResult {
 impl ExpectedFinding {
     fn list(diagnostics: &[Diagnostic], rendered: Option<&RenderedManifests>) -> Vec<Self> {
         let finding = |diagnostic: &Diagnostic| {
-            let Diagnostic { path, line, column, message } = diagnostic.clone();
+            let Diagnostic {
+                path,
+                line,
+                column,
+                message,
+            } = diagnostic.clone();
             match rendered.map(|rendered| (rendered.owner)(diagnostic)) {
-                Some(Some(object)) => Self { object: Some(object.to_string()), message, ..Self::default() },
-                Some(None) => Self { path: Some(path), message, ..Self::default() },
-                None => Self { object: None, path: Some(path), line: Some(line), column: Some(column), message },
+                Some(Some(object)) => Self {
+                    object: Some(object.to_string()),
+                    message,
+                    ..Self::default()
+                },
+                Some(None) => Self {
+                    path: Some(path),
+                    message,
+                    ..Self::default()
+                },
+                None => Self {
+                    object: None,
+                    path: Some(path),
+                    line: Some(line),
+                    column: Some(column),
+                    message,
+                },
             }
         };
         diagnostics.iter().map(finding).collect()
@@ -250,13 +315,19 @@ mod tests {
 
     #[test]
     fn accepts_only_one_complete_expectation() {
-        assert_eq!(expected(r#"{"result":"valid","warnings":[],"errors":[]}"#).check(ExpectationLevel::Case), Ok(()));
+        assert_eq!(
+            expected(r#"{"result":"valid","warnings":[],"errors":[]}"#).check(ExpectationLevel::Case),
+            Ok(())
+        );
         assert_eq!(expected(r#"{"answer":null}"#).check(ExpectationLevel::Call), Ok(()));
         assert_eq!(expected(r#"{"failed":"x"}"#).check(ExpectationLevel::Call), Ok(()));
         assert_eq!(expected(r#"{"failed":"x"}"#).check(ExpectationLevel::Case), Ok(()));
         for (json, level) in [
             (r#"{"result":"valid"}"#, ExpectationLevel::Case),
-            (r#"{"result":"error","warnings":[],"errors":[{"message":"m"}]}"#, ExpectationLevel::Case),
+            (
+                r#"{"result":"error","warnings":[],"errors":[{"message":"m"}]}"#,
+                ExpectationLevel::Case,
+            ),
             (
                 r#"{"result":"error","warnings":[],"errors":[{"object":"a","line":1,"message":"m"}]}"#,
                 ExpectationLevel::Case,
@@ -276,8 +347,13 @@ mod tests {
         let finding = r#"{"path":"a","line":1,"column":2,"message":"m"}"#;
         let expect = expected(&format!(r#"{{"result":"error","warnings":[],"errors":[{finding}]}}"#));
         let actual = expected(r#"{"result":"valid","warnings":[],"errors":[]}"#);
-        assert_eq!(expect.difference(&actual), ["- result error", "- error a:1:2: m", "+ result valid"]);
-        let twice = expected(&format!(r#"{{"result":"error","warnings":[],"errors":[{finding},{finding}]}}"#));
+        assert_eq!(
+            expect.difference(&actual),
+            ["- result error", "- error a:1:2: m", "+ result valid"]
+        );
+        let twice = expected(&format!(
+            r#"{{"result":"error","warnings":[],"errors":[{finding},{finding}]}}"#
+        ));
         assert!(expect.difference(&twice)[0].contains("order or number"));
     }
 }

@@ -36,7 +36,12 @@ impl CaseFiles {
     pub(super) fn read(case: &Path) -> Result<Self, CaseError> {
         let files = case.join("files");
         let manifests = case.join("manifests");
-        let invalid = |what: &str| Err(CaseError::Invalid { path: case.to_owned(), what: what.to_owned() });
+        let invalid = |what: &str| {
+            Err(CaseError::Invalid {
+                path: case.to_owned(),
+                what: what.to_owned(),
+            })
+        };
         if !manifests.is_dir() {
             read_files(&files).map(Self::Written)
         } else if files.exists() {
@@ -68,7 +73,9 @@ impl CaseFiles {
 
 impl fmt::Debug for RenderedManifests {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RenderedManifests").field("warnings", &self.warnings).finish_non_exhaustive()
+        f.debug_struct("RenderedManifests")
+            .field("warnings", &self.warnings)
+            .finish_non_exhaustive()
     }
 }
 
@@ -84,9 +91,15 @@ fn read_files(root: &Path) -> Result<FileSet, CaseError> {
                 dirs.push(path);
                 continue;
             }
-            let relative =
-                path.strip_prefix(root).expect("the path was listed under the root").to_string_lossy().into_owned();
-            let name = FilePath::new(&relative).map_err(|source| CaseError::FilePath { path: path.clone(), source })?;
+            let relative = path
+                .strip_prefix(root)
+                .expect("the path was listed under the root")
+                .to_string_lossy()
+                .into_owned();
+            let name = FilePath::new(&relative).map_err(|source| CaseError::FilePath {
+                path: path.clone(),
+                source,
+            })?;
             let content = fs::read(&path).map_err(|source| CaseError::Read { path, source })?;
             files.insert(name.clone(), file(&name, &content.into()));
         }

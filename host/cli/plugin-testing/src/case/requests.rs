@@ -56,8 +56,15 @@ impl RequestDocument {
 
     /// Validates what does not depend on the project.
     pub(super) fn check(&self) -> Result<(), String> {
-        if let Some(call) = self.http.iter().find(|call| call.response.is_some() == call.error.is_some()) {
-            return Err(format!("the entry of `http` for {} must have either `response` or `error`", call.url));
+        if let Some(call) = self
+            .http
+            .iter()
+            .find(|call| call.response.is_some() == call.error.is_some())
+        {
+            return Err(format!(
+                "the entry of `http` for {} must have either `response` or `error`",
+                call.url
+            ));
         }
         self.plugin_requests().map(drop)
     }
@@ -65,25 +72,35 @@ impl RequestDocument {
     /// Returns what the plugin gets. Fails if the project's `request` would not let it have that in production.
     pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(HandlerEnvironment, Vec<CheckRequest>), String> {
         let grants = self.grants.as_ref().unwrap_or(&project.grants);
-        let place =
-            if self.grants.is_some() { "of the case".to_owned() } else { format!("under `request` in {MANIFEST}") };
+        let place = if self.grants.is_some() {
+            "of the case".to_owned()
+        } else {
+            format!("under `request` in {MANIFEST}")
+        };
         if let Some(name) = self.secrets.keys().find(|name| !grants.has_secret(name)) {
-            return Err(format!("`{name}` is not NAME/KEY of a granted Secret; add NAME to `grants.secrets` {place}"));
+            return Err(format!(
+                "`{name}` is not NAME/KEY of a granted Secret; add NAME to `grants.secrets` {place}"
+            ));
         }
         if let Some(CannedCall { url, .. }) = self.http.iter().find(|call| !is_allowed(&grants.urls, &call.url)) {
-            return Err(format!("{url} is not granted; add a prefix of it to `grants.urls` {place}"));
+            return Err(format!(
+                "{url} is not granted; add a prefix of it to `grants.urls` {place}"
+            ));
         }
         let times = self.times()?;
         // The time also makes state expire.
         if !times.is_empty() && !grants.clock && !grants.state {
-            return Err(format!("the case sets a time, but the plugin has no clock; set `grants.clock` {place}"));
+            return Err(format!(
+                "the case sets a time, but the plugin has no clock; set `grants.clock` {place}"
+            ));
         }
         let mut requests = self.plugin_requests()?;
         for request in &mut requests {
             request.is_body_complete &= project.body_bytes > 0;
         }
-        if let Some(CheckRequest { body, .. }) =
-            requests.iter().find(|request| request.body.len() > project.body_bytes as usize)
+        if let Some(CheckRequest { body, .. }) = requests
+            .iter()
+            .find(|request| request.body.len() > project.body_bytes as usize)
         {
             return Err(format!(
                 "a body has {} bytes, but the plugin reads {}; raise `request.bodyBytes` in {MANIFEST}",
@@ -106,12 +123,20 @@ impl RequestDocument {
 
     /// Returns the time of each request, or none if the case sets no time.
     fn times(&self) -> Result<Vec<Duration>, String> {
-        let first = self.time.as_ref().or(self.requests.iter().find_map(|request| request.time.as_ref()));
-        let Some(mut current) = first else { return Ok(Vec::new()) };
+        let first = self
+            .time
+            .as_ref()
+            .or(self.requests.iter().find_map(|request| request.time.as_ref()));
+        let Some(mut current) = first else {
+            return Ok(Vec::new());
+        };
         let mut times = Vec::new();
         for request in &self.requests {
             current = request.time.as_ref().unwrap_or(current);
-            let time = current.parse::<Timestamp>().ok().and_then(|time| time.as_duration().try_into().ok());
+            let time = current
+                .parse::<Timestamp>()
+                .ok()
+                .and_then(|time| time.as_duration().try_into().ok());
             times.push(time.ok_or_else(|| format!("`{current}` is not a time such as `2030-01-31T12:00:00Z`"))?);
         }
         Ok(times)
@@ -119,6 +144,8 @@ impl RequestDocument {
 
     fn plugin_requests(&self) -> Result<Vec<CheckRequest>, String> {
         let requests = self.requests.iter().zip(1..);
-        requests.map(|(text, number)| text.to_request().map_err(|error| format!("request {number}: {error}"))).collect()
+        requests
+            .map(|(text, number)| text.to_request().map_err(|error| format!("request {number}: {error}")))
+            .collect()
     }
 }

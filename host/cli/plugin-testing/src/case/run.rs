@@ -44,12 +44,24 @@ impl Case {
     /// Runs the case. With [`Expectations::Write`], saves the results as the new expectations. Fails only if that write
     /// fails.
     pub(crate) fn run(&self, probe: &PluginUnderTest<'_>, expectations: Expectations) -> Result<CaseRun, CaseError> {
-        let mut cost = CostRecorder { case: &self.name, cost: None };
+        let mut cost = CostRecorder {
+            case: &self.name,
+            cost: None,
+        };
         let contract = match self.contract(&probe.contracts()) {
             Ok(contract) => contract,
-            Err(reason) => return Ok(CaseRun { outcome: TestOutcome::fail(reason), cost: None }),
+            Err(reason) => {
+                return Ok(CaseRun {
+                    outcome: TestOutcome::fail(reason),
+                    cost: None,
+                });
+            }
         };
-        let mut comparison = CaseComparison { expectations, mismatches: Vec::new(), matched: 0 };
+        let mut comparison = CaseComparison {
+            expectations,
+            mismatches: Vec::new(),
+            matched: 0,
+        };
         let blessed = match &self.kind {
             CaseKind::Document { document, files } => {
                 let mut document = document.clone();
@@ -85,12 +97,18 @@ impl Case {
                 outcome.status = Status::Warned;
             }
         }
-        Ok(CaseRun { outcome, cost: cost.cost })
+        Ok(CaseRun {
+            outcome,
+            cost: cost.cost,
+        })
     }
 
     fn render_warnings(&self) -> &[Finding] {
         match &self.kind {
-            CaseKind::Document { files: CaseFiles::Rendered(rendered), .. } => &rendered.warnings,
+            CaseKind::Document {
+                files: CaseFiles::Rendered(rendered),
+                ..
+            } => &rendered.warnings,
             _ => &[],
         }
     }
@@ -155,9 +173,9 @@ fn calls(
             }
             (None, Err(error)) => match &error.reason {
                 // The wording must match the SDK's unit tests, which run the same cases.
-                LoadErrorReason::Config { message } => {
-                    Ok(ExpectedResult::failed(format!("the plugin rejected its config: {message}")))
-                }
+                LoadErrorReason::Config { message } => Ok(ExpectedResult::failed(format!(
+                    "the plugin rejected its config: {message}"
+                ))),
                 reason => Err(format!("the plugin failed to load with this config: {reason}")),
             },
             (None, Ok(_)) => Err("the plugin exports no filters".to_owned()),
@@ -173,7 +191,10 @@ fn requests(
     cost: &mut CostRecorder<'_>,
 ) -> Result<(), String> {
     let (environment, requests) = document.inputs(&probe.project.request)?;
-    let plugin = probe.base().map_err(|error| format!("the plugin failed to load: {}", error.reason))?.plugin;
+    let plugin = probe
+        .base()
+        .map_err(|error| format!("the plugin failed to load: {}", error.reason))?
+        .plugin;
     let mut handler = match Handler::start(&plugin, &environment) {
         Ok(handler) => handler,
         Err(StartError::Settings(config_refused))
@@ -191,21 +212,33 @@ fn requests(
     for ((text, mut request), number) in document.requests.iter_mut().zip(requests).zip(1..) {
         let place = format!("request {number}: ");
         if request.response.is_some() && !handler.has_response_phase() {
-            return Err(format!("{place}the plugin has no response phase; enable it, or remove `response`"));
+            return Err(format!(
+                "{place}the plugin has no response phase; enable it, or remove `response`"
+            ));
         }
         if let Some(head) = &text.response {
             let kept = contexts.take(&request);
             let context = head.context.clone().map_or(kept, String::into_bytes);
-            request.response = Some(ResponseHead { context, ..head.to_head() });
+            request.response = Some(ResponseHead {
+                context,
+                ..head.to_head()
+            });
         }
-        let HandlerResult { result, effects, context, elapsed, unlisted_call } =
-            handler.handle(&request, probe.project.request.timeout());
+        let HandlerResult {
+            result,
+            effects,
+            context,
+            elapsed,
+            unlisted_call,
+        } = handler.handle(&request, probe.project.request.timeout());
         if request.response.is_none() {
             contexts.keep(&request, context);
         }
         cost.add(elapsed, handler.memory_bytes(), request.body.len() as u64);
         if let Some(call) = unlisted_call {
-            return Err(format!("{place}the plugin sent `{call}`; add its response to `http` in the case"));
+            return Err(format!(
+                "{place}the plugin sent `{call}`; add its response to `http` in the case"
+            ));
         }
         let decision = result.map_err(|kind| format!("{place}the plugin {kind}"))?;
         comparison.record(place.clone(), &mut text.expect, Ok(decision));
@@ -227,7 +260,11 @@ fn exchanges(
 ) {
     let count = transcript.exchanges.len();
     for (index, exchange) in transcript.exchanges.iter_mut().enumerate() {
-        let place = if count == 1 { String::new() } else { format!("exchange {}: ", index + 1) };
+        let place = if count == 1 {
+            String::new()
+        } else {
+            format!("exchange {}: ", index + 1)
+        };
         let body = exchange.request.to_string();
         let subject = ValidationRequest::decode(body.as_bytes()).and_then(|request| request.subject(contract));
         let response = match subject {
@@ -263,7 +300,13 @@ pub(crate) struct JsonCall {
 impl Call {
     /// Creates a call without arguments.
     pub(crate) fn plain(filter: &str, value: Value) -> Self {
-        Self { filter: filter.to_owned(), value, positional: Vec::new(), named: serde_json::Map::new(), expect: None }
+        Self {
+            filter: filter.to_owned(),
+            value,
+            positional: Vec::new(),
+            named: serde_json::Map::new(),
+            expect: None,
+        }
     }
 
     pub(crate) fn json(&self) -> JsonCall {
@@ -271,7 +314,11 @@ impl Call {
             filter: self.filter.clone(),
             value: self.value.to_string(),
             positional: self.positional.iter().map(Value::to_string).collect(),
-            named: self.named.iter().map(|(name, value)| (name.clone(), value.to_string())).collect(),
+            named: self
+                .named
+                .iter()
+                .map(|(name, value)| (name.clone(), value.to_string()))
+                .collect(),
         }
     }
 }
@@ -280,8 +327,18 @@ impl Call {
 
 impl JsonCall {
     pub(crate) fn borrowed(&self) -> FilterCall<'_> {
-        let Self { filter, value, positional, named } = self;
-        FilterCall { filter, value, positional, named }
+        let Self {
+            filter,
+            value,
+            positional,
+            named,
+        } = self;
+        FilterCall {
+            filter,
+            value,
+            positional,
+            named,
+        }
     }
 }
 
@@ -307,8 +364,9 @@ impl CaseComparison {
                 ));
             }
             (Expectations::Compare, None) => {
-                self.mismatches
-                    .push(format!("{place}no expectation is set; record the result with --bless, then review it"));
+                self.mismatches.push(format!(
+                    "{place}no expectation is set; record the result with --bless, then review it"
+                ));
             }
         }
     }
@@ -317,7 +375,11 @@ impl CaseComparison {
         if !self.mismatches.is_empty() {
             return TestOutcome::fail(self.mismatches.join("\n"));
         }
-        let count = if self.matched == 1 { "result".to_owned() } else { format!("all {} results", self.matched) };
+        let count = if self.matched == 1 {
+            "result".to_owned()
+        } else {
+            format!("all {} results", self.matched)
+        };
         TestOutcome::pass(match self.expectations {
             Expectations::Compare => format!("{count} as expected"),
             Expectations::Write => format!("{count} recorded as the expectation; review the diff"),

@@ -84,7 +84,10 @@ struct KnownResponse {
 
 impl Transcript {
     pub(super) fn read(path: &Path) -> Result<Self, CaseError> {
-        Self::parse(&read_text(path)?).map_err(|source| CaseError::Decode { path: path.to_owned(), source })
+        Self::parse(&read_text(path)?).map_err(|source| CaseError::Decode {
+            path: path.to_owned(),
+            source,
+        })
     }
 
     fn parse(text: &str) -> serde_json::Result<Self> {
@@ -99,7 +102,11 @@ impl Transcript {
             Err(error) if error.to_string().starts_with("unknown field") => return Err(error),
             _ => {}
         }
-        let exchanges = if many { serde_json::from_str(text)? } else { vec![serde_json::from_str(text)?] };
+        let exchanges = if many {
+            serde_json::from_str(text)?
+        } else {
+            vec![serde_json::from_str(text)?]
+        };
         Ok(Self { exchanges, many })
     }
 
@@ -113,8 +120,14 @@ impl Transcript {
 
     /// Returns whether any request asks to validate `haproxy.cfg`.
     pub(super) fn has_config(&self) -> bool {
-        let files = self.exchanges.iter().filter_map(|exchange| exchange.request["files"].as_array()).flatten();
-        files.into_iter().any(|file| file["path"] == CONFIG_PATH && file["kind"].is_null())
+        let files = self
+            .exchanges
+            .iter()
+            .filter_map(|exchange| exchange.request["files"].as_array())
+            .flatten();
+        files
+            .into_iter()
+            .any(|file| file["path"] == CONFIG_PATH && file["kind"].is_null())
     }
 }
 

@@ -48,16 +48,29 @@ pub(super) fn positions(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn messages(ctx: &CheckContext<'_>) -> TestOutcome {
-    check_reports(ctx, "describe the problem and its fix, and escape any bytes quoted from the file", |report, _| {
-        findings(report).find_map(|Diagnostic { path, line, column, message }| {
-            let place = format!("the finding at {path}:{line}:{column}");
-            if message.trim().is_empty() {
-                return Some(format!("{place} has no message"));
-            }
-            let control = message.chars().find(|character| character.is_control())?;
-            Some(format!("{place} contains the control character {control:?} in its message"))
-        })
-    })
+    check_reports(
+        ctx,
+        "describe the problem and its fix, and escape any bytes quoted from the file",
+        |report, _| {
+            findings(report).find_map(
+                |Diagnostic {
+                     path,
+                     line,
+                     column,
+                     message,
+                 }| {
+                    let place = format!("the finding at {path}:{line}:{column}");
+                    if message.trim().is_empty() {
+                        return Some(format!("{place} has no message"));
+                    }
+                    let control = message.chars().find(|character| character.is_control())?;
+                    Some(format!(
+                        "{place} contains the control character {control:?} in its message"
+                    ))
+                },
+            )
+        },
+    )
 }
 
 pub(super) fn repeat(ctx: &CheckContext<'_>) -> TestOutcome {
@@ -73,12 +86,18 @@ pub(super) fn repeat(ctx: &CheckContext<'_>) -> TestOutcome {
                 problems.extend(differs(sample, response, elsewhere, "repeated in another host"));
             }
             Err(error) => {
-                problems.push(format!("case `{}`: the plugin failed to load in another host: {error}", sample.name));
+                problems.push(format!(
+                    "case `{}`: the plugin failed to load in another host: {error}",
+                    sample.name
+                ));
             }
         }
     }
     determinism_outcome(&problems, || {
-        format!("{} requests, each {times} times in this host and once in another", fixture.samples.len())
+        format!(
+            "{} requests, each {times} times in this host and once in another",
+            fixture.samples.len()
+        )
     })
 }
 
@@ -96,7 +115,10 @@ pub(super) fn order(ctx: &CheckContext<'_>) -> TestOutcome {
         problems.extend(differs(sample, response, again, "repeated after other requests"));
     }
     determinism_outcome(&problems, || {
-        format!("{} requests in reverse order, interleaved with others", fixture.samples.len())
+        format!(
+            "{} requests in reverse order, interleaved with others",
+            fixture.samples.len()
+        )
     })
 }
 
@@ -110,17 +132,30 @@ pub(super) fn parallel(ctx: &CheckContext<'_>) -> TestOutcome {
                 let index = (index + offset + round) % fixture.samples.len();
                 let sample = &fixture.samples[index];
                 let again = std::iter::once(probe::validate(&sample.plugin, &sample.validator_request()));
-                problems.extend(differs(sample, &fixture.results[index], again, "run concurrently with other calls"));
+                problems.extend(differs(
+                    sample,
+                    &fixture.results[index],
+                    again,
+                    "run concurrently with other calls",
+                ));
             }
         }
         problems
     };
     let problems: Vec<String> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..THREADS).map(|thread| scope.spawn(move || run_all(thread))).collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("a caller thread panicked")).collect()
+        let threads: Vec<_> = (0..THREADS)
+            .map(|thread| scope.spawn(move || run_all(thread)))
+            .collect();
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("a caller thread panicked"))
+            .collect()
     });
     determinism_outcome(&problems, || {
-        format!("{} calls in {THREADS} threads", fixture.samples.len() * rounds * THREADS)
+        format!(
+            "{} calls in {THREADS} threads",
+            fixture.samples.len() * rounds * THREADS
+        )
     })
 }
 
@@ -143,8 +178,14 @@ pub(super) fn clock(ctx: &CheckContext<'_>) -> TestOutcome {
         }
     }
     let elapsed_ms = started.elapsed().as_millis();
-    let how = if depends_on_now { "reports depend on `now`" } else { "no report depends on `now`" };
-    determinism_outcome(&problems, || format!("{how}; the same `now` produced the same report over {elapsed_ms} ms"))
+    let how = if depends_on_now {
+        "reports depend on `now`"
+    } else {
+        "no report depends on `now`"
+    };
+    determinism_outcome(&problems, || {
+        format!("{how}; the same `now` produced the same report over {elapsed_ms} ms")
+    })
 }
 
 /// Applies a check to the raw report of every case and of its small mutations.
@@ -156,7 +197,10 @@ fn check_reports(
     let fixture = ctx.fixture();
     let cases = fixture.samples.iter().zip(&fixture.results);
     let cases = cases.map(|(sample, result)| (format!("case `{}`", sample.name), &sample.subject, result));
-    let near = fixture.mutations.iter().map(|(description, subject, result)| (description.clone(), subject, result));
+    let near = fixture
+        .mutations
+        .iter()
+        .map(|(description, subject, result)| (description.clone(), subject, result));
     let mut reports = 0;
     let mut problems = Vec::new();
     for (description, subject, result) in cases.chain(near) {
@@ -177,7 +221,12 @@ fn findings(report: &RawReport) -> impl Iterator<Item = &Diagnostic> {
 
 /// Describes why a finding's position is invalid. Implements the contract independently of the host's line index.
 fn position_error(finding: &Diagnostic, subject: &Subject) -> Option<String> {
-    let Diagnostic { path, line, column, message } = finding;
+    let Diagnostic {
+        path,
+        line,
+        column,
+        message,
+    } = finding;
     let place = format!("the finding {path}:{line}:{column} ({message})");
     let Some(file) = subject.file(path) else {
         return Some(format!("{place} names a file that was not in the request"));
@@ -205,7 +254,10 @@ fn differs(
     let first = fingerprint(first);
     let mut again = again.map(|result| fingerprint(&result));
     let other = again.find(|other| *other != first)?;
-    Some(format!("case `{}` {how} returned a different result:\n- {first}\n+ {other}", sample.name))
+    Some(format!(
+        "case `{}` {how} returned a different result:\n- {first}\n+ {other}",
+        sample.name
+    ))
 }
 
 fn determinism_outcome(problems: &[String], summary: impl FnOnce() -> String) -> TestOutcome {
@@ -234,11 +286,19 @@ mod tests {
 
     fn subject(content: &'static [u8]) -> Option<Subject> {
         let path = FilePath::new("a.map").ok()?;
-        Some(Subject::AuxiliaryFile { file: file(&path, &content.into()), data_files: Vec::new() })
+        Some(Subject::AuxiliaryFile {
+            file: file(&path, &content.into()),
+            data_files: Vec::new(),
+        })
     }
 
     fn at(line: u32, column: u32) -> Diagnostic {
-        Diagnostic { path: "a.map".to_owned(), line, column, message: "wrong".to_owned() }
+        Diagnostic {
+            path: "a.map".to_owned(),
+            line,
+            column,
+            message: "wrong".to_owned(),
+        }
     }
 
     #[test]
@@ -257,13 +317,20 @@ mod tests {
             let message = position_error(&at(line, column), &subject).unwrap_or_default();
             assert!(message.contains(expected), "{line}:{column}: {message}");
         }
-        let elsewhere = Diagnostic { path: "b.map".to_owned(), ..at(1, 1) };
+        let elsewhere = Diagnostic {
+            path: "b.map".to_owned(),
+            ..at(1, 1)
+        };
         assert!(position_error(&elsewhere, &subject).is_some_and(|message| message.contains("not in the request")));
     }
 
     fn result(errors: Vec<Diagnostic>, failure: Option<PluginFailureKind>) -> ProbeResult {
         let plugin: Arc<str> = "p".into();
-        let raw = RawReport { verdict: ProbeVerdict::Error, warnings: Vec::new(), errors };
+        let raw = RawReport {
+            verdict: ProbeVerdict::Error,
+            warnings: Vec::new(),
+            errors,
+        };
         let report = PluginReport {
             plugin: Arc::clone(&plugin),
             contract: Contract::AuxiliaryFile,
@@ -274,7 +341,12 @@ mod tests {
             failure_policy: FailurePolicy::Fail,
             elapsed: std::time::Duration::ZERO,
         };
-        ProbeResult { report, raw: Some(raw), memory_bytes: 0, input_bytes: 0 }
+        ProbeResult {
+            report,
+            raw: Some(raw),
+            memory_bytes: 0,
+            input_bytes: 0,
+        }
     }
 
     /// No guest can fail the determinism checks, because instances are fresh and their clocks and random numbers are
@@ -284,7 +356,16 @@ mod tests {
         let one = result(vec![at(1, 1), at(2, 1)], None);
         assert_eq!(fingerprint(&one), fingerprint(&result(vec![at(1, 1), at(2, 1)], None)));
         let other_order = result(vec![at(2, 1), at(1, 1)], None);
-        let other_message = result(vec![at(1, 1), Diagnostic { message: "other".to_owned(), ..at(2, 1) }], None);
+        let other_message = result(
+            vec![
+                at(1, 1),
+                Diagnostic {
+                    message: "other".to_owned(),
+                    ..at(2, 1)
+                },
+            ],
+            None,
+        );
         let failed = result(vec![at(1, 1), at(2, 1)], Some(PluginFailureKind::StackLimit));
         for other in [other_order, other_message, failed] {
             assert_ne!(fingerprint(&one), fingerprint(&other));

@@ -37,7 +37,10 @@ pub(super) fn unknown_field(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn wrong_types(ctx: &CheckContext<'_>) -> TestOutcome {
-    let InvalidConfigs { variants, skipped_fields } = invalid_configs(&configs(ctx));
+    let InvalidConfigs {
+        variants,
+        skipped_fields,
+    } = invalid_configs(&configs(ctx));
     let mut rejected = 0;
     for config in &variants {
         let Err(error) = ctx.probe.load(config) else { continue };
@@ -78,17 +81,30 @@ pub(super) struct InvalidConfigs {
 pub(super) fn invalid_configs(configs: &[Map<String, Value>]) -> InvalidConfigs {
     let mut variants = vec![json!([]), json!("text"), json!(1)];
     let mut fields = BTreeSet::new();
-    for (config, field) in configs.iter().flat_map(|config| config.keys().map(move |field| (config, field))) {
+    for (config, field) in configs
+        .iter()
+        .flat_map(|config| config.keys().map(move |field| (config, field)))
+    {
         if !fields.insert(field) || fields.len() > MAX_FIELDS {
             continue;
         }
-        for value in [json!(null), json!(true), json!(-1), json!("wrong"), json!([1]), json!({ "wrong": 1 })] {
+        for value in [
+            json!(null),
+            json!(true),
+            json!(-1),
+            json!("wrong"),
+            json!([1]),
+            json!({ "wrong": 1 }),
+        ] {
             let mut config = config.clone();
             config.insert(field.clone(), value);
             variants.push(config.into());
         }
     }
-    InvalidConfigs { variants, skipped_fields: fields.len().saturating_sub(MAX_FIELDS) }
+    InvalidConfigs {
+        variants,
+        skipped_fields: fields.len().saturating_sub(MAX_FIELDS),
+    }
 }
 
 /// Returns the distinct configs of the project and its cases that the plugin accepts.
@@ -121,20 +137,41 @@ mod tests {
 
     #[test]
     fn generates_non_objects_and_mutates_each_field_once() {
-        let InvalidConfigs { variants, skipped_fields } = invalid_configs(&[config(0..20), config(10..30)]);
+        let InvalidConfigs {
+            variants,
+            skipped_fields,
+        } = invalid_configs(&[config(0..20), config(10..30)]);
         assert_eq!((variants.len(), skipped_fields), (3 + 30 * 6, 0));
         assert!(variants[..3].iter().all(|config| !config.is_object()));
-        let last: Vec<_> = variants[variants.len() - 6..].iter().map(|config| config["field029"].clone()).collect();
-        assert_eq!(last, [json!(null), json!(true), json!(-1), json!("wrong"), json!([1]), json!({ "wrong": 1 })]);
+        let last: Vec<_> = variants[variants.len() - 6..]
+            .iter()
+            .map(|config| config["field029"].clone())
+            .collect();
+        assert_eq!(
+            last,
+            [
+                json!(null),
+                json!(true),
+                json!(-1),
+                json!("wrong"),
+                json!([1]),
+                json!({ "wrong": 1 })
+            ]
+        );
         assert!(
-            variants[3..].iter().all(|config| config.as_object().unwrap().len() == 20),
+            variants[3..]
+                .iter()
+                .all(|config| config.as_object().unwrap().len() == 20),
             "only one field is changed"
         );
     }
 
     #[test]
     fn counts_skipped_fields() {
-        let InvalidConfigs { variants, skipped_fields } = invalid_configs(&[config(0..80), config(50..130)]);
+        let InvalidConfigs {
+            variants,
+            skipped_fields,
+        } = invalid_configs(&[config(0..80), config(50..130)]);
         assert_eq!((variants.len(), skipped_fields), (3 + MAX_FIELDS * 6, 30));
     }
 }

@@ -45,16 +45,21 @@ pub(super) fn declarations(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     for (index, filter) in filters.iter().enumerate() {
         let name = &filter.name;
-        let plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
+        let plain = name
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
         if !plain || !name.starts_with(|first: char| first.is_ascii_lowercase()) || name.len() > MAX_NAME_BYTES {
-            problems
-                .push(format!("`{name}` must consist of lower-case letters, digits and `_`, and start with a letter"));
+            problems.push(format!(
+                "`{name}` must consist of lower-case letters, digits and `_`, and start with a letter"
+            ));
         }
         if filters[..index].iter().any(|other| other.name == *name) {
             problems.push(format!("`{name}` is declared twice"));
         }
         if filter.doc.trim().is_empty() {
-            problems.push(format!("`{name}` has an empty `doc`; describe the filter, its arguments and its result"));
+            problems.push(format!(
+                "`{name}` has an empty `doc`; describe the filter, its arguments and its result"
+            ));
         }
     }
     let names: Vec<&str> = filters.iter().map(|filter| filter.name.as_str()).collect();
@@ -64,8 +69,10 @@ pub(super) fn declarations(ctx: &CheckContext<'_>) -> TestOutcome {
 pub(super) fn purity(ctx: &CheckContext<'_>) -> TestOutcome {
     let samples = &ctx.fixture().filters;
     let mut problems = Vec::new();
-    let first: Vec<CallResult> =
-        samples.iter().map(|sample| call_in_new_instance(sample, sample.call.json().borrowed())).collect();
+    let first: Vec<CallResult> = samples
+        .iter()
+        .map(|sample| call_in_new_instance(sample, sample.call.json().borrowed()))
+        .collect();
     let mut compare = |index: usize, result: CallResult, how: &str| {
         if let CallResult::Broken(problem) = &result {
             problems.push(format!("{}: the plugin {problem}", describe_sample(&samples[index])));
@@ -82,23 +89,52 @@ pub(super) fn purity(ctx: &CheckContext<'_>) -> TestOutcome {
     }
     for (index, sample) in samples.iter().enumerate() {
         // In one instance: repeat the call, then repeat it again after other samples with the same config.
-        let Some(mut filters) = sample.plugin.direct_filters() else { continue };
+        let Some(mut filters) = sample.plugin.direct_filters() else {
+            continue;
+        };
         let call = sample.call.json();
         call_once(&mut filters, call.borrowed());
-        compare(index, call_once(&mut filters, call.borrowed()), "called twice in one instance");
+        compare(
+            index,
+            call_once(&mut filters, call.borrowed()),
+            "called twice in one instance",
+        );
         let others = samples.iter().rev().filter(|other| other.config == sample.config);
         for other in others.take(ctx.pick(8, 2)) {
             call_once(&mut filters, other.call.json().borrowed());
         }
-        call_once(&mut filters, Call::plain(&sample.call.filter, json!([0, "noise"])).json().borrowed());
-        compare(index, call_once(&mut filters, call.borrowed()), "called after other calls");
-        compare(index, call_in_new_instance(sample, call.borrowed()), "called in another instance");
+        call_once(
+            &mut filters,
+            Call::plain(&sample.call.filter, json!([0, "noise"])).json().borrowed(),
+        );
+        compare(
+            index,
+            call_once(&mut filters, call.borrowed()),
+            "called after other calls",
+        );
+        compare(
+            index,
+            call_in_new_instance(sample, call.borrowed()),
+            "called in another instance",
+        );
     }
     if let Some(sample) = samples.first() {
-        match ctx.probe.load_in_new_host(&sample.config).map(|plugin| plugin.direct_filters()) {
+        match ctx
+            .probe
+            .load_in_new_host(&sample.config)
+            .map(|plugin| plugin.direct_filters())
+        {
             Ok(Some(mut filters)) => {
-                for (index, other) in samples.iter().enumerate().filter(|(_, other)| other.config == sample.config) {
-                    compare(index, call_once(&mut filters, other.call.json().borrowed()), "called in another host");
+                for (index, other) in samples
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, other)| other.config == sample.config)
+                {
+                    compare(
+                        index,
+                        call_once(&mut filters, other.call.json().borrowed()),
+                        "called in another host",
+                    );
                 }
             }
             Ok(None) => {}
@@ -119,7 +155,9 @@ pub(super) fn purity(ctx: &CheckContext<'_>) -> TestOutcome {
 
 pub(super) fn unknown_name(ctx: &CheckContext<'_>) -> TestOutcome {
     let base = &ctx.fixture().base;
-    let Some(mut filters) = base.direct_filters() else { return TestOutcome::skip("the plugin exports no filters") };
+    let Some(mut filters) = base.direct_filters() else {
+        return TestOutcome::skip("the plugin exports no filters");
+    };
     for value in [json!("10.0.0.1"), json!(null)] {
         match call_once(&mut filters, Call::plain(UNKNOWN, value).json().borrowed()) {
             CallResult::Returned(response) => {
@@ -144,7 +182,10 @@ pub(super) fn arguments(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut rejected = 0;
     let mut accepted = 0;
     for sample in one_of_each(&ctx.fixture().filters) {
-        let accepts = matches!(call_in_new_instance(sample, sample.call.json().borrowed()), CallResult::Returned(_));
+        let accepts = matches!(
+            call_in_new_instance(sample, sample.call.json().borrowed()),
+            CallResult::Returned(_)
+        );
         for (description, surplus, call) in invalid_calls(&sample.call) {
             let describe = |problem: &str| format!("`{}` with {description}: the plugin {problem}", call.filter);
             match call_in_new_instance(sample, call.json().borrowed()) {
@@ -183,17 +224,54 @@ pub(super) fn not_json(ctx: &CheckContext<'_>) -> TestOutcome {
         let positional = [text.clone()];
         let named = [("name".to_owned(), text.clone())];
         for (description, call) in [
-            ("value", FilterCall { filter: &call, value: &text, positional: &[], named: &[] }),
-            ("zero-length value", FilterCall { filter: &call, value: "", positional: &[], named: &[] }),
-            ("positional argument", FilterCall { filter: &call, value: &value, positional: &positional, named: &[] }),
-            ("named argument", FilterCall { filter: &call, value: &value, positional: &[], named: &named }),
+            (
+                "value",
+                FilterCall {
+                    filter: &call,
+                    value: &text,
+                    positional: &[],
+                    named: &[],
+                },
+            ),
+            (
+                "zero-length value",
+                FilterCall {
+                    filter: &call,
+                    value: "",
+                    positional: &[],
+                    named: &[],
+                },
+            ),
+            (
+                "positional argument",
+                FilterCall {
+                    filter: &call,
+                    value: &value,
+                    positional: &positional,
+                    named: &[],
+                },
+            ),
+            (
+                "named argument",
+                FilterCall {
+                    filter: &call,
+                    value: &value,
+                    positional: &[],
+                    named: &named,
+                },
+            ),
         ] {
             if let CallResult::Broken(problem) = call_in_new_instance(sample, call) {
-                problems.push(format!("`{}` with a {description} that is not JSON: the plugin {problem}", call.filter));
+                problems.push(format!(
+                    "`{}` with a {description} that is not JSON: the plugin {problem}",
+                    call.filter
+                ));
             }
         }
     }
-    summarize(&problems, "; return `failed` or `refused`", || "never trapped".to_owned())
+    summarize(&problems, "; return `failed` or `refused`", || {
+        "never trapped".to_owned()
+    })
 }
 
 pub(super) fn deep_json(ctx: &CheckContext<'_>) -> TestOutcome {
@@ -208,13 +286,20 @@ pub(super) fn deep_json(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     for sample in one_of_each(&ctx.fixture().filters) {
         for (description, value) in &values {
-            let call = FilterCall { filter: &sample.call.filter, value, positional: &[], named: &[] };
+            let call = FilterCall {
+                filter: &sample.call.filter,
+                value,
+                positional: &[],
+                named: &[],
+            };
             if let CallResult::Broken(problem) = call_in_new_instance(sample, call) {
                 problems.push(format!("`{}` with {description}: the plugin {problem}", call.filter));
             }
         }
     }
-    summarize(&problems, "; reject arguments that are too deep or too large", || "never trapped".to_owned())
+    summarize(&problems, "; reject arguments that are too deep or too large", || {
+        "never trapped".to_owned()
+    })
 }
 
 /// Generates invalid calls. Each comes with a description and a flag that is set if surplus arguments are its only
@@ -257,7 +342,9 @@ fn invalid_calls(good: &Call) -> Vec<(String, bool, Call)> {
             });
         }
     }
-    add("nine extra arguments".to_owned(), true, &|call| call.positional.extend(vec![json!(1); 9]));
+    add("nine extra arguments".to_owned(), true, &|call| {
+        call.positional.extend(vec![json!(1); 9])
+    });
     add("an argument `no_such_argument`".to_owned(), true, &|call| {
         call.named.insert("no_such_argument".to_owned(), json!(1));
     });
@@ -276,7 +363,13 @@ fn one_of_each(samples: &[FilterSample]) -> Vec<&FilterSample> {
         }
     }
     // A case may call an undeclared filter to test that it is rejected.
-    chosen.retain(|sample| sample.plugin.filters().iter().any(|filter| filter.name == sample.call.filter));
+    chosen.retain(|sample| {
+        sample
+            .plugin
+            .filters()
+            .iter()
+            .any(|filter| filter.name == sample.call.filter)
+    });
     chosen
 }
 
@@ -285,7 +378,10 @@ fn count_arguments(call: &Call) -> usize {
 }
 
 fn describe_sample(sample: &FilterSample) -> String {
-    format!("case `{}`: `{}` of {}", sample.name, sample.call.filter, sample.call.value)
+    format!(
+        "case `{}`: `{}` of {}",
+        sample.name, sample.call.filter, sample.call.value
+    )
 }
 
 /// Runs the call in a fresh instance.

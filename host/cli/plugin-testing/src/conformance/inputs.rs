@@ -23,7 +23,10 @@ pub(super) fn empty(ctx: &CheckContext<'_>) -> TestOutcome {
         let nothing = |other: &File| Some(file(&other.path, &bytes::Bytes::new()));
         vec![
             ("with an empty file".to_owned(), sample.with_content(Vec::new())),
-            ("with all files empty".to_owned(), sample.subject.with_content(Vec::new()).with_data(nothing)),
+            (
+                "with all files empty".to_owned(),
+                sample.subject.with_content(Vec::new()).with_data(nothing),
+            ),
         ]
     })
 }
@@ -33,7 +36,12 @@ pub(super) fn one_byte(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| {
         let bytes = generate_bytes(quota, step);
         bytes
-            .map(|byte| (format!("replaced by the single byte 0x{byte:02x}"), sample.with_content(vec![byte])))
+            .map(|byte| {
+                (
+                    format!("replaced by the single byte 0x{byte:02x}"),
+                    sample.with_content(vec![byte]),
+                )
+            })
             .collect()
     })
 }
@@ -50,20 +58,28 @@ pub(super) fn not_utf8(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn control_characters(ctx: &CheckContext<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, _| changed(sample, mutate::control_characters(sample.content())))
+    run_variants(ctx, |sample, _| {
+        changed(sample, mutate::control_characters(sample.content()))
+    })
 }
 
 pub(super) fn long_line(ctx: &CheckContext<'_>) -> TestOutcome {
     let samples = ctx.pick(4, 1);
-    run_variants_limited(ctx, samples, |sample, _| changed(sample, mutate::long_lines(sample.content())))
+    run_variants_limited(ctx, samples, |sample, _| {
+        changed(sample, mutate::long_lines(sample.content()))
+    })
 }
 
 pub(super) fn truncated(ctx: &CheckContext<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, quota| changed(sample, mutate::truncated(sample.content(), quota.share)))
+    run_variants(ctx, |sample, quota| {
+        changed(sample, mutate::truncated(sample.content(), quota.share))
+    })
 }
 
 pub(super) fn bit_flips(ctx: &CheckContext<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, quota| changed(sample, mutate::bit_flips(sample.content(), quota.share)))
+    run_variants(ctx, |sample, quota| {
+        changed(sample, mutate::bit_flips(sample.content(), quota.share))
+    })
 }
 
 pub(super) fn line_ends(ctx: &CheckContext<'_>) -> TestOutcome {
@@ -75,7 +91,12 @@ pub(super) fn duplicated(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn data_files_absent(ctx: &CheckContext<'_>) -> TestOutcome {
-    if ctx.fixture().samples.iter().all(|sample| sample.subject.data().is_empty()) {
+    if ctx
+        .fixture()
+        .samples
+        .iter()
+        .all(|sample| sample.subject.data().is_empty())
+    {
         return TestOutcome::skip("no case has data files");
     }
     run_variants(ctx, |sample, _| {
@@ -83,9 +104,14 @@ pub(super) fn data_files_absent(ctx: &CheckContext<'_>) -> TestOutcome {
         if data.is_empty() {
             return Vec::new();
         }
-        let mut variants = vec![("without any of its data files".to_owned(), sample.subject.with_data(|_| None))];
+        let mut variants = vec![(
+            "without any of its data files".to_owned(),
+            sample.subject.with_data(|_| None),
+        )];
         for path in &data {
-            let without = sample.subject.with_data(|file| (file.path.as_str() != path.as_str()).then(|| file.clone()));
+            let without = sample
+                .subject
+                .with_data(|file| (file.path.as_str() != path.as_str()).then(|| file.clone()));
             variants.push((format!("without `{path}`"), without));
         }
         variants
@@ -93,7 +119,10 @@ pub(super) fn data_files_absent(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 fn changed(sample: &Sample, variants: Vec<mutate::Variant>) -> Vec<(String, Subject)> {
-    variants.into_iter().map(|(description, content)| (description, sample.with_content(content))).collect()
+    variants
+        .into_iter()
+        .map(|(description, content)| (description, sample.with_content(content)))
+        .collect()
 }
 
 /// One sample's portion of the variants of a check.
@@ -140,8 +169,15 @@ fn run_variants_limited(
             summarize_problems(&problems)
         ));
     }
-    let errors = if plugin_errors == 0 { String::new() } else { format!(" ({plugin_errors} with a plugin error)") };
-    TestOutcome::pass(format!("{calls} inputs generated from {} cases, all handled{errors}", samples.len()))
+    let errors = if plugin_errors == 0 {
+        String::new()
+    } else {
+        format!(" ({plugin_errors} with a plugin error)")
+    };
+    TestOutcome::pass(format!(
+        "{calls} inputs generated from {} cases, all handled{errors}",
+        samples.len()
+    ))
 }
 
 fn share(max_variants: usize, samples: usize) -> usize {
@@ -151,7 +187,10 @@ fn share(max_variants: usize, samples: usize) -> usize {
 /// Removes samples with the same config and content, so that no input is mutated twice.
 fn distinct(samples: &[Sample]) -> Vec<&Sample> {
     let mut seen = BTreeSet::new();
-    samples.iter().filter(|sample| seen.insert((sample.config.to_string(), sample.content().clone()))).collect()
+    samples
+        .iter()
+        .filter(|sample| seen.insert((sample.config.to_string(), sample.content().clone())))
+        .collect()
 }
 
 #[cfg(test)]
@@ -165,7 +204,11 @@ mod tests {
             let mut tried = BTreeSet::new();
             for index in 0..samples {
                 let bytes: Vec<u8> = generate_bytes(SampleQuota { index, share }, 1).collect();
-                assert!(!bytes.is_empty() && bytes.len() <= share, "{samples} samples: {} bytes", bytes.len());
+                assert!(
+                    !bytes.is_empty() && bytes.len() <= share,
+                    "{samples} samples: {} bytes",
+                    bytes.len()
+                );
                 tried.extend(bytes);
             }
             assert_eq!(tried.len(), 256, "{samples} samples");

@@ -28,9 +28,15 @@ pub(super) fn huge_input(ctx: &CheckContext<'_>) -> TestOutcome {
     for sample in largest_of_each(&ctx.fixture().samples) {
         let length = max_content_len(sample, ctx.probe.limits().input_bytes);
         let subject = sample.with_content(mutate::filled(sample.content(), length));
-        let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
+        let result = sample
+            .plugin
+            .probe(&subject.validator_request(sample.now), ctx.probe.limits());
         match named_limit(&result) {
-            Ok(None) => summary.push(format!("{} MiB in {} ms", length >> 20, result.report.elapsed.as_millis())),
+            Ok(None) => summary.push(format!(
+                "{} MiB in {} ms",
+                length >> 20,
+                result.report.elapsed.as_millis()
+            )),
             Ok(Some(PluginFailureKind::InputLimit { .. })) => summary.push(format!(
                 "the plugin reads a {} MiB file more than once, and each read counts against its input limit",
                 length >> 20
@@ -54,15 +60,21 @@ pub(super) fn over_input_limit(ctx: &CheckContext<'_>) -> TestOutcome {
     for sample in largest_of_each(&ctx.fixture().samples) {
         let length = usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1);
         let subject = sample.with_content(mutate::filled(sample.content(), length));
-        let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
+        let result = sample
+            .plugin
+            .probe(&subject.validator_request(sample.now), ctx.probe.limits());
         let description = match named_limit(&result) {
             Err(problem) => Err(format!("the plugin {problem}")),
             Ok(Some(kind)) => Ok(format!("the plugin {kind}")),
             Ok(None) if result.report.failure.is_some() => Ok("the plugin rejected the file with an error".to_owned()),
-            Ok(None) if result.input_bytes > limit => {
-                Err(format!("the plugin read {} bytes and was not stopped", result.input_bytes))
-            }
-            Ok(None) => Ok(format!("the plugin returned a report after reading {} bytes", result.input_bytes)),
+            Ok(None) if result.input_bytes > limit => Err(format!(
+                "the plugin read {} bytes and was not stopped",
+                result.input_bytes
+            )),
+            Ok(None) => Ok(format!(
+                "the plugin returned a report after reading {} bytes",
+                result.input_bytes
+            )),
         };
         match description {
             Ok(description) => summary.push(description),
@@ -84,7 +96,10 @@ pub(super) fn cancellation(ctx: &CheckContext<'_>) -> TestOutcome {
         let baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
         // A zero timeout expires before the plugin's code runs. The others expire during the call.
         for part in [0, 1, 2, 4, 6] {
-            let limits = Limits { timeout: baseline.report.elapsed * part / 8, ..ctx.probe.limits() };
+            let limits = Limits {
+                timeout: baseline.report.elapsed * part / 8,
+                ..ctx.probe.limits()
+            };
             let cut = sample.plugin.probe(&subject.validator_request(sample.now), limits);
             match cut.report.failure.as_ref().map(|failure| &failure.kind) {
                 Some(PluginFailureKind::Timeout { .. }) => stopped += 1,
@@ -97,7 +112,10 @@ pub(super) fn cancellation(ctx: &CheckContext<'_>) -> TestOutcome {
                 )),
             }
             if fingerprint(&probe::validate(&sample.plugin, &sample.validator_request())) != fingerprint(response) {
-                problems.push(format!("case `{}` returned a different result after a cancelled call", sample.name));
+                problems.push(format!(
+                    "case `{}` returned a different result after a cancelled call",
+                    sample.name
+                ));
             }
         }
     }
@@ -114,7 +132,11 @@ pub(super) fn cancellation(ctx: &CheckContext<'_>) -> TestOutcome {
 
 pub(super) fn time(ctx: &CheckContext<'_>) -> TestOutcome {
     let project = ctx.probe.project;
-    let limit = |cost: &CaseCost| match project.cases.iter().find(|case| case.name == cost.case).map(crate::Case::kind)
+    let limit = |cost: &CaseCost| match project
+        .cases
+        .iter()
+        .find(|case| case.name == cost.case)
+        .map(crate::Case::kind)
     {
         Some(CaseKind::Requests(_)) => project.request.timeout(),
         _ => project.limits.timeout,
@@ -154,7 +176,9 @@ fn headroom(
     let percent = percent(peak);
     let summary = format!("peak of {} ({percent} %) in case `{}`", text(peak), peak.case);
     if percent > 100 {
-        return TestOutcome::fail(format!("{summary}; raise the limit in plugin.yaml, or optimize the plugin"));
+        return TestOutcome::fail(format!(
+            "{summary}; raise the limit in plugin.yaml, or optimize the plugin"
+        ));
     }
     if percent > warn_percent {
         return TestOutcome::warn(format!(
@@ -170,12 +194,16 @@ fn costs(ctx: &CheckContext<'_>) -> Vec<CaseCost> {
         return ctx.costs.to_vec();
     }
     let fixture = ctx.fixture();
-    let sample_costs = fixture.samples.iter().zip(&fixture.results).map(|(sample, response)| CaseCost {
-        case: sample.name.clone(),
-        elapsed: response.report.elapsed,
-        memory_bytes: response.memory_bytes,
-        input_bytes: response.input_bytes,
-    });
+    let sample_costs = fixture
+        .samples
+        .iter()
+        .zip(&fixture.results)
+        .map(|(sample, response)| CaseCost {
+            case: sample.name.clone(),
+            elapsed: response.report.elapsed,
+            memory_bytes: response.memory_bytes,
+            input_bytes: response.input_bytes,
+        });
     sample_costs.collect()
 }
 

@@ -17,7 +17,11 @@ pub(super) fn loads(ctx: &CheckContext<'_>) -> TestOutcome {
     match (&reason.reason, &ctx.loaded) {
         (LoadErrorReason::Config { message }, Ok(_)) => TestOutcome::pass(format!(
             "loaded with a config from the cases; the project's config ({}) was rejected: {message}",
-            if project.config.is_null() { "none" } else { "in plugin.yaml" }
+            if project.config.is_null() {
+                "none"
+            } else {
+                "in plugin.yaml"
+            }
         )),
         (LoadErrorReason::Config { message }, Err(_)) => TestOutcome::fail(format!(
             "the plugin rejected its config: {message}; set a valid `config` in plugin.yaml or in a case"
@@ -27,7 +31,9 @@ pub(super) fn loads(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn imports(ctx: &CheckContext<'_>) -> TestOutcome {
-    let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
+    let Ok(inspection) = &ctx.probe.inspection else {
+        return TestOutcome::skip("the module is not a component");
+    };
     if !inspection.refused_imports.is_empty() {
         let names = inspection.refused_imports.join("`, `");
         return TestOutcome::fail(format!(
@@ -43,7 +49,11 @@ pub(super) fn imports(ctx: &CheckContext<'_>) -> TestOutcome {
              will reject it",
         ),
         (false, Purity::Pure) => {
-            let wasi: Vec<_> = inspection.imports.iter().filter(|name| name.starts_with("wasi:")).collect();
+            let wasi: Vec<_> = inspection
+                .imports
+                .iter()
+                .filter(|name| name.starts_with("wasi:"))
+                .collect();
             TestOutcome::fail(format!(
                 "plugin.yaml sets `pure: true`, but the plugin imports {} WASI interfaces, starting with `{}`; \
                  build it with `haptic plugin build`, which produces pure components, or remove `pure`",
@@ -55,7 +65,9 @@ pub(super) fn imports(ctx: &CheckContext<'_>) -> TestOutcome {
 }
 
 pub(super) fn generation(ctx: &CheckContext<'_>) -> TestOutcome {
-    let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
+    let Ok(inspection) = &ctx.probe.inspection else {
+        return TestOutcome::skip("the module is not a component");
+    };
     match &inspection.generation {
         Some(generation) if generation.starts_with("1.") => TestOutcome::pass(generation.clone()),
         Some(generation) => TestOutcome::fail(format!(
@@ -69,10 +81,18 @@ pub(super) fn generation(ctx: &CheckContext<'_>) -> TestOutcome {
 
 pub(super) fn cases(ctx: &CheckContext<'_>) -> TestOutcome {
     let exported = ctx.probe.contracts();
-    let covered: Vec<Contract> =
-        ctx.probe.project.cases.iter().filter_map(|case| case.contract(&exported).ok()).collect();
-    let bare: Vec<String> =
-        exported.iter().filter(|contract| !covered.contains(contract)).map(ToString::to_string).collect();
+    let covered: Vec<Contract> = ctx
+        .probe
+        .project
+        .cases
+        .iter()
+        .filter_map(|case| case.contract(&exported).ok())
+        .collect();
+    let bare: Vec<String> = exported
+        .iter()
+        .filter(|contract| !covered.contains(contract))
+        .map(ToString::to_string)
+        .collect();
     if !bare.is_empty() {
         return TestOutcome::warn(format!(
             "no case covers the plugin's {}; add `cases/NAME/case.json`, because without cases the checks use only \

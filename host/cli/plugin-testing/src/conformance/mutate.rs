@@ -38,11 +38,16 @@ pub(super) fn truncated(content: &[u8], count: usize) -> Vec<Variant> {
     } else {
         // Always include the edges, where formats keep their lengths and terminators.
         let edges = [1, 2, length - 2, length - 1];
-        (0..count.saturating_sub(edges.len())).map(|step| step * length / count).chain(edges).collect()
+        (0..count.saturating_sub(edges.len()))
+            .map(|step| step * length / count)
+            .chain(edges)
+            .collect()
     };
     ends.sort_unstable();
     ends.dedup();
-    ends.into_iter().map(|end| (format!("cut to {end} of its {length} bytes"), content[..end].to_vec())).collect()
+    ends.into_iter()
+        .map(|end| (format!("cut to {end} of its {length} bytes"), content[..end].to_vec()))
+        .collect()
 }
 
 /// Returns `count` variants with one to four flipped bits.
@@ -69,7 +74,11 @@ pub(super) fn bit_flips(content: &[u8], count: usize) -> Vec<Variant> {
 
 pub(super) fn duplicated(content: &[u8]) -> Vec<Variant> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
-    let each_twice = lines.iter().flat_map(|line| [*line, *line]).collect::<Vec<_>>().concat();
+    let each_twice = lines
+        .iter()
+        .flat_map(|line| [*line, *line])
+        .collect::<Vec<_>>()
+        .concat();
     let reversed = lines.iter().rev().copied().collect::<Vec<_>>().concat();
     // A rendered haproxy.cfg has 100 KiB, and a valid plugin may exceed its timeout on 10 MiB.
     let times = ((1_usize << 20) / content.len().max(1)).clamp(3, 100);
@@ -99,7 +108,10 @@ pub(super) fn not_utf8(content: &[u8]) -> Vec<Variant> {
         .iter()
         .flat_map(|(name, bytes)| inserted(content, bytes).map(move |(at, text)| (format!("with {name} {at}"), text)))
         .collect();
-    variants.push(("with the high bit of every byte set".to_owned(), content.iter().map(|byte| byte | 0x80).collect()));
+    variants.push((
+        "with the high bit of every byte set".to_owned(),
+        content.iter().map(|byte| byte | 0x80).collect(),
+    ));
     variants
 }
 
@@ -128,14 +140,20 @@ pub(super) fn long_lines(content: &[u8]) -> Vec<Variant> {
         unit.iter().copied().cycle().take(LENGTH).collect::<Vec<u8>>()
     };
     let first = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let flat: Vec<u8> = content.iter().map(|byte| if *byte == b'\n' { b' ' } else { *byte }).collect();
+    let flat: Vec<u8> = content
+        .iter()
+        .map(|byte| if *byte == b'\n' { b' ' } else { *byte })
+        .collect();
     vec![
         ("replaced by a 1 MiB line of `x`".to_owned(), fill(b"x")),
         ("replaced by a 1 MiB line of spaces".to_owned(), fill(b" ")),
         ("replaced by a 1 MiB line of `(`".to_owned(), fill(b"(")),
         ("with its first line repeated to 1 MiB".to_owned(), fill(first)),
         ("joined into one line and repeated to 1 MiB".to_owned(), fill(&flat)),
-        ("with a 1 MiB line appended".to_owned(), [content, b"\n", &fill(b"a b")].concat()),
+        (
+            "with a 1 MiB line appended".to_owned(),
+            [content, b"\n", &fill(b"a b")].concat(),
+        ),
     ]
 }
 
@@ -149,9 +167,13 @@ pub(crate) fn filled(content: &[u8], length: usize) -> Vec<u8> {
 
 /// Inserts `bytes` at the start, in the middle and at the end of the content.
 fn inserted<'a>(content: &'a [u8], bytes: &'a [u8]) -> impl Iterator<Item = (&'static str, Vec<u8>)> + 'a {
-    [("at the start", 0), ("in the middle", content.len() / 2), ("at the end", content.len())]
-        .into_iter()
-        .map(move |(place, at)| (place, [&content[..at], bytes, &content[at..]].concat()))
+    [
+        ("at the start", 0),
+        ("in the middle", content.len() / 2),
+        ("at the end", content.len()),
+    ]
+    .into_iter()
+    .map(move |(place, at)| (place, [&content[..at], bytes, &content[at..]].concat()))
 }
 
 fn replace(content: &[u8], from: &[u8], to: &[u8]) -> Vec<u8> {
@@ -174,11 +196,9 @@ fn replace(content: &[u8], from: &[u8], to: &[u8]) -> Vec<u8> {
 impl SplitMix64 {
     /// Seeds the generator from the content, so that equal content gets equal mutations.
     fn seeded(content: &[u8]) -> Self {
-        Self(
-            content
-                .iter()
-                .fold(content.len() as u64, |seed, byte| seed.wrapping_mul(31).wrapping_add(u64::from(*byte))),
-        )
+        Self(content.iter().fold(content.len() as u64, |seed, byte| {
+            seed.wrapping_mul(31).wrapping_add(u64::from(*byte))
+        }))
     }
 
     fn below(&mut self, bound: usize) -> usize {
@@ -199,10 +219,18 @@ mod tests {
 
     #[test]
     fn variants_are_deterministic_and_differ_from_the_content() {
-        for variants in
-            [bit_flips(TEXT, 50), truncated(TEXT, 8), not_utf8(TEXT), control_characters(TEXT), duplicated(TEXT)]
-        {
-            assert!(variants.iter().all(|(description, content)| content != TEXT && !description.is_empty()));
+        for variants in [
+            bit_flips(TEXT, 50),
+            truncated(TEXT, 8),
+            not_utf8(TEXT),
+            control_characters(TEXT),
+            duplicated(TEXT),
+        ] {
+            assert!(
+                variants
+                    .iter()
+                    .all(|(description, content)| content != TEXT && !description.is_empty())
+            );
         }
         assert_eq!(bit_flips(TEXT, 50), bit_flips(TEXT, 50));
         assert_ne!(bit_flips(TEXT, 50), bit_flips(&TEXT[1..], 50));
@@ -211,7 +239,9 @@ mod tests {
     #[test]
     fn line_ending_variants_match_their_descriptions() {
         let mutated = |description: &str| {
-            let found = line_ends(TEXT).into_iter().find(|(name, _)| name.starts_with(description));
+            let found = line_ends(TEXT)
+                .into_iter()
+                .find(|(name, _)| name.starts_with(description));
             String::from_utf8(found.map(|(_, content)| content).unwrap_or_default()).unwrap_or_default()
         };
         assert_eq!(mutated("with LF line"), "one\ntwo\nthree");
@@ -223,7 +253,10 @@ mod tests {
     fn truncations_span_the_whole_content() {
         let long = vec![b'x'; 1000];
         let cuts: Vec<usize> = truncated(&long, 16).iter().map(|(_, content)| content.len()).collect();
-        assert!(cuts.len() <= 16 && cuts.first() == Some(&0) && cuts.last() == Some(&999), "{cuts:?}");
+        assert!(
+            cuts.len() <= 16 && cuts.first() == Some(&0) && cuts.last() == Some(&999),
+            "{cuts:?}"
+        );
         assert_eq!(truncated(TEXT, 100).len(), TEXT.len());
     }
 

@@ -24,8 +24,10 @@ const MIN_JAVASCRIPT_MEMORY_BYTES: u64 = 128 << 20;
 type Argument = fn(&mut HandlerEnvironment) -> &mut Value;
 
 /// The two JSON arguments of `configure`.
-const ARGUMENTS: [(&str, Argument); 2] =
-    [("config", |environment| &mut environment.config), ("settings", |environment| &mut environment.settings)];
+const ARGUMENTS: [(&str, Argument); 2] = [
+    ("config", |environment| &mut environment.config),
+    ("settings", |environment| &mut environment.settings),
+];
 
 pub(super) fn configure(ctx: &CheckContext<'_>) -> TestOutcome {
     let samples = match &ctx.fixture().requests {
@@ -33,8 +35,17 @@ pub(super) fn configure(ctx: &CheckContext<'_>) -> TestOutcome {
         Err(error) => return TestOutcome::fail(format!("{error}; add a case with a valid `config` and `settings`")),
     };
     for RequestSample { name, environment, .. } in samples {
-        let grants = Grants { responses: environment.grants.responses, ..Grants::default() };
-        if let Err(error) = start(ctx, &HandlerEnvironment { grants, ..environment.clone() }) {
+        let grants = Grants {
+            responses: environment.grants.responses,
+            ..Grants::default()
+        };
+        if let Err(error) = start(
+            ctx,
+            &HandlerEnvironment {
+                grants,
+                ..environment.clone()
+            },
+        ) {
             return TestOutcome::fail(format!(
                 "case `{name}` without grants: {error}; use the clock and random numbers only in `handle`"
             ));
@@ -73,8 +84,10 @@ pub(super) fn wrong_types(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut rejected = 0;
     let mut accepted = 0;
     for (name, argument) in ARGUMENTS {
-        let valid: Vec<_> =
-            samples(ctx).iter().map(|sample| object(argument(&mut sample.environment.clone()))).collect();
+        let valid: Vec<_> = samples(ctx)
+            .iter()
+            .map(|sample| object(argument(&mut sample.environment.clone())))
+            .collect();
         for invalid in config::invalid_configs(&valid).variants {
             let mut environment = samples(ctx)[0].environment.clone();
             *argument(&mut environment) = invalid.clone();
@@ -89,7 +102,9 @@ pub(super) fn wrong_types(ctx: &CheckContext<'_>) -> TestOutcome {
             }
         }
     }
-    TestOutcome::pass(format!("{rejected} invalid values rejected, {accepted} accepted, none trapped"))
+    TestOutcome::pass(format!(
+        "{rejected} invalid values rejected, {accepted} accepted, none trapped"
+    ))
 }
 
 pub(super) fn targets(ctx: &CheckContext<'_>) -> TestOutcome {
@@ -148,13 +163,20 @@ pub(super) fn grants(ctx: &CheckContext<'_>) -> TestOutcome {
 
 pub(super) fn state(ctx: &CheckContext<'_>) -> TestOutcome {
     let is_repeatable = |sample: &&RequestSample| {
-        let Grants { clock, random, state, .. } = sample.environment.grants;
+        let Grants {
+            clock, random, state, ..
+        } = sample.environment.grants;
         !clock && !random && !state
     };
     let mut problems = Vec::new();
     let mut differences = Vec::new();
     let mut count = 0;
-    for RequestSample { name, environment, requests } in samples(ctx).iter().filter(is_repeatable) {
+    for RequestSample {
+        name,
+        environment,
+        requests,
+    } in samples(ctx).iter().filter(is_repeatable)
+    {
         count += requests.len();
         let indices: Vec<usize> = (0..requests.len()).chain((0..requests.len()).rev()).collect();
         let compare = || -> Result<Option<usize>, String> {
@@ -169,7 +191,9 @@ pub(super) fn state(ctx: &CheckContext<'_>) -> TestOutcome {
         match compare() {
             Ok(None) => {}
             Ok(Some(number)) => {
-                differences.push(format!("case `{name}`: earlier requests change the decision on request {number}"));
+                differences.push(format!(
+                    "case `{name}`: earlier requests change the decision on request {number}"
+                ));
             }
             Err(problem) => problems.push(format!("case `{name}` repeated: {problem}")),
         }
@@ -178,7 +202,12 @@ pub(super) fn state(ctx: &CheckContext<'_>) -> TestOutcome {
         return TestOutcome::skip("every case has a clock, random numbers or shared state");
     }
     let hint = "a policy has several short-lived instances, so use state only as a cache";
-    summarize(&problems, &differences, hint, format!("{count} requests, in a used and in a new instance"))
+    summarize(
+        &problems,
+        &differences,
+        hint,
+        format!("{count} requests, in a used and in a new instance"),
+    )
 }
 
 pub(super) fn leak(ctx: &CheckContext<'_>) -> TestOutcome {
@@ -212,9 +241,14 @@ fn lasting_growth(ctx: &CheckContext<'_>, sample: &RequestSample) -> Result<Opti
     let mut requests = sample.requests.iter().cycle().zip(1_u32..);
     let mut size_after = |count| -> Result<u64, String> {
         for (request, number) in requests.by_ref().take(count) {
-            let request = CheckRequest { client: Ipv4Addr::from((10 << 24) + number).into(), ..request.clone() };
+            let request = CheckRequest {
+                client: Ipv4Addr::from((10 << 24) + number).into(),
+                ..request.clone()
+            };
             let handled = handler.handle(&request, ctx.probe.project.request.timeout());
-            handled.result.map_err(|kind| format!("after {number} requests: the plugin {kind}"))?;
+            handled
+                .result
+                .map_err(|kind| format!("after {number} requests: the plugin {kind}"))?;
         }
         Ok(handler.memory_bytes())
     };
@@ -239,7 +273,12 @@ fn handle_variants(
     let mut problems = Vec::new();
     let mut errors = Vec::new();
     let mut count = 0;
-    for RequestSample { name, environment, requests } in samples(ctx) {
+    for RequestSample {
+        name,
+        environment,
+        requests,
+    } in samples(ctx)
+    {
         for (request, number) in requests.iter().zip(1..).take(ctx.pick(10, 2)) {
             let mut handler = match start(ctx, environment) {
                 Ok(handler) => handler,
@@ -249,7 +288,9 @@ fn handle_variants(
             for (description, variant) in variants(request) {
                 count += 1;
                 let place = format!("case `{name}`, request {number} {description}");
-                let HandlerResult { result, unlisted_call, .. } = handler.handle(&variant, timeout);
+                let HandlerResult {
+                    result, unlisted_call, ..
+                } = handler.handle(&variant, timeout);
                 match (&usual, result) {
                     (Err(kind), _) => problems.push(format!("case `{name}`, request {number}: the plugin {kind}")),
                     (_, Err(kind)) => problems.push(format!("{place}: the plugin {kind}")),
@@ -277,7 +318,12 @@ fn in_order<'r>(
 ) -> Result<Vec<DecisionText>, String> {
     let mut handler = start(ctx, environment).map_err(|error| error.to_string())?;
     let timeout = ctx.probe.project.request.timeout();
-    let decide = |request| handler.handle(request, timeout).result.map_err(|kind| format!("the plugin {kind}"));
+    let decide = |request| {
+        handler
+            .handle(request, timeout)
+            .result
+            .map_err(|kind| format!("the plugin {kind}"))
+    };
     requests.into_iter().map(decide).collect()
 }
 
@@ -287,7 +333,10 @@ fn start(ctx: &CheckContext<'_>, environment: &HandlerEnvironment) -> Result<Han
 
 /// Returns at least one sample.
 fn samples<'c>(ctx: &'c CheckContext<'_>) -> &'c [RequestSample] {
-    ctx.fixture().requests.as_ref().expect("this check only runs on a configured handler")
+    ctx.fixture()
+        .requests
+        .as_ref()
+        .expect("this check only runs on a configured handler")
 }
 
 fn object(value: &Value) -> Map<String, Value> {

@@ -40,7 +40,10 @@ pub(super) struct CannedHttp {
 
 impl CannedHttp {
     pub(super) fn new(calls: Vec<CannedCall>) -> Self {
-        Self { calls: Mutex::new(calls.into_iter().map(|call| (call, false)).collect()), unlisted: Mutex::default() }
+        Self {
+            calls: Mutex::new(calls.into_iter().map(|call| (call, false)).collect()),
+            unlisted: Mutex::default(),
+        }
     }
 }
 
@@ -57,7 +60,9 @@ impl HttpCaller for CannedHttp {
         let index = next.or(calls.iter().rposition(|(call, _)| matches(call)));
         let Some((CannedCall { response, error, .. }, is_used)) = index.and_then(|index| calls.get_mut(index)) else {
             *self.unlisted.lock() = Some(format!("{method} {url}"));
-            return Err(CheckError::Unavailable("the case has no response for this request".to_owned()));
+            return Err(CheckError::Unavailable(
+                "the case has no response for this request".to_owned(),
+            ));
         };
         *is_used = true;
         let response = response.as_ref().map(ResponseText::to_response);
@@ -80,7 +85,11 @@ mod tests {
         exact["body"] = json!("a");
         partial["bodyContains"] = json!("b");
         let http = CannedHttp::new(serde_json::from_value(json!([exact, partial, call(503), call(200)])).unwrap());
-        let status = |body: &str| http.call("GET", "u", &Vec::new(), body.into(), Instant::now()).unwrap().status;
+        let status = |body: &str| {
+            http.call("GET", "u", &Vec::new(), body.into(), Instant::now())
+                .unwrap()
+                .status
+        };
         assert_eq!(["", "abc", "", "a", ""].map(status), [503, 202, 200, 201, 200]);
     }
 }

@@ -27,7 +27,18 @@ impl PendingContexts {
     }
 
     fn pending(&mut self, request: &CheckRequest) -> &mut Vec<Vec<u8>> {
-        let CheckRequest { client, authority, target, .. } = request;
-        self.0.entry(RequestKey { client: *client, authority: authority.clone(), target: target.clone() }).or_default()
+        let CheckRequest {
+            client,
+            authority,
+            target,
+            ..
+        } = request;
+        self.0
+            .entry(RequestKey {
+                client: *client,
+                authority: authority.clone(),
+                target: target.clone(),
+            })
+            .or_default()
     }
 }

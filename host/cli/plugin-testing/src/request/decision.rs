@@ -80,13 +80,20 @@ impl DecisionText {
 impl From<&Decision> for DecisionText {
     fn from(decision: &Decision) -> Self {
         match decision {
-            Decision::Continue { request_edits, response_edits, .. } => Self::Continue(EditsText {
+            Decision::Continue {
+                request_edits,
+                response_edits,
+                ..
+            } => Self::Continue(EditsText {
                 request: request_edits.iter().map(EditText::from).collect(),
                 response: response_edits.iter().map(EditText::from).collect(),
             }),
             Decision::Respond(Response { status, headers, body }) => Self::Respond(ResponseText {
                 status: *status,
-                headers: headers.iter().map(|(name, value)| HeaderLine::new(name, value)).collect(),
+                headers: headers
+                    .iter()
+                    .map(|(name, value)| HeaderLine::new(name, value))
+                    .collect(),
                 body: String::from_utf8_lossy(body).into_owned(),
             }),
         }
@@ -110,6 +117,10 @@ impl From<&HeaderEdit> for EditText {
 impl ResponseText {
     pub(super) fn to_response(&self) -> Response {
         let headers = self.headers.iter().map(HeaderLine::to_field).collect();
-        Response { status: self.status, headers, body: self.body.clone().into_bytes() }
+        Response {
+            status: self.status,
+            headers,
+            body: self.body.clone().into_bytes(),
+        }
     }
 }

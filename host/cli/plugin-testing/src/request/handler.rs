@@ -72,23 +72,35 @@ impl Handler {
         let clock = ManualClock::default();
         clock.set(environment.times.first().copied().unwrap_or_default());
         options.clock = (!environment.times.is_empty()).then(|| clock.clone());
-        options.state =
-            Arc::new(ManualState::new(clock.clone(), if environment.is_state_full { 0 } else { usize::MAX }));
+        options.state = Arc::new(ManualState::new(
+            clock.clone(),
+            if environment.is_state_full { 0 } else { usize::MAX },
+        ));
         options.data = Arc::clone(&environment.data);
         let timeout = plugin.limits().timeout;
         let (started, cpu_time) = with_cpu_time(timeout, |deadline| module.instantiate(options, deadline));
         if cpu_time > timeout {
             return Err(StartError::Failed(timed_out(timeout)));
         }
-        Ok(Self { instance: started?, http, clock, times: environment.times.clone().into_iter() })
+        Ok(Self {
+            instance: started?,
+            http,
+            clock,
+            times: environment.times.clone().into_iter(),
+        })
     }
 
     /// Handles a request. Only CPU time counts against `timeout`, so a busy machine does not change the result.
     pub(crate) fn handle(&mut self, request: &CheckRequest, timeout: Duration) -> HandlerResult {
         self.times.next().inspect(|time| self.clock.set(*time));
-        let ((result, wall_time), cpu_time) =
-            with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
-        let effects = if result.is_ok() { self.instance.take_effects() } else { Effects::default() };
+        let ((result, wall_time), cpu_time) = with_cpu_time(timeout, |deadline| {
+            crate::probe::time(|| self.instance.handle(request, deadline))
+        });
+        let effects = if result.is_ok() {
+            self.instance.take_effects()
+        } else {
+            Effects::default()
+        };
         let result = match result {
             _ if cpu_time > timeout => Err(timed_out(timeout)),
             Ok(decision) => Ok(DecisionText::from(&decision)),
@@ -121,5 +133,7 @@ fn with_cpu_time<T>(timeout: Duration, call: impl FnOnce(Instant) -> T) -> (T, D
 }
 
 fn timed_out(timeout: Duration) -> PluginFailureKind {
-    PluginFailureKind::Timeout { limit_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) }
+    PluginFailureKind::Timeout {
+        limit_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+    }
 }

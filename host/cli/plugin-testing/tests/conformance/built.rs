@@ -18,12 +18,19 @@ pub(crate) fn root() -> PathBuf {
 /// Returns options for a quick run with a compilation cache shared between tests.
 pub(crate) fn quick() -> TestRunOptions {
     let cache = scratch_path("conformance");
-    TestRunOptions { thoroughness: Thoroughness::Quick, cache_dir: Some(cache), ..TestRunOptions::default() }
+    TestRunOptions {
+        thoroughness: Thoroughness::Quick,
+        cache_dir: Some(cache),
+        ..TestRunOptions::default()
+    }
 }
 
 /// Returns options that run only the cases and checks matching `filter`.
 pub(crate) fn only(filter: &str) -> TestRunOptions {
-    TestRunOptions { filter: Some(filter.to_owned()), ..quick() }
+    TestRunOptions {
+        filter: Some(filter.to_owned()),
+        ..quick()
+    }
 }
 
 /// A temporary project for the `fallible` guest, with at most one bug enabled.
@@ -38,9 +45,14 @@ impl TestProject {
     /// Creates the project with the cases that the checks start from.
     pub(crate) fn new(error: Option<&str>) -> Self {
         let config = error.map_or_else(|| json!({}), |error| json!({ "mistake": error, "weight": 1 }));
-        let project_dir = Self { path: tempfile::tempdir().unwrap(), config };
-        let manifest =
-            format!("name: fallible\nlanguage: rust\nlimits: {{ timeout: 400ms }}\nconfig: {}\n", project_dir.config);
+        let project_dir = Self {
+            path: tempfile::tempdir().unwrap(),
+            config,
+        };
+        let manifest = format!(
+            "name: fallible\nlanguage: rust\nlimits: {{ timeout: 400ms }}\nconfig: {}\n",
+            project_dir.config
+        );
         project_dir.write("plugin.yaml", manifest);
         let file = "maps/a.map";
         let case = |name: &str, content: &str, data: &[(&str, &str)]| {

@@ -13,17 +13,72 @@ use crate::built::{check_result, guest, only, quick};
 /// The bug, the check that detects it, and the expected status and message.
 pub(crate) const BUGS: [(&str, &str, Status, &str); 13] = [
     ("clock-at-start", "request-configure", Status::Failed, "without grants"),
-    ("ignore-unknown-field", "request-unknown-field", Status::Warned, "in its settings"),
-    ("trap-on-settings", "request-wrong-types", Status::Failed, "the weight is negative"),
-    ("trap-on-target", "request-targets", Status::Failed, "with the target *: the plugin trapped"),
-    ("copy-header", "request-headers", Status::Failed, "with control characters: the plugin violated its contract"),
-    ("fail-on-header", "request-headers", Status::Warned, "without `x-user`: the plugin failed: no user"),
-    ("trap-on-body", "request-bodies", Status::Failed, "all byte values: the plugin trapped"),
-    ("trap-on-claims", "request-claims", Status::Failed, "with empty claims: the plugin trapped"),
-    ("trap-on-context", "request-responses", Status::Failed, "an empty response 101: the plugin trapped"),
-    ("trap-on-secret", "request-grants", Status::Failed, "without the Secret `api/token`: the plugin trapped"),
-    ("fail-open", "request-grants", Status::Warned, "unreachable: a request continues"),
-    ("count-calls", "request-state", Status::Warned, "earlier requests change the decision on request 1"),
+    (
+        "ignore-unknown-field",
+        "request-unknown-field",
+        Status::Warned,
+        "in its settings",
+    ),
+    (
+        "trap-on-settings",
+        "request-wrong-types",
+        Status::Failed,
+        "the weight is negative",
+    ),
+    (
+        "trap-on-target",
+        "request-targets",
+        Status::Failed,
+        "with the target *: the plugin trapped",
+    ),
+    (
+        "copy-header",
+        "request-headers",
+        Status::Failed,
+        "with control characters: the plugin violated its contract",
+    ),
+    (
+        "fail-on-header",
+        "request-headers",
+        Status::Warned,
+        "without `x-user`: the plugin failed: no user",
+    ),
+    (
+        "trap-on-body",
+        "request-bodies",
+        Status::Failed,
+        "all byte values: the plugin trapped",
+    ),
+    (
+        "trap-on-claims",
+        "request-claims",
+        Status::Failed,
+        "with empty claims: the plugin trapped",
+    ),
+    (
+        "trap-on-context",
+        "request-responses",
+        Status::Failed,
+        "an empty response 101: the plugin trapped",
+    ),
+    (
+        "trap-on-secret",
+        "request-grants",
+        Status::Failed,
+        "without the Secret `api/token`: the plugin trapped",
+    ),
+    (
+        "fail-open",
+        "request-grants",
+        Status::Warned,
+        "unreachable: a request continues",
+    ),
+    (
+        "count-calls",
+        "request-state",
+        Status::Warned,
+        "earlier requests change the decision on request 1",
+    ),
     ("leak", "request-leak", Status::Warned, "the memory still grew"),
 ];
 
@@ -50,7 +105,9 @@ impl HandlerProject {
             "http": [{ "method": "POST", "url": URL, "response": { "status": 401, "body": "unknown" } }],
             "requests": [{ "url": "https://shop.example/cart", "headers": ["X-User: ann"], "body": "{}" }],
         });
-        case.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+        case.as_object_mut()
+            .unwrap()
+            .extend(changes.as_object().unwrap().clone());
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("cases/denied")).unwrap();
         fs::write(dir.path().join("plugin.yaml"), MANIFEST).unwrap();
@@ -80,8 +137,16 @@ fn correct_handler_passes_every_listed_check() {
     let expected = json!({ "respond": { "status": 403, "body": "unknown" } });
     assert_eq!(project.bless()["requests"][0]["expect"], expected);
     let report = project.run(&quick());
-    assert!(report.results.iter().all(|result| result.status == Status::Passed), "{}", text(&report));
-    assert!(check_result(&report, "time").1.contains("of 200ms"), "{}", text(&report));
+    assert!(
+        report.results.iter().all(|result| result.status == Status::Passed),
+        "{}",
+        text(&report)
+    );
+    assert!(
+        check_result(&report, "time").1.contains("of 200ms"),
+        "{}",
+        text(&report)
+    );
 }
 
 #[test]
@@ -92,7 +157,10 @@ fn each_bug_of_a_handler_is_detected_by_its_check() {
             json!({ "clock": mistake == "clock-at-start", "responses": true, "secrets": ["api"], "urls": [URL] });
         let project = HandlerProject::new(json!({ "settings": { "mistake": mistake, "weight": 1 }, "grants": grants }));
         let (actual, message) = check_result(&project.run(&only(check)), check);
-        assert!(actual == status && message.contains(expected), "`{mistake}`: {check} {actual:?}: {message}");
+        assert!(
+            actual == status && message.contains(expected),
+            "`{mistake}`: {check} {actual:?}: {message}"
+        );
     }
 }
 
@@ -113,12 +181,22 @@ fn blessing_records_edits_errors_and_rejected_settings() {
     let expect = |changes| {
         let project = HandlerProject::new(changes);
         let blessed = project.bless();
-        assert_eq!(check_result(&project.run(&only("denied")), "denied").0, Status::Passed, "{blessed}");
-        blessed.get("expect").unwrap_or(&blessed["requests"][0]["expect"]).clone()
+        assert_eq!(
+            check_result(&project.run(&only("denied")), "denied").0,
+            Status::Passed,
+            "{blessed}"
+        );
+        blessed
+            .get("expect")
+            .unwrap_or(&blessed["requests"][0]["expect"])
+            .clone()
     };
     let edits = json!({ "continue": { "request": [{ "set": "x-user: known" }] } });
     assert_eq!(expect(http("response", json!({ "status": 200 }))), edits);
-    assert_eq!(expect(http("error", json!("no route"))), json!({ "failed": "no route" }));
+    assert_eq!(
+        expect(http("error", json!("no route"))),
+        json!({ "failed": "no route" })
+    );
     assert_eq!(
         expect(json!({ "settings": { "wieght": true } })),
         json!({ "config_refused": "unknown field `wieght`" })
@@ -129,17 +207,35 @@ fn blessing_records_edits_errors_and_rejected_settings() {
 fn case_fails_with_the_next_step() {
     let request = |field: &str, value: Value| json!({ "requests": [{ "url": "http://a", field: value }] });
     for (changes, expected) in [
-        (request("expect", json!({ "continue": {} })), "- continue\n+ respond 403\n+ body: \"unknown\""),
+        (
+            request("expect", json!({ "continue": {} })),
+            "- continue\n+ respond 403\n+ body: \"unknown\"",
+        ),
         (request("body", json!("x".repeat(1025))), "raise `request.bodyBytes`"),
         (json!({ "http": [] }), "add its response to `http`"),
-        (json!({ "secrets": { "other/token": "" } }), "add NAME to `grants.secrets` under `request`"),
-        (json!({ "grants": { "responses": true, "secrets": ["api"] } }), "to `grants.urls` of the case"),
-        (json!({ "expect": { "config_refused": "no" } }), "the plugin accepted its config and settings"),
+        (
+            json!({ "secrets": { "other/token": "" } }),
+            "add NAME to `grants.secrets` under `request`",
+        ),
+        (
+            json!({ "grants": { "responses": true, "secrets": ["api"] } }),
+            "to `grants.urls` of the case",
+        ),
+        (
+            json!({ "expect": { "config_refused": "no" } }),
+            "the plugin accepted its config and settings",
+        ),
         (json!({ "settings": { "wieght": true } }), "unknown field `wieght`"),
-        (json!({ "settings": { "mistake": "loop" } }), "ran longer than its limit of 200 ms"),
+        (
+            json!({ "settings": { "mistake": "loop" } }),
+            "ran longer than its limit of 200 ms",
+        ),
     ] {
         let (status, message) = check_result(&HandlerProject::new(changes).run(&only("denied")), "denied");
-        assert!(status == Status::Failed && message.contains(expected), "{expected}: {status:?}: {message}");
+        assert!(
+            status == Status::Failed && message.contains(expected),
+            "{expected}: {status:?}: {message}"
+        );
     }
     for (changes, expected) in [
         (request("header", json!([])), "unknown field `header`"),
@@ -147,7 +243,12 @@ fn case_fails_with_the_next_step() {
         (request("url", json!("/cart")), "request 1: `/cart` is not a URL"),
         (json!({ "http": [{ "url": URL }] }), "either `response` or `error`"),
     ] {
-        let error = HandlerProject::new(changes).open().unwrap().unreadable_cases.remove(0).error;
+        let error = HandlerProject::new(changes)
+            .open()
+            .unwrap()
+            .unreadable_cases
+            .remove(0)
+            .error;
         assert!(error.contains("case.json") && error.contains(expected), "{error}");
     }
 }
@@ -157,8 +258,21 @@ fn case_fails_with_the_next_step() {
 fn benchmark_measures_the_start_and_each_request() {
     let project = HandlerProject::new(json!({}));
     let scratch = tempfile::tempdir().unwrap();
-    let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: quick().cache_dir };
+    let options = BenchOptions {
+        input: None,
+        scratch: scratch.path().to_owned(),
+        cache_dir: quick().cache_dir,
+    };
     let costs = bench(&project.open().unwrap(), &options).unwrap();
-    let rows: Vec<_> = costs.rows[2..].iter().map(|row| (row.what.as_str(), row.ended.as_deref())).collect();
-    assert_eq!(rows, [("start, request handler (denied)", None), ("request 1 (denied)", Some("respond 403"))]);
+    let rows: Vec<_> = costs.rows[2..]
+        .iter()
+        .map(|row| (row.what.as_str(), row.ended.as_deref()))
+        .collect();
+    assert_eq!(
+        rows,
+        [
+            ("start, request handler (denied)", None),
+            ("request 1 (denied)", Some("respond 403"))
+        ]
+    );
 }

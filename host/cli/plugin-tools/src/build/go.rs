@@ -31,17 +31,29 @@ const NO_GO: &str = "install Go 1.24 or newer, e.g. from go.dev/dl (Debian 12 sh
 pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["go.mod", "wit/world.wit"] {
         if !project.join(part).is_file() {
-            bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
+            bail!(
+                "{} has no {part}; run `haptic plugin new` to see the expected layout",
+                project.display()
+            );
         }
     }
     // In the project, because `go.mod` can select a newer toolchain.
-    let found = tool::run(Command::new("go").args(["env", "GOVERSION"]).current_dir(project), NO_GO)?;
+    let found = tool::run(
+        Command::new("go").args(["env", "GOVERSION"]).current_dir(project),
+        NO_GO,
+    )?;
     if !found.status.success() {
         return Ok(BuildOutcome::CompileFailed);
     }
     let found = String::from_utf8_lossy(&found.stdout).trim().to_owned();
     if tool::version(&found).is_none_or(|version| version < MIN_VERSION) {
-        return Err(ToolError::TooOld { program: "go", found, wanted: "1.24", next_step: NO_GO }.into());
+        return Err(ToolError::TooOld {
+            program: "go",
+            found,
+            wanted: "1.24",
+            next_step: NO_GO,
+        }
+        .into());
     }
     let scratch = tempfile::tempdir().context("creating a build directory")?;
     let module = scratch.path().join("built.wasm");
@@ -49,7 +61,15 @@ pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     if is_stale.is_ok_and(|listed| listed.stdout.starts_with(b"true")) {
         output::print_error("the first build compiles Go's standard library; this usually takes up to 15 seconds");
     }
-    if !tool::run(go("build", project).args(["-ldflags=-s -w -buildid=", "-o"]).arg(&module), NO_GO)?.status.success() {
+    if !tool::run(
+        go("build", project)
+            .args(["-ldflags=-s -w -buildid=", "-o"])
+            .arg(&module),
+        NO_GO,
+    )?
+    .status
+    .success()
+    {
         return Ok(BuildOutcome::CompileFailed);
     }
     let module = fs::read(module).context("reading the output of go build")?;
@@ -61,7 +81,10 @@ fn go(subcommand: &str, project: &Path) -> Command {
     let mut go = Command::new("go");
     // Keep local paths and the state of the repository out of the component.
     go.args([subcommand, "-buildmode=c-shared", "-trimpath", "-buildvcs=false"]);
-    go.current_dir(project).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
+    go.current_dir(project)
+        .env("GOOS", "wasip1")
+        .env("GOARCH", "wasm")
+        .env("CGO_ENABLED", "0");
     go
 }
 
@@ -82,7 +105,11 @@ fn wasi_stub(world: &World) -> anyhow::Result<Vec<u8>> {
     let logging = world
         .logging_import()
         .context("wit/world.wit does not import haptic:plugin/logging; include one of haptic's worlds")?;
-    let sources = if world.is_request_handler() { GRANTED_SOURCES } else { FIXED_SOURCES };
+    let sources = if world.is_request_handler() {
+        GRANTED_SOURCES
+    } else {
+        FIXED_SOURCES
+    };
     let imports =
         format!(r#"(import "env" "memory" (memory 0)) (import "{logging}" "log" (func $log (param i32 i32 i32)))"#);
     let mut stub = wat::parse_str(format!("(module {imports}\n{sources}{OUTPUT}{WASI_STUB})"))

@@ -35,35 +35,53 @@ const BROKEN: &str = "see the node output above and try again, with another Node
 pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.js", "wit/world.wit"] {
         if !project.join(part).is_file() {
-            bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
+            bail!(
+                "{} has no {part}; run `haptic plugin new` to see the expected layout",
+                project.display()
+            );
         }
     }
     let installed = install(tools)?;
     let scratch = tempfile::tempdir().context("creating a build directory")?;
     tool::copy(&project.join("src"), &scratch.path().join("src"), &[])?;
     tool::copy(&project.join("wit"), &scratch.path().join("wit"), &[])?;
-    output::print_error(&format!("building with componentize-js {VERSION}; this takes a few seconds"));
+    output::print_error(&format!(
+        "building with componentize-js {VERSION}; this takes a few seconds"
+    ));
     let module = scratch.path().join("built.wasm");
     let mut node = Command::new("node");
     node.arg(installed.join("componentize.js")).arg(project).arg(&module);
-    node.arg(World::read(project)?.logging_import().unwrap_or_default()).current_dir(scratch.path());
-    node.args(grants.clock.then_some("clocks")).args(grants.random.then_some("random"));
+    node.arg(World::read(project)?.logging_import().unwrap_or_default())
+        .current_dir(scratch.path());
+    node.args(grants.clock.then_some("clocks"))
+        .args(grants.random.then_some("random"));
     // componentize-js also writes diagnostics to stdout, so print them on failure.
     let built = tool::run(&mut node, NO_NODE)?;
     if !built.status.success() {
         output::print_error(String::from_utf8_lossy(&built.stdout).trim_end());
         return Ok(BuildOutcome::CompileFailed);
     }
-    fs::read(module).map(BuildOutcome::Built).context("reading the output of componentize-js")
+    fs::read(module)
+        .map(BuildOutcome::Built)
+        .context("reading the output of componentize-js")
 }
 
 /// Installs componentize-js if necessary and returns its directory.
 pub(super) fn install(tools: &Path) -> anyhow::Result<PathBuf> {
     let mut node = Command::new("node");
     let found = tool::run(node.arg("--version"), NO_NODE)?;
-    let found = String::from_utf8_lossy(&found.stdout).trim().trim_start_matches('v').to_owned();
+    let found = String::from_utf8_lossy(&found.stdout)
+        .trim()
+        .trim_start_matches('v')
+        .to_owned();
     if tool::version(&found).is_none_or(|version| version < MIN_VERSION) {
-        return Err(ToolError::TooOld { program: "node", found, wanted: "20", next_step: NO_NODE }.into());
+        return Err(ToolError::TooOld {
+            program: "node",
+            found,
+            wanted: "20",
+            next_step: NO_NODE,
+        }
+        .into());
     }
     let inputs = FILES.iter().flat_map(|(name, content)| [*name, *content]);
     let install_dir = tool::install_path(&tools.join("node"), &format!("componentize-js-{VERSION}"), inputs);
@@ -73,13 +91,26 @@ pub(super) fn install(tools: &Path) -> anyhow::Result<PathBuf> {
             fs::write(&path, content).with_context(|| format!("writing {}", path.display()))?;
         }
         let mut npm = Command::new("npm");
-        npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]).current_dir(dir);
+        npm.args([
+            "ci",
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+            "--loglevel",
+            "error",
+        ])
+        .current_dir(dir);
         if !tool::run(&mut npm, NO_NPM)?.status.success() {
             let action = format!("installing componentize-js {VERSION}");
-            return Err(ToolError::Failed { action, next_step: NO_PACKAGE }.into());
+            return Err(ToolError::Failed {
+                action,
+                next_step: NO_PACKAGE,
+            }
+            .into());
         }
         let mut node = Command::new("node");
-        node.args(["-e", "import('@bytecodealliance/componentize-js')"]).current_dir(dir);
+        node.args(["-e", "import('@bytecodealliance/componentize-js')"])
+            .current_dir(dir);
         tool::smoke_test(&mut node, &format!("verifying componentize-js {VERSION}"), BROKEN)
     })
 }

@@ -39,7 +39,10 @@ const BROKEN: &str = "see the output above and try again, with another Python ve
 pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.py", "wit/world.wit"] {
         if !project.join(part).is_file() {
-            bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
+            bail!(
+                "{} has no {part}; run `haptic plugin new` to see the expected layout",
+                project.display()
+            );
         }
     }
     let environment = install(tools)?;
@@ -48,17 +51,24 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome
     tool::copy(&project.join("src"), &scratch.path().join("src"), &["__pycache__"])?;
     tool::copy(&project.join("wit"), &scratch.path().join("wit"), &[])?;
     write_runtime(&scratch.path().join("src/haptic_runtime"))?;
-    output::print_error(&format!("building with componentize-py {VERSION}; this takes a few seconds"));
+    output::print_error(&format!(
+        "building with componentize-py {VERSION}; this takes a few seconds"
+    ));
     let mut command = Command::new(environment.join("bin/componentize-py"));
     command.args(["-d", "wit", "-w", "component", "componentize", "haptic_runtime.entry"]);
     command.args(["-p", "src", "--stub-wasi", "-o", "built.wasm"]);
-    command.current_dir(scratch.path()).env("VIRTUAL_ENV", &environment).env_remove("PYTHONPATH");
+    command
+        .current_dir(scratch.path())
+        .env("VIRTUAL_ENV", &environment)
+        .env_remove("PYTHONPATH");
     let built = tool::run(&mut command, "remove its installation directory and try again")?;
     if !built.status.success() {
         return Ok(BuildOutcome::CompileFailed);
     }
     let module = scratch.path().join("built.wasm");
-    fs::read(module).map(BuildOutcome::Built).context("reading the output of componentize-py")
+    fs::read(module)
+        .map(BuildOutcome::Built)
+        .context("reading the output of componentize-py")
 }
 
 fn write_runtime(dir: &Path) -> anyhow::Result<()> {
@@ -77,26 +87,59 @@ pub(super) fn install(tools: &Path) -> anyhow::Result<PathBuf> {
     let found = String::from_utf8_lossy(&found.stdout).trim().to_owned();
     if tool::version(&found).is_none_or(|version| version < MIN_VERSION) {
         let found = found.replace("Python ", "");
-        return Err(ToolError::TooOld { program: "python3", found, wanted: "3.10", next_step: NO_PYTHON }.into());
+        return Err(ToolError::TooOld {
+            program: "python3",
+            found,
+            wanted: "3.10",
+            next_step: NO_PYTHON,
+        }
+        .into());
     }
-    let install_dir = tool::install_path(&tools.join("python"), &format!("componentize-py-{VERSION}"), [REQUIREMENTS]);
+    let install_dir = tool::install_path(
+        &tools.join("python"),
+        &format!("componentize-py-{VERSION}"),
+        [REQUIREMENTS],
+    );
     tool::install_once(&install_dir, |dir| {
         let mut venv = Command::new("python3");
         let created = tool::run(venv.args(["-m", "venv"]).arg(dir), NO_PYTHON)?;
         if !created.status.success() {
             let action = format!("creating a virtual environment in {}", dir.display());
-            return Err(ToolError::Failed { action, next_step: NO_VENV }.into());
+            return Err(ToolError::Failed {
+                action,
+                next_step: NO_VENV,
+            }
+            .into());
         }
         let requirements = dir.join("requirements.txt");
         fs::write(&requirements, REQUIREMENTS).with_context(|| format!("writing {}", requirements.display()))?;
         let mut pip = Command::new(dir.join("bin/python3"));
-        pip.args(["-m", "pip", "install", "--disable-pip-version-check", "--quiet", "--only-binary", ":all:"]);
-        let done = tool::run(pip.args(["--no-deps", "--require-hashes", "-r"]).arg(&requirements), NO_PYTHON)?;
+        pip.args([
+            "-m",
+            "pip",
+            "install",
+            "--disable-pip-version-check",
+            "--quiet",
+            "--only-binary",
+            ":all:",
+        ]);
+        let done = tool::run(
+            pip.args(["--no-deps", "--require-hashes", "-r"]).arg(&requirements),
+            NO_PYTHON,
+        )?;
         if !done.status.success() {
             let action = format!("installing componentize-py {VERSION}");
-            return Err(ToolError::Failed { action, next_step: NO_PACKAGE }.into());
+            return Err(ToolError::Failed {
+                action,
+                next_step: NO_PACKAGE,
+            }
+            .into());
         }
         let mut componentize = Command::new(dir.join("bin/componentize-py"));
-        tool::smoke_test(componentize.arg("--version"), &format!("verifying componentize-py {VERSION}"), BROKEN)
+        tool::smoke_test(
+            componentize.arg("--version"),
+            &format!("verifying componentize-py {VERSION}"),
+            BROKEN,
+        )
     })
 }

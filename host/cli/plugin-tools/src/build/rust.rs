@@ -22,25 +22,48 @@ const NO_RUST: &str = "install Rust with rustup, or add its bin directory to PAT
 pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> {
     // Cargo would otherwise build a project in a parent directory.
     if !project.join("Cargo.toml").is_file() {
-        bail!("{} has no Cargo.toml; run `haptic plugin new` to see the expected layout", project.display());
+        bail!(
+            "{} has no Cargo.toml; run `haptic plugin new` to see the expected layout",
+            project.display()
+        );
     }
-    let target = if pure { "wasm32-unknown-unknown" } else { "wasm32-wasip2" };
+    let target = if pure {
+        "wasm32-unknown-unknown"
+    } else {
+        "wasm32-wasip2"
+    };
     let mut probe = Command::new("rustc");
-    probe.args(["--print", "target-libdir", "--target", target]).current_dir(project);
+    probe
+        .args(["--print", "target-libdir", "--target", target])
+        .current_dir(project);
     let libraries = tool::run(&mut probe, NO_RUST)?;
     if !Path::new(String::from_utf8_lossy(&libraries.stdout).trim()).is_dir() {
-        bail!("the Rust target `{target}` is not installed; run `rustup target add {target}` in {}", project.display());
+        bail!(
+            "the Rust target `{target}` is not installed; run `rustup target add {target}` in {}",
+            project.display()
+        );
     }
     let target_dir = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     if !project.join(target_dir).join(target).is_dir() {
         output::print_error("the first build compiles the SDK and its dependencies; this usually takes up to a minute");
     }
     let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--release", "--lib", "--target", target, "--message-format", "json-render-diagnostics"]);
+    cargo.args([
+        "build",
+        "--release",
+        "--lib",
+        "--target",
+        target,
+        "--message-format",
+        "json-render-diagnostics",
+    ]);
     // Keep local paths out of the component, and drop RUSTFLAGS meant for other targets.
     let remap = [(project.to_owned(), "/plugin"), (cargo_home()?, "/cargo")];
     let flags = remap.map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
-    cargo.current_dir(project).env_remove("RUSTFLAGS").env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
+    cargo
+        .current_dir(project)
+        .env_remove("RUSTFLAGS")
+        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     let built = tool::run(&mut cargo, NO_RUST)?;
     if !built.status.success() {
         return Ok(BuildOutcome::CompileFailed);
@@ -65,13 +88,17 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> 
 /// Finds the project's Wasm artifact in cargo's JSON messages.
 fn module(messages: &str, project: &Path) -> Option<PathBuf> {
     let manifest = project.join("Cargo.toml");
-    let artifacts = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let artifacts = messages
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let ours = artifacts.filter(|message| {
         message["reason"] == "compiler-artifact" && message["manifest_path"].as_str().map(Path::new) == Some(&manifest)
     });
     let files = ours.flat_map(|message| message["filenames"].as_array().cloned().unwrap_or_default());
     let files = files.filter_map(|file| file.as_str().map(PathBuf::from));
-    files.into_iter().rfind(|file| file.extension().is_some_and(|extension| extension == "wasm"))
+    files
+        .into_iter()
+        .rfind(|file| file.extension().is_some_and(|extension| extension == "wasm"))
 }
 
 fn cargo_home() -> anyhow::Result<PathBuf> {

@@ -21,7 +21,12 @@ pub(super) enum ToolError {
     #[error("running `{program}`")]
     Run { program: String, source: io::Error },
     #[error("`{program}` is version {found}, but {wanted} or newer is required; {next_step}")]
-    TooOld { program: &'static str, found: String, wanted: &'static str, next_step: &'static str },
+    TooOld {
+        program: &'static str,
+        found: String,
+        wanted: &'static str,
+        next_step: &'static str,
+    },
     #[error("{action} failed; {next_step}")]
     Failed { action: String, next_step: &'static str },
 }
@@ -30,17 +35,28 @@ pub(super) enum ToolError {
 pub(super) fn run(command: &mut Command, next_step: &'static str) -> Result<Output, ToolError> {
     let program = Path::new(command.get_program()).file_name().unwrap_or(OsStr::new("it"));
     let program = program.to_string_lossy().into_owned();
-    command.stdin(Stdio::null()).stderr(Stdio::inherit()).output().map_err(|source| match source.kind() {
-        io::ErrorKind::NotFound => ToolError::Missing { program, next_step },
-        _ => ToolError::Run { program, source },
-    })
+    command
+        .stdin(Stdio::null())
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|source| match source.kind() {
+            io::ErrorKind::NotFound => ToolError::Missing { program, next_step },
+            _ => ToolError::Run { program, source },
+        })
 }
 
 /// Checks that a newly installed program runs successfully.
 pub(super) fn smoke_test(command: &mut Command, action: &str, next_step: &'static str) -> anyhow::Result<()> {
-    let failed = || ToolError::Failed { action: action.to_owned(), next_step };
+    let failed = || ToolError::Failed {
+        action: action.to_owned(),
+        next_step,
+    };
     let output = run(command, next_step).with_context(failed)?;
-    if output.status.success() { Ok(()) } else { Err(failed().into()) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(failed().into())
+    }
 }
 
 /// Returns a tool's installation directory. Its name includes a digest of the inputs, so changed inputs get a new
@@ -66,7 +82,9 @@ pub(super) fn install_once(
         fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
         let lock = install_dir.with_added_extension("lock");
         let lock_file = File::create(&lock).with_context(|| format!("opening {}", lock.display()))?;
-        lock_file.lock().with_context(|| format!("waiting for {}", lock.display()))?;
+        lock_file
+            .lock()
+            .with_context(|| format!("waiting for {}", lock.display()))?;
         if !complete.is_file() {
             // Install in place, because a virtual environment cannot be moved.
             if install_dir.exists() {
@@ -147,7 +165,11 @@ mod tests {
         let dir = Path::new("tools");
         let install_path = |inputs: &[&str]| install_path(dir, "tool-1.2.3", inputs.iter().copied());
         let name = install_path(&["a", "b"]);
-        assert!(name.to_str().unwrap().starts_with("tools/tool-1.2.3-"), "{}", name.display());
+        assert!(
+            name.to_str().unwrap().starts_with("tools/tool-1.2.3-"),
+            "{}",
+            name.display()
+        );
         assert_eq!(name, install_path(&["a", "b"]));
         assert!(name != install_path(&["a", "c"]) && name != install_path(&["ab"]));
     }

@@ -36,15 +36,25 @@ const OPTIMIZE_FOR_SPEED: &str = "opt-level = 3";
 impl Template<'_> {
     /// Returns all files of the project.
     pub(crate) fn parts(self) -> Vec<ProjectFile> {
-        AUTHORING.iter().filter_map(|(source, content)| self.part(source, content)).collect()
+        AUTHORING
+            .iter()
+            .filter_map(|(source, content)| self.part(source, content))
+            .collect()
     }
 
     /// Maps an embedded file to a project file. Returns `None` if this project does not need it.
     fn part(self, source: &str, content: &[u8]) -> Option<ProjectFile> {
         if let Some(relative) = source.strip_prefix("wit/") {
-            let dir = if self.language == NewLanguage::Rust { "vendor/wit" } else { "wit/deps" };
+            let dir = if self.language == NewLanguage::Rust {
+                "vendor/wit"
+            } else {
+                "wit/deps"
+            };
             let is_used = relative.starts_with(self.generation());
-            return is_used.then(|| ProjectFile { path: format!("{dir}/{relative}"), content: content.to_owned() });
+            return is_used.then(|| ProjectFile {
+                path: format!("{dir}/{relative}"),
+                content: content.to_owned(),
+            });
         }
         if let Some(relative) = source.strip_prefix("sdk/templates/") {
             let relative = relative.strip_prefix(self.language.dir())?;
@@ -63,7 +73,10 @@ impl Template<'_> {
         let relative = source.strip_prefix("sdk/")?;
         Some(match relative {
             // Start from the versions that the SDK is tested with. Cargo drops the unused entries.
-            "Cargo.lock" => ProjectFile { path: relative.to_owned(), content: self.substitute(relative, content) },
+            "Cargo.lock" => ProjectFile {
+                path: relative.to_owned(),
+                content: self.substitute(relative, content),
+            },
             _ => ProjectFile {
                 path: format!("vendor/haptic-plugin-sdk/{relative}"),
                 content: vendored(relative, content),
@@ -87,7 +100,9 @@ impl Template<'_> {
 
     /// Substitutes the project's name into a template file.
     fn substitute(self, path: &str, content: &[u8]) -> Vec<u8> {
-        let Ok(text) = str::from_utf8(content) else { return content.to_owned() };
+        let Ok(text) = str::from_utf8(content) else {
+            return content.to_owned();
+        };
         let mut text = text.replace(&format!("example-{}", self.contract.dir()), self.name);
         text = text.replace("example-plugin", self.name);
         text = text.replace(ROUTES_CRATE, &self.name.replace('-', "_"));
@@ -115,7 +130,10 @@ fn vendored(path: &str, content: &[u8]) -> Vec<u8> {
 }
 
 fn embedded(path: &str) -> &'static str {
-    let (_, content) = AUTHORING.iter().find(|(source, _)| *source == path).expect("the file is embedded");
+    let (_, content) = AUTHORING
+        .iter()
+        .find(|(source, _)| *source == path)
+        .expect("the file is embedded");
     str::from_utf8(content).expect("the file is UTF-8")
 }
 
@@ -157,15 +175,20 @@ mod tests {
     use super::*;
 
     fn every() -> impl Iterator<Item = Template<'static>> {
-        [NewLanguage::Rust, NewLanguage::Python, NewLanguage::JavaScript, NewLanguage::Go].into_iter().flat_map(
-            |language| {
-                NewContract::value_variants().iter().map(move |&contract| Template {
-                    name: "my-check",
-                    language,
-                    contract,
-                })
-            },
-        )
+        [
+            NewLanguage::Rust,
+            NewLanguage::Python,
+            NewLanguage::JavaScript,
+            NewLanguage::Go,
+        ]
+        .into_iter()
+        .flat_map(|language| {
+            NewContract::value_variants().iter().map(move |&contract| Template {
+                name: "my-check",
+                language,
+                contract,
+            })
+        })
     }
 
     #[test]
@@ -176,10 +199,22 @@ mod tests {
             for path in ["plugin.yaml", "README.md", ".gitignore"] {
                 assert!(has(path), "{template:?} has no {path}");
             }
-            assert!(parts.iter().filter(|part| part.path.ends_with("/case.json")).count() >= 2, "{template:?}");
+            assert!(
+                parts.iter().filter(|part| part.path.ends_with("/case.json")).count() >= 2,
+                "{template:?}"
+            );
             for ProjectFile { path, content } in &parts {
-                assert!(Path::new(path).components().all(|part| matches!(part, Component::Normal(_))), "{path}");
-                assert_eq!(parts.iter().filter(|part| part.path == *path).count(), 1, "{path} is generated twice");
+                assert!(
+                    Path::new(path)
+                        .components()
+                        .all(|part| matches!(part, Component::Normal(_))),
+                    "{path}"
+                );
+                assert_eq!(
+                    parts.iter().filter(|part| part.path == *path).count(),
+                    1,
+                    "{path} is generated twice"
+                );
                 let text = str::from_utf8(content).unwrap();
                 let ours = format!("example-{}", template.contract.dir());
                 assert!(
@@ -187,7 +222,10 @@ mod tests {
                     "{path} contains the template's name"
                 );
                 assert!(!text.contains("../../.."), "{path} refers to the repository");
-                assert!(path.starts_with("vendor/") || !text.contains("Apache-2.0"), "{path} sets a license");
+                assert!(
+                    path.starts_with("vendor/") || !text.contains("Apache-2.0"),
+                    "{path} sets a license"
+                );
             }
         }
     }
@@ -197,7 +235,14 @@ mod tests {
         for template in every().filter(|template| template.contract == NewContract::Routes) {
             let parts = template.parts();
             let text = |paths: &[&str]| {
-                str::from_utf8(&parts.iter().find(|part| paths.contains(&part.path.as_str())).unwrap().content).unwrap()
+                str::from_utf8(
+                    &parts
+                        .iter()
+                        .find(|part| paths.contains(&part.path.as_str()))
+                        .unwrap()
+                        .content,
+                )
+                .unwrap()
             };
             let code = text(&["src/lib.rs", "src/plugin.py", "src/plugin.js", "plugin.go"]);
             assert!(code.lines().count() <= 30, "{template:?}");

@@ -44,8 +44,15 @@ struct InputFile {
 impl InputFiles<'_> {
     /// Validates each file in its own call, together with the data files. A file that cannot be read is skipped.
     pub(super) fn validate(&self, validator: &Validator<'_>) -> anyhow::Result<CallOutcome> {
-        let from_stdin = self.files.iter().chain(self.data).filter(|path| *path == Path::new(STDIN));
-        ensure!(from_stdin.count() <= 1, "standard input can be read only once; specify `-` once");
+        let from_stdin = self
+            .files
+            .iter()
+            .chain(self.data)
+            .filter(|path| *path == Path::new(STDIN));
+        ensure!(
+            from_stdin.count() <= 1,
+            "standard input can be read only once; specify `-` once"
+        );
         let mut data = Vec::new();
         for path in self.data {
             for path in files_at(path)? {
@@ -56,11 +63,18 @@ impl InputFiles<'_> {
         by_path(&data)?;
         let mut outcome = CallOutcome::default();
         for path in self.files {
-            let contract = validator.contract(&if path.is_dir() { path.join(CONFIG_PATH) } else { path.clone() })?;
+            let contract = validator.contract(&if path.is_dir() {
+                path.join(CONFIG_PATH)
+            } else {
+                path.clone()
+            })?;
             if let Err(error) = self.validate_path(validator, contract, path, &data, &mut outcome) {
                 let file = path.display().to_string();
                 let _ = writeln!(outcome.summary, "{file}: not validated");
-                outcome.skipped.push(SkippedFile { file, error: failure::without_repeats(&format!("{error:#}")) });
+                outcome.skipped.push(SkippedFile {
+                    file,
+                    error: failure::without_repeats(&format!("{error:#}")),
+                });
             }
         }
         Ok(outcome)
@@ -92,20 +106,41 @@ impl InputFiles<'_> {
              {ROUTES_PATH} and pass it with --data"
         );
         let locate = |finding: Finding, diagnostic: &Diagnostic| {
-            let file = inputs.get(diagnostic.path.as_str()).map_or(&diagnostic.path, |input| &input.typed);
+            let file = inputs
+                .get(diagnostic.path.as_str())
+                .map_or(&diagnostic.path, |input| &input.typed);
             finding.at(file.as_str(), diagnostic.line, diagnostic.column)
         };
-        let label = if path.is_dir() { shown.to_string() } else { input.typed.clone() };
-        validator.call(contract, &input.file, inputs.values().map(|input| &input.file), &label, locate, outcome);
+        let label = if path.is_dir() {
+            shown.to_string()
+        } else {
+            input.typed.clone()
+        };
+        validator.call(
+            contract,
+            &input.file,
+            inputs.values().map(|input| &input.file),
+            &label,
+            locate,
+            outcome,
+        );
         Ok(())
     }
 
     /// Reads any file as `haproxy.cfg`, except a manifest, in which a validator would find nothing to reject.
     fn read_config(&self, path: &Path) -> anyhow::Result<InputFile> {
         let shown = path.display();
-        let is_manifest = path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml");
-        ensure!(!is_manifest, "{shown} is a manifest, not an HAProxy configuration; use --manifests {shown}");
-        let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+        let is_manifest = path
+            .extension()
+            .is_some_and(|extension| extension == "yaml" || extension == "yml");
+        ensure!(
+            !is_manifest,
+            "{shown} is a manifest, not an HAProxy configuration; use --manifests {shown}"
+        );
+        let directory = path
+            .parent()
+            .filter(|parent| *parent != Path::new(""))
+            .unwrap_or(Path::new("."));
         let has_other_files = RENDER_DIRECTORIES.iter().any(|name| directory.join(name).is_dir());
         if path.ends_with(CONFIG_PATH) && has_other_files && self.data.is_empty() {
             output::print_error(&format!(
@@ -126,10 +161,18 @@ impl InputFiles<'_> {
         }
         let resolve = |path: &Path| path::absolute(path).with_context(|| format!("resolving {}", path.display()));
         let absolute = resolve(file)?;
-        let base = resolve(self.base.or_else(|| render_directory(&absolute)).unwrap_or(Path::new(".")))?;
+        let base = resolve(
+            self.base
+                .or_else(|| render_directory(&absolute))
+                .unwrap_or(Path::new(".")),
+        )?;
         let inside = |relative: &&Path| relative.components().all(|part| matches!(part, Component::Normal(_)));
         let relative = absolute.strip_prefix(base).ok().filter(inside).map(Path::as_os_str);
-        Ok(relative.or(file.file_name()).unwrap_or_default().to_string_lossy().into_owned())
+        Ok(relative
+            .or(file.file_name())
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned())
     }
 }
 
@@ -139,7 +182,9 @@ impl InputFile {
     fn read(source: &Path, rendered_path: &str) -> anyhow::Result<Self> {
         let (typed, content) = if source == Path::new(STDIN) {
             let mut content = Vec::new();
-            io::stdin().read_to_end(&mut content).context("reading standard input")?;
+            io::stdin()
+                .read_to_end(&mut content)
+                .context("reading standard input")?;
             ("<stdin>".to_owned(), content)
         } else {
             let typed = source.display().to_string();
@@ -148,8 +193,15 @@ impl InputFile {
         };
         let path = FilePath::new(rendered_path)
             .with_context(|| format!("{typed} is not a valid path of a rendered file; rename it, or set --base"))?;
-        let kind = if rendered_path == CONFIG_PATH { FileKind::Config } else { FileKind::General };
-        Ok(Self { file: File::new(path, kind, content), typed })
+        let kind = if rendered_path == CONFIG_PATH {
+            FileKind::Config
+        } else {
+            FileKind::General
+        };
+        Ok(Self {
+            file: File::new(path, kind, content),
+            typed,
+        })
     }
 }
 
@@ -163,7 +215,10 @@ fn read_render(directory: &Path) -> anyhow::Result<(InputFile, Vec<InputFile>)> 
     );
     let mut others = Vec::new();
     for path in files_at(directory)?.into_iter().filter(|path| *path != config) {
-        others.push(InputFile::read(&path, &path.strip_prefix(directory)?.to_string_lossy())?);
+        others.push(InputFile::read(
+            &path,
+            &path.strip_prefix(directory)?.to_string_lossy(),
+        )?);
     }
     Ok((InputFile::read(&config, CONFIG_PATH)?, others))
 }
@@ -172,7 +227,9 @@ fn read_render(directory: &Path) -> anyhow::Result<(InputFile, Vec<InputFile>)> 
 fn render_directory(file: &Path) -> Option<&Path> {
     file.ancestors().find_map(|entry| {
         let is_rendered = entry.ends_with(CONFIG_PATH) || RENDER_DIRECTORIES.iter().any(|name| entry.ends_with(name));
-        entry.parent().filter(|directory| is_rendered && directory.join(CONFIG_PATH).is_file())
+        entry
+            .parent()
+            .filter(|directory| is_rendered && directory.join(CONFIG_PATH).is_file())
     })
 }
 
@@ -222,14 +279,24 @@ mod tests {
             fs::create_dir_all(out.join(name).parent().context("no parent")?)?;
             fs::write(out.join(name), "")?;
         }
-        let inputs = InputFiles { files: &[], data: &[], base: None };
-        let paths: Vec<_> = files_at(&out)?.iter().map(|file| inputs.rendered_path(file)).collect::<Result<_, _>>()?;
+        let inputs = InputFiles {
+            files: &[],
+            data: &[],
+            base: None,
+        };
+        let paths: Vec<_> = files_at(&out)?
+            .iter()
+            .map(|file| inputs.rendered_path(file))
+            .collect::<Result<_, _>>()?;
         assert_eq!(paths, ["general/maps/b.lua", "haproxy.cfg", "maps/a.map"]);
         let (_, others) = read_render(&out)?;
         let paths: Vec<_> = others.iter().map(|other| other.file.path.as_str()).collect();
         assert_eq!(paths, ["general/maps/b.lua", "maps/a.map"]);
 
-        let inputs = InputFiles { base: Some(directory.path()), ..inputs };
+        let inputs = InputFiles {
+            base: Some(directory.path()),
+            ..inputs
+        };
         assert_eq!(inputs.rendered_path(&out.join("maps/a.map"))?, "out/maps/a.map");
         Ok(())
     }

@@ -21,11 +21,21 @@ pub(super) fn validate(
         Some(owner) => store.locate(vec![finding.about(Some(owner))]).remove(0),
         None => finding.at(diagnostic.path.as_str(), diagnostic.line, diagnostic.column),
     };
-    let mut outcome = CallOutcome { findings: warnings, ..CallOutcome::default() };
+    let mut outcome = CallOutcome {
+        findings: warnings,
+        ..CallOutcome::default()
+    };
     if names.is_empty() {
         let contract = validator.whole_output()?;
         let label = haptic_util::join(manifests.iter().map(|path| path.display()), ", ");
-        validator.call(contract, &files[CONFIG_PATH], files.values(), &label, locate, &mut outcome);
+        validator.call(
+            contract,
+            &files[CONFIG_PATH],
+            files.values(),
+            &label,
+            locate,
+            &mut outcome,
+        );
     }
     for name in names {
         let label = name.to_string_lossy();

@@ -89,12 +89,20 @@ impl RequestOptions {
             .request_module()
             .with_context(|| format!("plugin `{name}` exports no request handler; remove --request"))?;
         let request = self.request(url, manifest)?;
-        let failed = |kind| failure_finding(&PluginFailure { plugin: Arc::clone(name), kind });
+        let failed = |kind| {
+            failure_finding(&PluginFailure {
+                plugin: Arc::clone(name),
+                kind,
+            })
+        };
         let options = self.instance_options(plugin, manifest)?;
         let finding = match module.instantiate(options, Instant::now() + plugin.limits().timeout) {
             Ok(mut instance) => {
                 let lacks_phase = self.response_status.is_some() && !instance.has_response_phase();
-                ensure!(!lacks_phase, "plugin `{name}` has no response phase; remove --response-status");
+                ensure!(
+                    !lacks_phase,
+                    "plugin `{name}` has no response phase; remove --response-status"
+                );
                 match self.exchange(&mut instance, request, manifest) {
                     Ok(outcome) => return Ok(outcome),
                     Err(kind) => failed(kind),
@@ -108,7 +116,10 @@ impl RequestOptions {
                 Finding::error(FindingCode::PluginFailed, rejected.to_string()).hint("correct --config or --settings")
             }
         };
-        Ok(CallOutcome { findings: vec![finding], ..CallOutcome::default() })
+        Ok(CallOutcome {
+            findings: vec![finding],
+            ..CallOutcome::default()
+        })
     }
 
     /// Runs the request phase, and then the response phase if there is a response.
@@ -124,14 +135,36 @@ impl RequestOptions {
         };
         let (mut decision, effects) = call(&request)?;
         let mut lines = [decision.lines(), effects.lines()].concat();
-        if let Some(status) = self.response_status.filter(|_| matches!(decision, DecisionText::Continue(_))) {
-            let head = HeadText { status, headers: self.response_header.clone(), context: None }.to_head();
-            let response = Some(ResponseHead { context: effects.context, ..head });
+        if let Some(status) = self
+            .response_status
+            .filter(|_| matches!(decision, DecisionText::Continue(_)))
+        {
+            let head = HeadText {
+                status,
+                headers: self.response_header.clone(),
+                context: None,
+            }
+            .to_head();
+            let response = Some(ResponseHead {
+                context: effects.context,
+                ..head
+            });
             let (second, effects) = call(&CheckRequest { response, ..request })?;
-            lines.extend([vec![format!("after the response {status}:")], second.lines(), effects.lines()].concat());
+            lines.extend(
+                [
+                    vec![format!("after the response {status}:")],
+                    second.lines(),
+                    effects.lines(),
+                ]
+                .concat(),
+            );
             decision = second;
         }
-        Ok(CallOutcome { decision: Some(decision), summary: lines.join("\n") + "\n", ..CallOutcome::default() })
+        Ok(CallOutcome {
+            decision: Some(decision),
+            summary: lines.join("\n") + "\n",
+            ..CallOutcome::default()
+        })
     }
 
     fn request(&self, url: &str, manifest: &ManifestRequest) -> anyhow::Result<CheckRequest> {
@@ -183,7 +216,10 @@ impl RequestOptions {
         let client = HttpClient::new(&options.grants.urls)
             .ok()
             .context("a grant must be `clock`, `random`, `responses`, `state`, `target` or a URL prefix such as https://auth.example/v1/")?;
-        options.http = Arc::new(BlockingClient { client, runtime: Handle::current() });
+        options.http = Arc::new(BlockingClient {
+            client,
+            runtime: Handle::current(),
+        });
         Ok(options)
     }
 

@@ -68,12 +68,20 @@ impl Validator<'_> {
         outcome: &mut CallOutcome,
     ) {
         let subject = if contract == Contract::RenderedOutput {
-            Subject::RenderedOutput { files: files.map(|file| (file.path.clone(), file.clone())).collect() }
+            Subject::RenderedOutput {
+                files: files.map(|file| (file.path.clone(), file.clone())).collect(),
+            }
         } else {
             let data_files = files.filter(|other| other.path != file.path && other.path.as_str() != ROUTES_PATH);
-            Subject::AuxiliaryFile { file: file.clone(), data_files: data_files.cloned().collect() }
+            Subject::AuxiliaryFile {
+                file: file.clone(),
+                data_files: data_files.cloned().collect(),
+            }
         };
-        let report = self.plugin.probe(&subject.validator_request(self.now), self.plugin.limits()).report;
+        let report = self
+            .plugin
+            .probe(&subject.validator_request(self.now), self.plugin.limits())
+            .report;
         let verdict = match (&report.failure, report.errors.len(), report.warnings.len()) {
             (Some(_), ..) => "not validated".to_owned(),
             (None, 0, 0) => "valid".to_owned(),
@@ -83,8 +91,18 @@ impl Validator<'_> {
         let _ = writeln!(outcome.summary, "{label}: {verdict}");
         let code = FindingCode::RefusedByValidator;
         let findings = &mut outcome.findings;
-        findings.extend(report.warnings.iter().map(|found| locate(Finding::warning(code, &found.message), found)));
-        findings.extend(report.errors.iter().map(|found| locate(Finding::error(code, &found.message), found)));
+        findings.extend(
+            report
+                .warnings
+                .iter()
+                .map(|found| locate(Finding::warning(code, &found.message), found)),
+        );
+        findings.extend(
+            report
+                .errors
+                .iter()
+                .map(|found| locate(Finding::error(code, &found.message), found)),
+        );
         findings.extend(report.failure.map(|failure| failure_finding(&failure).at(label, 0, 0)));
     }
 }

@@ -56,7 +56,11 @@ enum CloseReason {
 impl ClientConnection {
     pub(super) fn new(stream: UnixStream, shared: Arc<ServerState>) -> Self {
         shared.stats.connected();
-        Self { stream, frames: Frames::default(), shared }
+        Self {
+            stream,
+            frames: Frames::default(),
+            shared,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -92,7 +96,12 @@ impl ClientConnection {
     /// Waits for a complete request, subject to the timeouts. On shutdown, returns requests that are already buffered
     /// but reads no more.
     async fn next(&mut self) -> ConnectionEvent {
-        let ServerState { timeouts, stop, at_capacity, .. } = &*self.shared;
+        let ServerState {
+            timeouts,
+            stop,
+            at_capacity,
+            ..
+        } = &*self.shared;
         let mut at_capacity = at_capacity.clone();
         let idle_since = Instant::now();
         let mut begun = None;
@@ -131,7 +140,10 @@ impl ClientConnection {
 
     /// Handles a request on a blocking thread once a worker is free.
     async fn response(&self, body: Bytes) -> EncodedResponse {
-        let permit = Arc::clone(&self.shared.in_flight).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&self.shared.in_flight)
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed");
         let shared = Arc::clone(&self.shared);
         let handled = task::spawn_blocking(move || {
             tracing::debug!(bytes = body.len(), "handling a request");

@@ -34,8 +34,15 @@ impl Service {
     ///
     /// Panics if `contract` is not a validator contract that the plugin exports.
     pub fn new(plugin: Arc<LoadedPlugin>, contract: Contract, clock: Clock) -> Self {
-        assert!(contract.is_validator() && plugin.contracts().contains(&contract), "not a validator");
-        Self { plugin, contract, clock }
+        assert!(
+            contract.is_validator() && plugin.contracts().contains(&contract),
+            "not a validator"
+        );
+        Self {
+            plugin,
+            contract,
+            clock,
+        }
     }
 
     /// Handles one request. Blocks until the plugin returns or exceeds a limit.
@@ -51,7 +58,10 @@ impl Service {
                 match frame(&response.encode()) {
                     Ok(frame) => {
                         stats.completed(&report, Some(&response));
-                        EncodedResponse { frame, connection: Connection::Open }
+                        EncodedResponse {
+                            frame,
+                            connection: Connection::Open,
+                        }
                     }
                     Err(FrameTooLarge { announced }) => {
                         stats.completed(&report, None);

@@ -51,7 +51,11 @@ pub enum SocketError {
     #[error("{} is in use by another process; stop that process or choose another path", .0.display())]
     InUse(PathBuf),
     #[error("{action} {}", path.display())]
-    Io { action: &'static str, path: PathBuf, source: io::Error },
+    Io {
+        action: &'static str,
+        path: PathBuf,
+        source: io::Error,
+    },
 }
 
 // === impl Socket ===
@@ -61,7 +65,13 @@ impl Socket {
     ///
     /// Replaces a stale socket. Fails if the path is a live socket or any other kind of file.
     pub fn bind(path: &Path) -> Result<Self, SocketError> {
-        let failed = |action| move |source: io::Error| SocketError::Io { action, path: path.to_owned(), source };
+        let failed = |action| {
+            move |source: io::Error| SocketError::Io {
+                action,
+                path: path.to_owned(),
+                source,
+            }
+        };
         let lock = lock(path)?;
         let address =
             SocketAddrUnix::new(path).map_err(|errno| failed("building the socket address for")(errno.into()))?;
@@ -71,9 +81,16 @@ impl Socket {
         rustix::fs::fchmod(&socket, MODE).map_err(|errno| failed("setting permissions on")(errno.into()))?;
         rustix::net::bind(&socket, &address).map_err(|errno| failed("creating the socket")(errno.into()))?;
         let file = fs::symlink_metadata(path).map_err(failed("reading metadata of"))?;
-        let socket_file = SocketFile { path: path.to_owned(), identity: (file.dev(), file.ino()), _lock: lock };
+        let socket_file = SocketFile {
+            path: path.to_owned(),
+            identity: (file.dev(), file.ino()),
+            _lock: lock,
+        };
         rustix::net::listen(&socket, BACKLOG).map_err(|errno| failed("listening on")(errno.into()))?;
-        Ok(Self { listener: StdListener::from(socket), socket_file })
+        Ok(Self {
+            listener: StdListener::from(socket),
+            socket_file,
+        })
     }
 
     /// Registers the listener with the current Tokio runtime.
@@ -81,14 +98,23 @@ impl Socket {
         let Self { listener, socket_file } = self;
         match UnixListener::from_std(listener) {
             Ok(listener) => Ok((listener, socket_file)),
-            Err(source) => Err(SocketError::Io { action: "listening on", path: socket_file.path.clone(), source }),
+            Err(source) => Err(SocketError::Io {
+                action: "listening on",
+                path: socket_file.path.clone(),
+                source,
+            }),
         }
     }
 }
 
 fn unbound() -> io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    Ok(rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?)
+    Ok(rustix::net::socket_with(
+        AddressFamily::UNIX,
+        SocketType::STREAM,
+        flags,
+        None,
+    )?)
 }
 
 /// Locks the path, so that two servers cannot both replace the same stale socket.
@@ -98,16 +124,30 @@ fn lock(path: &Path) -> Result<File, SocketError> {
     let name = PathBuf::from(name);
     let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | OFlags::NOFOLLOW;
     let lock = rustix::fs::open(&name, flags, MODE).map(File::from);
-    let lock = lock.map_err(|errno| SocketError::Io { action: "opening", path: name.clone(), source: errno.into() })?;
+    let lock = lock.map_err(|errno| SocketError::Io {
+        action: "opening",
+        path: name.clone(),
+        source: errno.into(),
+    })?;
     match lock.try_lock() {
         Ok(()) => Ok(lock),
         Err(TryLockError::WouldBlock) => Err(SocketError::InUse(path.to_owned())),
-        Err(TryLockError::Error(source)) => Err(SocketError::Io { action: "locking", path: name, source }),
+        Err(TryLockError::Error(source)) => Err(SocketError::Io {
+            action: "locking",
+            path: name,
+            source,
+        }),
     }
 }
 
 fn remove_stale(path: &Path, address: &SocketAddrUnix) -> Result<(), SocketError> {
-    let failed = |action| move |source: io::Error| SocketError::Io { action, path: path.to_owned(), source };
+    let failed = |action| {
+        move |source: io::Error| SocketError::Io {
+            action,
+            path: path.to_owned(),
+            source,
+        }
+    };
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(failed("reading metadata of")(error)),

@@ -42,11 +42,13 @@ impl RequestChecks {
         let responses: Vec<_> = reads.join_all().await.into_iter().flatten().collect();
         let mut entries = BTreeMap::new();
         for totals in responses.iter().flatten() {
-            let entry = entries.entry((&totals.namespace, &totals.check)).or_insert_with(|| CheckEntry {
-                namespace: totals.namespace.clone(),
-                check: totals.check.clone(),
-                ..CheckEntry::default()
-            });
+            let entry = entries
+                .entry((&totals.namespace, &totals.check))
+                .or_insert_with(|| CheckEntry {
+                    namespace: totals.namespace.clone(),
+                    check: totals.check.clone(),
+                    ..CheckEntry::default()
+                });
             entry.seconds += totals.seconds;
             for (outcome, count) in &totals.outcomes {
                 entry.requests = entry.requests.saturating_add(*count);
@@ -58,6 +60,10 @@ impl RequestChecks {
         let total = shown.len();
         shown.sort_by_key(|entry| Reverse(entry.requests));
         shown.truncate(MAX_CHECKS);
-        Self { pods: responses.len(), total, shown }
+        Self {
+            pods: responses.len(),
+            total,
+            shown,
+        }
     }
 }

@@ -207,7 +207,10 @@ impl StatusDocument {
             now: process.map(|process| process.clock.timestamp()),
             started: record.started,
             identity: process.map(|process| process.identity.to_string()).unwrap_or_default(),
-            health: Health { ok: health.ok, report: health },
+            health: Health {
+                ok: health.ok,
+                report: health,
+            },
             leadership: Role::from_iteration(iteration, cluster),
             config: Config::new(process, iteration, record),
             serving: ActivePlan::from_record(record),
@@ -243,9 +246,9 @@ impl Role {
             (None, _) => Self::Starting,
             (Some(_), None) => Self::Standalone,
             (_, Some(Leadership::Leader { epoch })) => Self::Leader { epoch },
-            (_, Some(Leadership::Follower { holder })) => {
-                Self::Follower { holder: holder.map(|holder| holder.to_string()) }
-            }
+            (_, Some(Leadership::Follower { holder })) => Self::Follower {
+                holder: holder.map(|holder| holder.to_string()),
+            },
         }
     }
 }
@@ -273,7 +276,11 @@ impl Config {
             name: name
                 .or_else(|| owner.map(|owner| format!("HAProxyTemplateConfig {}/{}", owner.namespace, owner.name))),
             generation: state.active.as_ref().map(|served| served.generation),
-            warnings: state.active.as_ref().map(|served| entries(&served.warnings)).unwrap_or_default(),
+            warnings: state
+                .active
+                .as_ref()
+                .map(|served| entries(&served.warnings))
+                .unwrap_or_default(),
             refused: state.rejected.as_ref().map(|rejected| RejectedConfig {
                 since: None,
                 generation: Some(rejected.generation),
@@ -305,21 +312,38 @@ impl ActivePlan {
 }
 
 fn objects(process: Option<&ProcessInfo>, record: &Record, newest: Option<&Render>) -> Objects {
-    let manifests = process.map(|process| process.manifests.borrow().clone()).unwrap_or_default();
-    let rendered = newest.map(|render| render.output.findings.as_slice()).unwrap_or_default();
+    let manifests = process
+        .map(|process| process.manifests.borrow().clone())
+        .unwrap_or_default();
+    let rendered = newest
+        .map(|render| render.output.findings.as_slice())
+        .unwrap_or_default();
     let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
     let failed_checks = statuses.flat_map(|status| status.failed_checks.iter());
-    Objects::from_findings(manifests.all().chain(rendered).chain(record.gate_findings()).chain(failed_checks))
+    Objects::from_findings(
+        manifests
+            .all()
+            .chain(rendered)
+            .chain(record.gate_findings())
+            .chain(failed_checks),
+    )
 }
 
 fn pods(records: &BTreeMap<Arc<str>, PodRecord>) -> TruncatedList<PodEntry> {
     let shown = records.iter().take(MAX_PODS).map(|(name, record)| PodEntry {
         name: name.to_string(),
         agent: record.pod.as_ref().map(|pod| pod.endpoint.to_string()),
-        minor: record.pod.as_ref().and_then(|pod| pod.haproxy).map(|version| version.to_string()),
+        minor: record
+            .pod
+            .as_ref()
+            .and_then(|pod| pod.haproxy)
+            .map(|version| version.to_string()),
         status: record.status.clone(),
     });
-    TruncatedList { total: records.len(), shown: shown.collect() }
+    TruncatedList {
+        total: records.len(),
+        shown: shown.collect(),
+    }
 }
 
 fn rejected(cluster: &ClusterInfo) -> Vec<RejectedEntry> {
@@ -337,7 +361,10 @@ fn rejected(cluster: &ClusterInfo) -> Vec<RejectedEntry> {
 
 fn resources(iteration: &IterationInfo) -> Vec<Resource> {
     let snapshot = iteration.compiled.get().store.lock().snapshot();
-    let states = iteration.cluster.as_ref().map(|cluster| cluster.states.borrow().clone());
+    let states = iteration
+        .cluster
+        .as_ref()
+        .map(|cluster| cluster.states.borrow().clone());
     let pod_entry = |name: &Arc<str>| {
         let state = states.as_ref().and_then(|states| states.get(name));
         Resource {

@@ -103,7 +103,10 @@ impl Record {
     pub(super) fn apply(&mut self, event: Event, now: Timestamp) {
         match event {
             Event::ConfigValidated { warnings, .. } => {
-                self.config = ConfigRecord { warnings: Some(warnings), rejected: None };
+                self.config = ConfigRecord {
+                    warnings: Some(warnings),
+                    rejected: None,
+                };
             }
             Event::ConfigInvalid { findings, .. } => self.config.reject(findings, now),
             // A new term relies only on the results of its own deployments.
@@ -114,16 +117,34 @@ impl Record {
                 self.warm = None;
                 self.failure = None;
             }
-            Event::ReconciliationFailed { correlation, error, trigger } => {
-                self.failure = Some(Failure { at: now, phase: error.phase, findings: error.findings.clone() });
+            Event::ReconciliationFailed {
+                correlation,
+                error,
+                trigger,
+            } => {
+                self.failure = Some(Failure {
+                    at: now,
+                    phase: error.phase,
+                    findings: error.findings.clone(),
+                });
                 self.push_reconciliation(Reconciliation::failed(correlation, &error, &trigger, now));
             }
             Event::RenderGateCompleted { outcome, .. } => self.gate = Some((outcome, now)),
-            Event::DeploymentCompleted { correlation, render, reports } => {
+            Event::DeploymentCompleted {
+                correlation,
+                render,
+                reports,
+            } => {
                 reports.iter().for_each(|report| self.reported(report, now));
                 // A scheduled reload has not happened yet, and coalesced reports may be about an older render.
-                if reports.iter().any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan()) {
-                    let since = self.deployed.as_ref().filter(|(known, _)| known.plan() == render.plan());
+                if reports
+                    .iter()
+                    .any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan())
+                {
+                    let since = self
+                        .deployed
+                        .as_ref()
+                        .filter(|(known, _)| known.plan() == render.plan());
                     let since = since.map_or(now, |(_, since)| *since);
                     self.deployed = Some((render, since));
                 }
@@ -132,7 +153,11 @@ impl Record {
                 }
                 self.in_flight.insert(correlation, reports);
             }
-            Event::ReconciliationCompleted { correlation, duration, render } => {
+            Event::ReconciliationCompleted {
+                correlation,
+                duration,
+                render,
+            } => {
                 let reports = self.in_flight.remove(&correlation).unwrap_or_else(|| [].into());
                 self.push_reconciliation(Reconciliation::completed(correlation, duration, &render, &reports, now));
             }
@@ -149,15 +174,28 @@ impl Record {
 
     /// Returns the render that searches run against.
     pub(super) fn searchable_render(&self, is_leader: bool) -> Option<Arc<Render>> {
-        let own = || self.deployed.as_ref().map(|(render, _)| render.clone()).or_else(|| self.newest.clone());
-        if is_leader { own().or_else(|| self.warm.clone()) } else { self.warm.clone().or_else(own) }
+        let own = || {
+            self.deployed
+                .as_ref()
+                .map(|(render, _)| render.clone())
+                .or_else(|| self.newest.clone())
+        };
+        if is_leader {
+            own().or_else(|| self.warm.clone())
+        } else {
+            self.warm.clone().or_else(own)
+        }
     }
 
     /// Returns the render whose routes are listed, and whether a pod is known to run it.
     pub(super) fn listed_render(&self, is_leader: bool) -> Option<(Arc<Render>, bool)> {
         let render = self.searchable_render(is_leader)?;
         // A newer render with the same plan can have other findings.
-        let render = self.newest.clone().filter(|newest| is_leader && newest.plan() == render.plan()).unwrap_or(render);
+        let render = self
+            .newest
+            .clone()
+            .filter(|newest| is_leader && newest.plan() == render.plan())
+            .unwrap_or(render);
         let mut statuses = self.pods.values().filter_map(|pod| pod.status.as_ref());
         let is_running = is_leader && statuses.any(|status| status.running_plan == Some(render.plan()));
         Some((render, is_running))
@@ -191,7 +229,8 @@ impl Record {
     fn discovered(&mut self, pods: &[Pod]) {
         // A pod that was replaced under the same name starts without a configuration.
         self.pods.retain(|name, record| {
-            pods.iter().any(|pod| pod.name == *name && record.pod.as_ref().is_none_or(|known| known.uid == pod.uid))
+            pods.iter()
+                .any(|pod| pod.name == *name && record.pod.as_ref().is_none_or(|known| known.uid == pod.uid))
         });
         for pod in pods {
             self.pod(&pod.name).pod = Some(pod.clone());
@@ -207,7 +246,10 @@ impl Record {
     }
 
     fn pod(&mut self, name: &Arc<str>) -> &mut PodRecord {
-        self.pods.entry(name.clone()).or_insert_with(|| PodRecord { pod: None, status: None })
+        self.pods.entry(name.clone()).or_insert_with(|| PodRecord {
+            pod: None,
+            status: None,
+        })
     }
 
     fn push_reconciliation(&mut self, reconciliation: Reconciliation) {
@@ -237,7 +279,13 @@ impl Reconciliation {
         let timing = &render.output.timing;
         let mut reasons: Vec<String> = reports
             .iter()
-            .flat_map(|report| report.reasons.iter().map(ToString::to_string).chain(report.error.clone()))
+            .flat_map(|report| {
+                report
+                    .reasons
+                    .iter()
+                    .map(ToString::to_string)
+                    .chain(report.error.clone())
+            })
             .collect();
         reasons.sort();
         reasons.dedup();
@@ -248,7 +296,11 @@ impl Reconciliation {
             correlation,
             at,
             cause: render.trigger.to_string(),
-            outcome: if failed { ReconciliationOutcome::Failed } else { ReconciliationOutcome::Completed },
+            outcome: if failed {
+                ReconciliationOutcome::Failed
+            } else {
+                ReconciliationOutcome::Completed
+            },
             // The reasons have their own field.
             verdict: result.split(" because ").next().unwrap_or_default().to_owned(),
             reasons,
@@ -268,7 +320,12 @@ impl Reconciliation {
             cause: trigger.to_string(),
             outcome: ReconciliationOutcome::Failed,
             verdict: format!("failed in phase {}", error.phase),
-            reasons: error.findings.iter().take(MAX_REASONS).map(ToString::to_string).collect(),
+            reasons: error
+                .findings
+                .iter()
+                .take(MAX_REASONS)
+                .map(ToString::to_string)
+                .collect(),
             plan: None,
             milliseconds: None,
             render_milliseconds: None,

@@ -103,7 +103,9 @@ impl RouteCache {
         let rendered = &render.output.rendered;
         let findings = &render.output.findings;
         let mut cached = self.0.lock();
-        let known = cached.take().filter(|(_, list)| list.is_current(rendered, &render.snapshot, findings));
+        let known = cached
+            .take()
+            .filter(|(_, list)| list.is_current(rendered, &render.snapshot, findings));
         let list = known.map_or_else(
             || {
                 on_build();
@@ -135,13 +137,19 @@ impl RoutePage {
         now: Timestamp,
     ) -> Self {
         let matches = list.search(query);
-        let backends = if list.total() == 0 { backend_names(&render.output.rendered.plan, query) } else { Vec::new() };
+        let backends = if list.total() == 0 {
+            backend_names(&render.output.rendered.plan, query)
+        } else {
+            Vec::new()
+        };
         let pages = matches.len().max(backends.len()).div_ceil(PAGE_SIZE).max(1);
         let page = page.clamp(1, pages);
         let shown = matches.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         let backends = backends.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         Self {
-            backends: backends.map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, render)).collect(),
+            backends: backends
+                .map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, render))
+                .collect(),
             query: query.to_owned(),
             plan: render.plan(),
             deployed: false,
@@ -149,7 +157,9 @@ impl RoutePage {
             matches: matches.len(),
             page,
             pages,
-            shown: shown.map(|route| RouteEntry::new(route, list, render, pod_findings, now)).collect(),
+            shown: shown
+                .map(|route| RouteEntry::new(route, list, render, pod_findings, now))
+                .collect(),
             error: list.error.clone(),
             pods: 0,
             failing: 0,
@@ -159,16 +169,29 @@ impl RoutePage {
     }
 
     pub(super) fn targets(&self) -> impl Iterator<Item = &ListedTarget> {
-        self.shown.iter().flat_map(|route| &route.targets).chain(&self.backends).map(|entry| &entry.target)
+        self.shown
+            .iter()
+            .flat_map(|route| &route.targets)
+            .chain(&self.backends)
+            .map(|entry| &entry.target)
     }
 
     pub(super) fn set_traffic(&mut self, traffic: FleetTraffic) {
-        for entry in self.shown.iter_mut().flat_map(|route| &mut route.targets).chain(&mut self.backends) {
+        for entry in self
+            .shown
+            .iter_mut()
+            .flat_map(|route| &mut route.targets)
+            .chain(&mut self.backends)
+        {
             entry.figures = traffic.figures(&entry.target);
             self.measuring |= entry.figures.as_ref().is_some_and(TrafficFigures::is_measuring);
             entry.failing = entry.figures.as_ref().is_some_and(TrafficFigures::is_failing);
         }
-        self.failing = self.shown.iter().filter(|route| route.targets.iter().any(|target| target.failing)).count();
+        self.failing = self
+            .shown
+            .iter()
+            .filter(|route| route.targets.iter().any(|target| target.failing))
+            .count();
         self.pods = traffic.pods();
         self.unknown = traffic.unknown;
     }
@@ -180,7 +203,10 @@ impl RouteEntry {
     fn new(route: &ListedRoute, list: &RouteList, render: &Render, pod_findings: &[Finding], now: Timestamp) -> Self {
         let mut findings = list.findings(route).to_vec();
         findings.extend(
-            pod_findings.iter().filter(|finding| finding.object.is_some() && finding.object == route.object).cloned(),
+            pod_findings
+                .iter()
+                .filter(|finding| finding.object.is_some() && finding.object == route.object)
+                .cloned(),
         );
         findings.sort_by_key(|finding| finding.severity != Severity::Error);
         let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);
@@ -192,8 +218,15 @@ impl RouteEntry {
                 Some(..EXPIRY_NOTICE) => CertificateState::Expiring,
                 Some(_) => CertificateState::Valid,
             }),
-            targets: route.targets.iter().map(|target| TargetEntry::new(target.clone(), list, render)).collect(),
-            findings: TruncatedList { total: findings.len(), shown: entries(&findings) },
+            targets: route
+                .targets
+                .iter()
+                .map(|target| TargetEntry::new(target.clone(), list, render))
+                .collect(),
+            findings: TruncatedList {
+                total: findings.len(),
+                shown: entries(&findings),
+            },
         }
     }
 }
@@ -217,11 +250,16 @@ impl TargetEntry {
 /// Returns the backends whose name contains `query`, except the libraries' own.
 fn backend_names<'a>(plan: &'a Plan, query: &str) -> Vec<&'a str> {
     let names = plan.sections.iter().filter_map(|section| match section.kind {
-        SectionKind::Core => section.name.strip_prefix("backend ").or_else(|| section.name.strip_prefix("listen ")),
+        SectionKind::Core => section
+            .name
+            .strip_prefix("backend ")
+            .or_else(|| section.name.strip_prefix("listen ")),
         SectionKind::Backend => Some(&*section.name),
         SectionKind::Servers | SectionKind::Profile => None,
     });
-    names.filter(|name| name.contains(query) && !name.starts_with("haptic-")).collect()
+    names
+        .filter(|name| name.contains(query) && !name.starts_with("haptic-"))
+        .collect()
 }
 
 /// Returns false for the servers that HAProxy never counts as active.

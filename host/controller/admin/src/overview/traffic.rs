@@ -55,7 +55,12 @@ pub(super) fn backend_names<'a>(targets: impl Iterator<Item = &'a ListedTarget>)
     let mut names = BTreeSet::new();
     let mut is_complete = true;
     for target in targets {
-        let new: Vec<_> = target.backend.iter().chain(&target.copies).filter(|name| !names.contains(name)).collect();
+        let new: Vec<_> = target
+            .backend
+            .iter()
+            .chain(&target.copies)
+            .filter(|name| !names.contains(name))
+            .collect();
         if names.len() + new.len() <= MAX_TRAFFIC_BACKENDS {
             names.extend(new);
         } else {
@@ -69,7 +74,10 @@ pub(super) fn backend_names<'a>(targets: impl Iterator<Item = &'a ListedTarget>)
 
 impl FleetTraffic {
     pub(super) fn unknown(reason: String) -> Self {
-        Self { by_pod: Vec::new(), unknown: vec![reason] }
+        Self {
+            by_pod: Vec::new(),
+            unknown: vec![reason],
+        }
     }
 
     pub(super) async fn read(pods: &[Pod], connect: &Connect, names: &[String]) -> Self {
@@ -91,16 +99,27 @@ impl FleetTraffic {
     }
 
     fn from_responses(responses: Vec<Result<Vec<BackendTraffic>, String>>) -> Self {
-        let mut unknown: Vec<_> = responses.iter().filter_map(|response| response.as_ref().err().cloned()).collect();
+        let mut unknown: Vec<_> = responses
+            .iter()
+            .filter_map(|response| response.as_ref().err().cloned())
+            .collect();
         unknown.sort();
         if unknown.len() > MAX_REASONS {
             let others = unknown.split_off(MAX_REASONS).len();
             unknown.push(format!("{others} more pods did not report them"));
         }
         let by_name = |backends: Vec<BackendTraffic>| {
-            backends.into_iter().map(|backend| (backend.name.clone(), backend)).collect()
+            backends
+                .into_iter()
+                .map(|backend| (backend.name.clone(), backend))
+                .collect()
         };
-        let by_pod = responses.into_iter().flatten().filter(|_| unknown.is_empty()).map(by_name).collect();
+        let by_pod = responses
+            .into_iter()
+            .flatten()
+            .filter(|_| unknown.is_empty())
+            .map(by_name)
+            .collect();
         Self { by_pod, unknown }
     }
 
@@ -111,14 +130,23 @@ impl FleetTraffic {
     /// Sums the figures of a backend and its copies. Returns `None` if a pod lacks one of them.
     pub(super) fn figures(&self, target: &ListedTarget) -> Option<TrafficFigures> {
         let backend = target.backend.as_ref()?;
-        let healthy: Vec<_> = self.by_pod.iter().map(|pod| Some(pod.get(backend)?.healthy)).collect::<Option<_>>()?;
-        let all =
-            self.by_pod.iter().flat_map(|pod| [backend].into_iter().chain(&target.copies).map(|copy| pod.get(copy)));
+        let healthy: Vec<_> = self
+            .by_pod
+            .iter()
+            .map(|pod| Some(pod.get(backend)?.healthy))
+            .collect::<Option<_>>()?;
+        let all = self
+            .by_pod
+            .iter()
+            .flat_map(|pod| [backend].into_iter().chain(&target.copies).map(|copy| pod.get(copy)));
         let all: Vec<_> = all.collect::<Option<_>>()?;
         Some(TrafficFigures {
             healthy: *healthy.iter().min()?,
             healthy_at_most: *healthy.iter().max()?,
-            requests: all.iter().map(|counters| counters.requests).fold(0, u64::saturating_add),
+            requests: all
+                .iter()
+                .map(|counters| counters.requests)
+                .fold(0, u64::saturating_add),
             errors: all.iter().map(|counters| counters.errors).fold(0, u64::saturating_add),
             rates: all.iter().try_fold(Rates::default(), |sum, backend| {
                 let rates = backend.rates?;
@@ -156,27 +184,64 @@ mod tests {
 
     fn target(backend: &str, copies: &[&str]) -> ListedTarget {
         let copies = copies.iter().map(|name| (*name).to_owned()).collect();
-        ListedTarget { backend: Some(backend.to_owned()), status: None, weight: None, copies }
+        ListedTarget {
+            backend: Some(backend.to_owned()),
+            status: None,
+            weight: None,
+            copies,
+        }
     }
 
     fn backend(name: &str, healthy: u64, rate: Option<f64>) -> BackendTraffic {
-        let rates = rate.map(|requests| TrafficRates { seconds: 2.0, requests, errors: 0.5 });
-        BackendTraffic { name: name.to_owned(), healthy, requests: 10, errors: 1, rates }
+        let rates = rate.map(|requests| TrafficRates {
+            seconds: 2.0,
+            requests,
+            errors: 0.5,
+        });
+        BackendTraffic {
+            name: name.to_owned(),
+            healthy,
+            requests: 10,
+            errors: 1,
+            rates,
+        }
     }
 
     #[test]
     fn sums_the_traffic_of_pods_and_copies_but_not_their_endpoints() {
-        let pod = |healthy| Ok(vec![backend("web", healthy, Some(1.0)), backend("web:zone", 1, Some(4.0))]);
+        let pod = |healthy| {
+            Ok(vec![
+                backend("web", healthy, Some(1.0)),
+                backend("web:zone", 1, Some(4.0)),
+            ])
+        };
         let figures = FleetTraffic::from_responses(vec![pod(3), pod(2)]).figures(&target("web", &["web:zone"]));
-        let rates = Some(Rates { requests_per_second: 10.0, errors_per_second: 2.0, seconds: 2.0 });
-        assert_eq!(figures, Some(TrafficFigures { healthy: 2, healthy_at_most: 3, requests: 40, errors: 4, rates }));
+        let rates = Some(Rates {
+            requests_per_second: 10.0,
+            errors_per_second: 2.0,
+            seconds: 2.0,
+        });
+        assert_eq!(
+            figures,
+            Some(TrafficFigures {
+                healthy: 2,
+                healthy_at_most: 3,
+                requests: 40,
+                errors: 4,
+                rates
+            })
+        );
     }
 
     #[test]
     fn figure_is_unknown_unless_every_pod_reports_it() {
         let web = target("web", &[]);
         let good = || Ok(vec![backend("web", 2, Some(1.0))]);
-        for pods in [vec![], vec![good(), Err("no response".to_owned())], vec![good(), Ok(Vec::new())]] {
+        for pods in [
+            vec![],
+            vec![good(), Err("no response".to_owned())],
+            vec![good(), Ok(Vec::new())],
+        ] {
             assert_eq!(FleetTraffic::from_responses(pods).figures(&web), None);
         }
         let restarted = FleetTraffic::from_responses(vec![good(), Ok(vec![backend("web", 2, None)])]);
@@ -186,7 +251,14 @@ mod tests {
     #[test]
     fn target_with_too_many_copies_costs_no_other_its_figures() {
         let copies: Vec<_> = (0..MAX_TRAFFIC_BACKENDS).map(|node| format!("daemon:{node}")).collect();
-        let targets = [ListedTarget { copies, ..target("daemon", &[]) }, target("web", &[]), target("web", &[])];
+        let targets = [
+            ListedTarget {
+                copies,
+                ..target("daemon", &[])
+            },
+            target("web", &[]),
+            target("web", &[]),
+        ];
         assert_eq!(backend_names(targets.iter()), (vec!["web".to_owned()], false));
     }
 }

@@ -38,13 +38,19 @@ impl<'a> ConfigText<'a> {
     pub(super) fn new(content: &'a Content, first: Option<&BackendRecord>) -> Option<Self> {
         let chunks: Vec<_> = content.chunks().collect();
         let mut text = Self {
-            core_end: Position { chunk: chunks.len(), offset: 0 },
+            core_end: Position {
+                chunk: chunks.len(),
+                offset: 0,
+            },
             chunks,
             #[cfg(test)]
             searched_chunks: std::cell::Cell::default(),
         };
         if let Some(first) = first {
-            let position = text.headers(Position::default()).find(|header| header.starts(first))?.position;
+            let position = text
+                .headers(Position::default())
+                .find(|header| header.starts(first))?
+                .position;
             text.core_end = position;
         }
         Some(text)
@@ -61,7 +67,10 @@ impl<'a> ConfigText<'a> {
         let mut low = self.core_end;
         let mut high = self.chunks.len();
         while low.chunk + 1 < high {
-            let middle = Position { chunk: low.chunk.midpoint(high), offset: 0 };
+            let middle = Position {
+                chunk: low.chunk.midpoint(high),
+                offset: 0,
+            };
             if self.headers(middle).next().is_some_and(|header| is_not_after(&header)) {
                 low = middle;
             } else {
@@ -70,8 +79,19 @@ impl<'a> ConfigText<'a> {
         }
         let mut headers = self.headers(low);
         let start = headers.find(|header| header.starts(backend))?.position;
-        let next = headers.next().or_else(|| self.lines_starting(PROFILE_HEADER, start).next());
-        Some(start..next.map_or(Position { chunk: self.chunks.len(), offset: 0 }, |next| next.position))
+        let next = headers
+            .next()
+            .or_else(|| self.lines_starting(PROFILE_HEADER, start).next());
+        Some(
+            start
+                ..next.map_or(
+                    Position {
+                        chunk: self.chunks.len(),
+                        offset: 0,
+                    },
+                    |next| next.position,
+                ),
+        )
     }
 
     /// Returns the names of the backends whose text mentions `name`. It reads all backends.
@@ -79,8 +99,14 @@ impl<'a> ConfigText<'a> {
         let mut users = BTreeSet::new();
         for (start, text) in self.pieces(self.core_end) {
             for offset in mentions(text, name, "\nbackend ") {
-                let mention = Position { offset: start.offset + offset, ..start };
-                users.extend(self.enclosing(mention).and_then(|header| std::str::from_utf8(header.name()).ok()));
+                let mention = Position {
+                    offset: start.offset + offset,
+                    ..start
+                };
+                users.extend(
+                    self.enclosing(mention)
+                        .and_then(|header| std::str::from_utf8(header.name()).ok()),
+                );
             }
         }
         users
@@ -90,8 +116,13 @@ impl<'a> ConfigText<'a> {
     pub(super) fn read(&self, range: Range<Position>) -> impl Iterator<Item = &'a [u8]> {
         let end = range.end;
         let pieces = self.pieces(range.start).take_while(move |(start, _)| *start < end);
-        pieces
-            .map(move |(start, text)| if start.chunk == end.chunk { &text[..end.offset - start.offset] } else { text })
+        pieces.map(move |(start, text)| {
+            if start.chunk == end.chunk {
+                &text[..end.offset - start.offset]
+            } else {
+                text
+            }
+        })
     }
 
     pub(super) fn count_lines(&self, range: Range<Position>) -> u32 {
@@ -115,7 +146,13 @@ impl<'a> ConfigText<'a> {
             let offsets = memmem::find_iter(text, keyword).filter(move |at| *at == 0 || text[at - 1] == b'\n');
             offsets.map(move |at| {
                 let end = memchr(b'\n', &text[at..]).map_or(text.len(), |end| at + end);
-                Header { position: Position { offset: start.offset + at, ..start }, line: &text[at..end] }
+                Header {
+                    position: Position {
+                        offset: start.offset + at,
+                        ..start
+                    },
+                    line: &text[at..end],
+                }
             })
         })
     }
@@ -134,7 +171,10 @@ impl<'a> ConfigText<'a> {
 
 impl<'a> Header<'a> {
     fn name(&self) -> &'a [u8] {
-        self.line[HEADER.len()..].split(|byte| *byte == b' ').next().unwrap_or_default()
+        self.line[HEADER.len()..]
+            .split(|byte| *byte == b' ')
+            .next()
+            .unwrap_or_default()
     }
 
     fn starts(&self, backend: &BackendRecord) -> bool {
@@ -164,7 +204,11 @@ mod tests {
         let section = |number: usize| {
             let servers =
                 (0..if number == 700 { 3_000 } else { 3 }).map(|index| format!("  server s{number}-{index} ::1:80\n"));
-            format!("backend b{number:05} from p\n{}  use file{}\n\n", servers.collect::<String>(), number % 700)
+            format!(
+                "backend b{number:05} from p\n{}  use file{}\n\n",
+                servers.collect::<String>(),
+                number % 700
+            )
         };
         let core = "global\nbackend z from p\n\n";
         let whole = core.to_owned() + &(0..20_000).map(section).collect::<String>();
@@ -183,6 +227,10 @@ mod tests {
         assert_eq!(text.count_lines(skipped) + 6, count_lines(whole.as_bytes()));
         assert!(text.find(&record(20_000)).is_none());
         let users: Vec<_> = (0..20_000).step_by(700).map(|number| record(number).name).collect();
-        assert!(text.backends_using("file0").into_iter().eq(users.iter().map(|name| &**name)));
+        assert!(
+            text.backends_using("file0")
+                .into_iter()
+                .eq(users.iter().map(|name| &**name))
+        );
     }
 }

@@ -24,11 +24,19 @@ pub(super) fn reduce(
     match &rendered.plan.files.get(&file.path)?.entries {
         Entries::Opaque => None,
         Entries::Map { entries, .. } => {
-            let old = if let Some(Entries::Map { entries, .. }) = old { Some(entries) } else { None };
+            let old = if let Some(Entries::Map { entries, .. }) = old {
+                Some(entries)
+            } else {
+                None
+            };
             Some(select(entries, old, 0..MAP_SAMPLE, map_line))
         }
         Entries::CrtList(entries) => {
-            let old = if let Some(Entries::CrtList(entries)) = old { Some(entries) } else { None };
+            let old = if let Some(Entries::CrtList(entries)) = old {
+                Some(entries)
+            } else {
+                None
+            };
             let offsets = replaced.iter().flat_map(|name| mentions(&file.content, name, "\n"));
             let mut counted = 0;
             let mut line = 0;
@@ -53,15 +61,28 @@ fn select<T: Clone + PartialEq>(
         None => (0..entries.len()).collect(),
         Some(old) => {
             let (prefix, suffix) = old.common_ends(entries);
-            let known: HashSet<_> =
-                unshared(old, entries, prefix..old.len() - suffix).map(|(_, entry)| line(entry)).collect();
+            let known: HashSet<_> = unshared(old, entries, prefix..old.len() - suffix)
+                .map(|(_, entry)| line(entry))
+                .collect();
             let candidates = unshared(entries, old, prefix..entries.len() - suffix);
-            candidates.filter(|(_, entry)| !known.contains(&line(entry))).map(|(index, _)| index).collect()
+            candidates
+                .filter(|(_, entry)| !known.contains(&line(entry)))
+                .map(|(index, _)| index)
+                .collect()
         }
     };
-    let kept: BTreeSet<usize> = context.filter(|index| *index < entries.len()).chain(changed.iter().copied()).collect();
-    let kept_line = |index: &usize| KeptLine { number: saturated(index + 1), is_context: !changed.contains(index) };
-    (kept.iter().map(|index| line(&entries[*index])).collect(), kept.iter().map(kept_line).collect())
+    let kept: BTreeSet<usize> = context
+        .filter(|index| *index < entries.len())
+        .chain(changed.iter().copied())
+        .collect();
+    let kept_line = |index: &usize| KeptLine {
+        number: saturated(index + 1),
+        is_context: !changed.contains(index),
+    };
+    (
+        kept.iter().map(|index| line(&entries[*index])).collect(),
+        kept.iter().map(kept_line).collect(),
+    )
 }
 
 /// Returns the entries in `range` with their indexes, except those in the chunks that `list` shares with `other`.
@@ -71,7 +92,9 @@ fn unshared<'a, T>(
     range: Range<usize>,
 ) -> impl Iterator<Item = (usize, &'a T)> {
     let shared: HashSet<_> = other.leaves().map(<[T]>::as_ptr_range).collect();
-    let chunks = list.leaves().scan(0, |next, leaf| Some((mem::replace(next, *next + leaf.len()), leaf)));
+    let chunks = list
+        .leaves()
+        .scan(0, |next, leaf| Some((mem::replace(next, *next + leaf.len()), leaf)));
     chunks
         .filter(move |(_, leaf)| !shared.contains(&leaf.as_ptr_range()))
         .flat_map(|(first, leaf)| (first..).zip(leaf))
@@ -83,7 +106,11 @@ fn map_line(entry: &MapEntry) -> String {
 }
 
 fn crt_list_line(entry: &CrtListEntry) -> String {
-    let options = if entry.options.is_empty() { String::new() } else { format!(" [{}]", entry.options) };
+    let options = if entry.options.is_empty() {
+        String::new()
+    } else {
+        format!(" [{}]", entry.options)
+    };
     let names: String = entry.sni.iter().map(|name| format!(" {name}")).collect();
     format!("{}{options}{names}\n", entry.certificate)
 }
@@ -107,7 +134,10 @@ mod tests {
         };
         let (text, lines) = select(&new, Some(&old), 0..1, line);
         assert_eq!(text, "0\n30000\n30001\n");
-        assert_eq!(lines.iter().map(|line| line.number).collect::<Vec<_>>(), [1, 101, 19_001]);
+        assert_eq!(
+            lines.iter().map(|line| line.number).collect::<Vec<_>>(),
+            [1, 101, 19_001]
+        );
         assert!(written.get() < 1_000, "{written:?}");
     }
 }

@@ -38,7 +38,9 @@ impl CheckScope<'_> {
     /// comes from a Lua script, which may read any entry of a map.
     pub(crate) fn may_have_caused(&self, message: &ConfigCheckMessage) -> bool {
         message.text.contains("Lua")
-            || references(&message.text, self.rendered).into_iter().any(|reference| !self.contains(reference))
+            || references(&message.text, self.rendered)
+                .into_iter()
+                .any(|reference| !self.contains(reference))
     }
 
     /// Returns whether a translated message is about a backend, entry or file that the write does not change.
@@ -54,8 +56,9 @@ impl CheckScope<'_> {
             let kept = digits.parse().ok().and_then(|line| self.kept_line(path, line));
             kept.map_or_else(|| digits.to_owned(), |kept| kept.number.to_string())
         };
-        let text = PATH_AND_LINE
-            .replace_all(text, |found: &Captures<'_>| format!("{}:{}", &found[1], number(&found[1], &found[2])));
+        let text = PATH_AND_LINE.replace_all(text, |found: &Captures<'_>| {
+            format!("{}:{}", &found[1], number(&found[1], &found[2]))
+        });
         let text = LINE_AND_PATH.replace_all(&text, |found: &Captures<'_>| {
             format!("line {}{}{}", number(&found[3], &found[1]), &found[2], &found[3])
         });
@@ -67,6 +70,7 @@ impl CheckScope<'_> {
     }
 
     fn kept_line(&self, path: &str, line: u32) -> Option<&KeptLine> {
-        self.kept_lines(path.trim_start_matches("./"))?.get((line as usize).checked_sub(1)?)
+        self.kept_lines(path.trim_start_matches("./"))?
+            .get((line as usize).checked_sub(1)?)
     }
 }

@@ -23,7 +23,10 @@ pub(super) fn references<'a>(text: &str, rendered: &'a Rendered) -> Vec<Referenc
     let mut found = Vec::new();
     let mut seen = HashSet::new();
     let mut previous = "";
-    for word in text.split(|c: char| !is_name_character(c) && c != '/').filter(|word| !word.is_empty()) {
+    for word in text
+        .split(|c: char| !is_name_character(c) && c != '/')
+        .filter(|word| !word.is_empty())
+    {
         if DIRECTORY_KEYWORDS.contains(&previous) {
             let directory = word.trim_start_matches("./").trim_end_matches('/');
             add_files_with_prefix(&format!("{directory}/"), rendered, &mut found);
@@ -57,7 +60,10 @@ pub(super) fn mentions(text: &[u8], name: &str, separator: &str) -> Vec<usize> {
         }
         is_first
     };
-    memmem::find_iter(text, name.as_bytes()).filter(is_word).filter(is_first_in_part).collect()
+    memmem::find_iter(text, name.as_bytes())
+        .filter(is_word)
+        .filter(is_first_in_part)
+        .collect()
 }
 
 /// Adds the files that a relative or absolute path may mean.
@@ -73,9 +79,14 @@ fn add_files<'a>(path: &str, rendered: &'a Rendered, found: &mut Vec<Reference<'
 }
 
 fn add_files_with_prefix<'a>(prefix: &str, rendered: &'a Rendered, found: &mut Vec<Reference<'a>>) {
-    let files = rendered.files.range::<_, str>((Bound::Included(prefix), Bound::Unbounded));
-    found
-        .extend(files.take_while(|(path, _)| path.as_str().starts_with(prefix)).map(|(_, file)| Reference::File(file)));
+    let files = rendered
+        .files
+        .range::<_, str>((Bound::Included(prefix), Bound::Unbounded));
+    found.extend(
+        files
+            .take_while(|(path, _)| path.as_str().starts_with(prefix))
+            .map(|(_, file)| Reference::File(file)),
+    );
 }
 
 fn is_name_character(character: char) -> bool {

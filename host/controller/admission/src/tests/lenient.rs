@@ -10,12 +10,21 @@ listen {{ item.metadata.name }}
 ";
 
 fn fixture() -> Fixture {
-    Fixture::from_config(compiled_from(TEMPLATE, UNIT, &[service("web", "deny")]), FakeApiServer::default(), &[])
+    Fixture::from_config(
+        compiled_from(TEMPLATE, UNIT, &[service("web", "deny")]),
+        FakeApiServer::default(),
+        &[],
+    )
 }
 
 fn lenient(object: &Value) -> Proposal {
-    let lenient = LenientAdmission { warn_reasons: vec!["NoParent".to_owned()] };
-    Proposal { lenient: Some(lenient), ..write(object) }
+    let lenient = LenientAdmission {
+        warn_reasons: vec!["NoParent".to_owned()],
+    };
+    Proposal {
+        lenient: Some(lenient),
+        ..write(object)
+    }
 }
 
 fn reporting(name: &str, reason: &str) -> Value {
@@ -27,9 +36,15 @@ fn reporting(name: &str, reason: &str) -> Value {
 fn only_errors_of_the_object_itself_deny_it() {
     let fixture = fixture();
     let early = fixture.review_one(lenient(&reporting("early", "NoParent")));
-    assert_eq!(allowed(&early).iter().map(Finding::reason).collect::<Vec<_>>(), ["NoParent"]);
+    assert_eq!(
+        allowed(&early).iter().map(Finding::reason).collect::<Vec<_>>(),
+        ["NoParent"]
+    );
     let rival = fixture.review_one(lenient(&service("rival", "deny")));
-    assert_eq!(allowed(&rival)[0].object, Some(ObjectRef::new("Service", "shop", "web")));
+    assert_eq!(
+        allowed(&rival)[0].object,
+        Some(ObjectRef::new("Service", "shop", "web"))
+    );
     denied(&fixture.review_one(lenient(&reporting("bad", "InvalidValue"))));
     denied(&fixture.review_one(lenient(&service("bad", "nonsense"))));
 }

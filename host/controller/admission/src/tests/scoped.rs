@@ -62,7 +62,9 @@ struct Sites {
 
 impl ConfigCheck for MeasuringChecker {
     fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
-        self.sizes.lock().push((files.len(), files.values().map(|file| file.content.len()).sum()));
+        self.sizes
+            .lock()
+            .push((files.len(), files.values().map(|file| file.content.len()).sum()));
         self.checker.check(files, request, cancelled)
     }
 }
@@ -73,14 +75,20 @@ impl Sites {
     fn new(objects: &[Value]) -> Self {
         let compiled = compiled_from(MAIN, SITE, objects);
         let Fixture { mut admission, checker } = Fixture::from_config(compiled, FakeApiServer::default(), &[]);
-        let checker = Arc::new(MeasuringChecker { checker, sizes: Mutex::default() });
+        let checker = Arc::new(MeasuringChecker {
+            checker,
+            sizes: Mutex::default(),
+        });
         admission.checker = checker.clone();
         Self { admission, checker }
     }
 
     fn review(&mut self, proposal: &Proposal, full_check_limit: Duration) -> (AdmissionDecision, Sizes) {
         self.admission.full_check_limit = full_check_limit;
-        let decision = self.admission.review(std::slice::from_ref(proposal), &Cancellation::new()).remove(0);
+        let decision = self
+            .admission
+            .review(std::slice::from_ref(proposal), &Cancellation::new())
+            .remove(0);
         (decision, std::mem::take(&mut *self.checker.sizes.lock()))
     }
 
@@ -89,7 +97,10 @@ impl Sites {
         let (full, _) = self.review(proposal, Duration::MAX);
         let (scoped, sizes) = self.review(proposal, Duration::ZERO);
         assert_eq!(scoped, full);
-        assert!(!sizes.is_empty() && sizes.iter().all(|(files, _)| *files < 16), "{sizes:?} for {scoped:?}");
+        assert!(
+            !sizes.is_empty() && sizes.iter().all(|(files, _)| *files < 16),
+            "{sizes:?} for {scoped:?}"
+        );
         scoped
     }
 }
@@ -110,7 +121,9 @@ fn named(site: &Value, name: &str) -> Value {
 }
 
 fn numbered(site: &Value, count: usize) -> Vec<Value> {
-    (0..count).map(|number| named(site, &format!("site-{number:03}"))).collect()
+    (0..count)
+        .map(|number| named(site, &format!("site-{number:03}")))
+        .collect()
 }
 
 #[test]
@@ -118,8 +131,11 @@ fn numbered(site: &Value, count: usize) -> Vec<Value> {
 fn denies_bad_backend_and_entries_with_the_findings_of_the_full_check() {
     let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
-    for (field, value) in [("/spec/action", "nonsense"), ("/spec/pattern", "("), ("/spec/options", "ciphers NONSENSE")]
-    {
+    for (field, value) in [
+        ("/spec/action", "nonsense"),
+        ("/spec/pattern", "("),
+        ("/spec/options", "ciphers NONSENSE"),
+    ] {
         for name in ["site-037", "site-new"] {
             let reason = denied(&sites.decide(&write(&with(named(&site, name), field, value))));
             assert!(reason.contains(&format!("Service shop/{name}")), "{reason}");
@@ -133,7 +149,10 @@ fn reports_name_clash_with_a_core_section() {
     let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
     let reason = denied(&sites.decide(&write(&named(&site, "status"))));
-    assert!(reason.contains("same name") && reason.contains("Service shop/status"), "{reason}");
+    assert!(
+        reason.contains("same name") && reason.contains("Service shop/status"),
+        "{reason}"
+    );
     // A clash with a frontend is an error only since HAProxy 3.3.
     let decision = sites.decide(&write(&named(&site, "entry")));
     assert!(format!("{decision:?}").contains("same name"), "{decision:?}");
@@ -187,13 +206,21 @@ fn denies_a_write_that_breaks_an_unchanged_backend() {
     let mut user = named(&site, "user");
     user["spec"]["uses"] = json!(true);
     let mut sites = Sites::new(&[numbered(&site, 40), vec![owner.clone(), user]].concat());
-    allowed(&sites.review(&write(&with(owner.clone(), "/spec/action", "allow")), Duration::ZERO).0);
+    allowed(
+        &sites
+            .review(&write(&with(owner.clone(), "/spec/action", "allow")), Duration::ZERO)
+            .0,
+    );
     for field in ["userlist", "table"] {
         let mut without = owner.clone();
         without["spec"].as_object_mut().unwrap().remove(field);
         denied(&sites.review(&write(&without), Duration::ZERO).0);
     }
-    denied(&sites.review(&write(&with(owner, "/spec/key_file", "not a key")), Duration::ZERO).0);
+    denied(
+        &sites
+            .review(&write(&with(owner, "/spec/key_file", "not a key")), Duration::ZERO)
+            .0,
+    );
 }
 
 #[test]
@@ -207,7 +234,14 @@ fn existing_error_in_the_scope_does_not_deny_other_writes() {
     allowed(&sites.review(&write(&named(&site, "site-new")), Duration::ZERO).0);
     // The broken entry becomes the first of the crt-list.
     allowed(&sites.review(&delete(&objects[0]), Duration::ZERO).0);
-    denied(&sites.review(&write(&with(named(&site, "site-new"), "/spec/action", "nonsense")), Duration::ZERO).0);
+    denied(
+        &sites
+            .review(
+                &write(&with(named(&site, "site-new"), "/spec/action", "nonsense")),
+                Duration::ZERO,
+            )
+            .0,
+    );
 }
 
 #[test]

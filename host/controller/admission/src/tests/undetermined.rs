@@ -22,7 +22,10 @@ impl OutputValidators for TimeoutValidator {
             path: "haproxy.cfg".to_owned(),
             warnings: Vec::new(),
             errors: Vec::new(),
-            failure: Some(PluginFailure { plugin: "policy".into(), kind: PluginFailureKind::Timeout { limit_ms: 5 } }),
+            failure: Some(PluginFailure {
+                plugin: "policy".into(),
+                kind: PluginFailureKind::Timeout { limit_ms: 5 },
+            }),
             failure_policy: self.0,
             elapsed: std::time::Duration::ZERO,
         }]
@@ -74,9 +77,16 @@ impl OutputValidators for TrappingValidator {
 
     fn validate_output(&self, files: &FileSet, now: Now) -> Vec<PluginReport> {
         let mut reports = TimeoutValidator(FailurePolicy::Fail).validate_output(files, now);
-        let traps = files.values().any(|file| String::from_utf8_lossy(&file.content).contains("odd"));
-        let kind = PluginFailureKind::Trap { message: "unreachable".to_owned() };
-        reports[0].failure = traps.then(|| PluginFailure { plugin: "policy".into(), kind });
+        let traps = files
+            .values()
+            .any(|file| String::from_utf8_lossy(&file.content).contains("odd"));
+        let kind = PluginFailureKind::Trap {
+            message: "unreachable".to_owned(),
+        };
+        reports[0].failure = traps.then(|| PluginFailure {
+            plugin: "policy".into(),
+            kind,
+        });
         reports
     }
 }

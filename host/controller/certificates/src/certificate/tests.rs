@@ -15,7 +15,10 @@ fn issue(from_year: i32, until_year: i32) -> rcgen::Certificate {
 fn reads_both_time_encodings_and_writes_the_same_pem() {
     let issued = issue(2020, 2060);
     let certificate = Certificate::read(issued.der().clone()).unwrap();
-    assert_eq!((certificate.not_before, certificate.not_after), (1_577_836_800, 2_840_140_800));
+    assert_eq!(
+        (certificate.not_before, certificate.not_after),
+        (1_577_836_800, 2_840_140_800)
+    );
     assert_eq!(certificate.pem(), issued.pem());
 }
 

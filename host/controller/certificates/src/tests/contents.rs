@@ -43,7 +43,10 @@ fn fills_empty_secrets_and_then_stops_writing() {
     let bundle = world.secrets[&CertificateRole::Webhook]["data"]["ca.crt"].clone();
     for webhook in configuration["webhooks"].as_array().unwrap() {
         assert_eq!(webhook["clientConfig"]["caBundle"], bundle);
-        assert_eq!(webhook["clientConfig"]["service"]["name"], "haptic-webhook", "other fields are unchanged");
+        assert_eq!(
+            webhook["clientConfig"]["service"]["name"], "haptic-webhook",
+            "other fields are unchanged"
+        );
     }
     for secret in world.secrets.values() {
         assert_eq!(secret["type"], "Opaque");
@@ -67,19 +70,30 @@ fn concurrent_replicas_end_up_with_one_ca() {
 
 #[test]
 fn foreign_contents_are_left_alone_and_reported() {
-    for role in
-        [CertificateRole::Agent, CertificateRole::Controller, CertificateRole::Webhook, CertificateRole::Authority]
-    {
+    for role in [
+        CertificateRole::Agent,
+        CertificateRole::Controller,
+        CertificateRole::Webhook,
+        CertificateRole::Authority,
+    ] {
         let mut world = World::new(settings(90 * DAY, 3650 * DAY), NOW);
-        let (entry, content) =
-            if role == CertificateRole::Authority { ("ca.key", "their key") } else { ("tls.crt", "their certificate") };
+        let (entry, content) = if role == CertificateRole::Authority {
+            ("ca.key", "their key")
+        } else {
+            ("tls.crt", "their certificate")
+        };
         world.put(role, entry, content);
         let before = world.secrets[&role].clone();
         let decision = world.pass(0.0);
         assert_eq!(world.secrets[&role], before);
-        let [finding] = decision.findings.as_slice() else { panic!("{:?}", decision.findings) };
+        let [finding] = decision.findings.as_slice() else {
+            panic!("{:?}", decision.findings)
+        };
         assert_eq!(finding.severity, Severity::Warning);
-        assert!(finding.to_string().contains("not managed by haptic") && finding.hint.is_some(), "{finding}");
+        assert!(
+            finding.to_string().contains("not managed by haptic") && finding.hint.is_some(),
+            "{finding}"
+        );
         let others = world.written.iter().filter_map(|(_, written, _)| *written).count();
         assert_eq!(others, if role == CertificateRole::Authority { 0 } else { 3 });
         if role == CertificateRole::Webhook {
@@ -124,7 +138,11 @@ fn reissues_broken_managed_contents() {
         };
         world.put(CertificateRole::Agent, entry, &content);
         assert_eq!(world.pass(0.0).findings, []);
-        assert_eq!(world.written[5..], [(NOW, Some(CertificateRole::Agent), reason)], "{entry}");
+        assert_eq!(
+            world.written[5..],
+            [(NOW, Some(CertificateRole::Agent), reason)],
+            "{entry}"
+        );
         assert!(handshake_succeeds(&world), "{entry}");
     }
 }
@@ -137,16 +155,24 @@ fn reissues_certificate_with_wrong_names() {
         world.put(CertificateRole::Agent, entry, &content);
     }
     world.pass(0.0);
-    assert_eq!(world.written[5..], [(NOW, Some(CertificateRole::Agent), "tls.crt has the wrong DNS names")]);
+    assert_eq!(
+        world.written[5..],
+        [(NOW, Some(CertificateRole::Agent), "tls.crt has the wrong DNS names")]
+    );
     world.settings.names.webhook.as_mut().unwrap().service = "other".to_owned();
     world.pass(0.0);
-    assert_eq!(world.written[6..], [(NOW, Some(CertificateRole::Webhook), "tls.crt has the wrong DNS names")]);
+    assert_eq!(
+        world.written[6..],
+        [(NOW, Some(CertificateRole::Webhook), "tls.crt has the wrong DNS names")]
+    );
 }
 
 #[test]
 fn ca_with_lost_key_stays_trusted_until_everything_is_reissued() {
     let lost: [(&str, Lose); 3] = [
-        ("ca.key is missing or invalid", |world| world.put(CertificateRole::Authority, "ca.key", "")),
+        ("ca.key is missing or invalid", |world| {
+            world.put(CertificateRole::Authority, "ca.key", "")
+        }),
         ("ca.key does not match ca.crt", |world| {
             let other = world.entry(CertificateRole::Agent, "tls.key");
             world.put(CertificateRole::Authority, "ca.key", &other);
@@ -161,13 +187,21 @@ fn ca_with_lost_key_stays_trusted_until_everything_is_reissued() {
         let agent = world.secrets[&CertificateRole::Agent].clone();
         lose(&mut world);
         assert_eq!(world.pass(0.0).findings, []);
-        assert!(world.written.contains(&(NOW, Some(CertificateRole::Authority), reason)), "{:?}", world.written);
+        assert!(
+            world.written.contains(&(NOW, Some(CertificateRole::Authority), reason)),
+            "{:?}",
+            world.written
+        );
         assert_eq!(world.authorities(), 2, "{reason}");
         let result = handshake((&agent, NOW), (&world.secrets[&CertificateRole::Controller], NOW));
         assert!(result.is_ok(), "{reason}: {result:?}");
         world.now += 600;
         world.pass(0.0);
-        let signs = world.written.iter().filter(|(_, _, reason)| *reason == "reissued under the new CA").count();
+        let signs = world
+            .written
+            .iter()
+            .filter(|(_, _, reason)| *reason == "reissued under the new CA")
+            .count();
         assert_eq!(signs, 3, "{reason}: {:?}", world.written);
         assert!(handshake_succeeds(&world));
         world.now += 90 * DAY;
@@ -182,7 +216,9 @@ fn reports_missing_objects_with_a_hint_and_fills_the_rest() {
     world.secrets.remove(&CertificateRole::Webhook);
     let decision = world.pass(0.0);
     assert!(handshake_succeeds(&world));
-    let [finding] = decision.findings.as_slice() else { panic!("{:?}", decision.findings) };
+    let [finding] = decision.findings.as_slice() else {
+        panic!("{:?}", decision.findings)
+    };
     let text = finding.to_string();
     assert!(text.starts_with("Secret edge/haptic-webhook: not found"), "{text}");
     assert!(finding.hint.as_ref().unwrap().contains("create it empty"));
@@ -191,7 +227,10 @@ fn reports_missing_objects_with_a_hint_and_fills_the_rest() {
     world.configuration = None;
     let decision = world.pass(0.0);
     let text = decision.findings[0].to_string();
-    assert!(text.contains("ValidatingWebhookConfiguration `haptic` not found"), "{text}");
+    assert!(
+        text.contains("ValidatingWebhookConfiguration `haptic` not found"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -201,14 +240,19 @@ fn rotation_waits_a_limited_time_for_unreadable_objects() {
     let observe_unreadable = |world: &World| {
         let mut seen = world.observe();
         let finding = haptic_model::Finding::error(haptic_model::FindingCode::InvalidValue, "read forbidden");
-        seen.secrets.insert(CertificateRole::Agent, ObservedSecret::Unreadable(Box::new(finding.clone())));
+        seen.secrets.insert(
+            CertificateRole::Agent,
+            ObservedSecret::Unreadable(Box::new(finding.clone())),
+        );
         seen.configuration = Some(ObservedWebhookConfig::Unreadable(Box::new(finding)));
         seen
     };
     let pass = |world: &mut World| {
         loop {
             let mut decision = world.decide(&observe_unreadable(world), 0.0);
-            let Some(step) = decision.step.take() else { return decision };
+            let Some(step) = decision.step.take() else {
+                return decision;
+            };
             assert!(world.apply(step));
         }
     };
@@ -216,8 +260,16 @@ fn rotation_waits_a_limited_time_for_unreadable_objects() {
     let decision = pass(&mut world);
     assert_eq!((decision.findings.len(), world.authorities()), (2, 2));
     let propagated = "the new CA is in every trust bundle";
-    assert!(!world.written.iter().any(|(_, _, reason)| *reason == propagated), "{:?}", world.written);
+    assert!(
+        !world.written.iter().any(|(_, _, reason)| *reason == propagated),
+        "{:?}",
+        world.written
+    );
     world.now = NOW + 270 * DAY - 1200;
     pass(&mut world);
-    assert!(world.written.iter().any(|(_, _, reason)| *reason == propagated), "{:?}", world.written);
+    assert!(
+        world.written.iter().any(|(_, _, reason)| *reason == propagated),
+        "{:?}",
+        world.written
+    );
 }

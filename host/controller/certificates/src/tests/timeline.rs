@@ -73,11 +73,25 @@ fn ca_rotation_breaks_no_handshake() {
         }
         most = most.max(world.authorities());
         world.now = next;
-        changes = world.written.iter().filter(|(_, _, reason)| *reason == "the new CA is signing").count();
+        changes = world
+            .written
+            .iter()
+            .filter(|(_, _, reason)| *reason == "the new CA is signing")
+            .count();
     }
     assert_eq!(most, 2, "no CA is trusted longer than needed");
-    let renewals = |role| world.written.iter().filter(|(_, written, _)| *written == Some(role)).count();
-    assert!(renewals(CertificateRole::Agent) > 18 && renewals(CertificateRole::Webhook) > 18, "{:?}", world.written);
+    let renewals = |role| {
+        world
+            .written
+            .iter()
+            .filter(|(_, written, _)| *written == Some(role))
+            .count()
+    };
+    assert!(
+        renewals(CertificateRole::Agent) > 18 && renewals(CertificateRole::Webhook) > 18,
+        "{:?}",
+        world.written
+    );
     // Writes are days apart, not seconds.
     assert!(world.written.len() < 400, "{} writes", world.written.len());
 }
@@ -89,7 +103,13 @@ fn rotation_trusts_the_new_ca_then_signs_then_drops_the_old_one() {
     let steps = |world: &World, from: usize| -> Vec<(u64, &'static str, &'static str)> {
         let written = world.written[from..].iter();
         written
-            .map(|(at, role, reason)| (*at - START, role.map_or("configuration", CertificateRole::name), *reason))
+            .map(|(at, role, reason)| {
+                (
+                    *at - START,
+                    role.map_or("configuration", CertificateRole::name),
+                    *reason,
+                )
+            })
             .collect()
     };
     assert_eq!(steps(&world, 0).len(), 5, "{:?}", world.written);
@@ -156,8 +176,12 @@ fn handshake_fails_for_a_peer_that_missed_the_rotation() {
     let unaware = world.secrets[&CertificateRole::Agent].clone();
     world.put(CertificateRole::Authority, "ca.key", "");
     run_replicas(&mut world, &[0.0]);
-    let result =
-        |world: &World| handshake((&unaware, world.now), (&world.secrets[&CertificateRole::Controller], world.now));
+    let result = |world: &World| {
+        handshake(
+            (&unaware, world.now),
+            (&world.secrets[&CertificateRole::Controller], world.now),
+        )
+    };
     assert!(result(&world).is_ok(), "succeeds until the new CA signs");
     world.now += 600;
     run_replicas(&mut world, &[0.0]);

@@ -24,13 +24,22 @@ fn entry(secret: &Value, name: &str) -> Vec<u8> {
 }
 
 fn credentials(secret: &Value) -> Credentials {
-    Credentials::from_pem(&entry(secret, "tls.crt"), &entry(secret, "tls.key"), &entry(secret, "ca.crt")).unwrap()
+    Credentials::from_pem(
+        &entry(secret, "tls.crt"),
+        &entry(secret, "tls.key"),
+        &entry(secret, "ca.crt"),
+    )
+    .unwrap()
 }
 
 /// Runs an mTLS handshake between an agent and a controller, each given as a Secret and a Unix time.
 pub(super) fn handshake(agent: (&Value, u64), controller: (&Value, u64)) -> Result<(), rustls::Error> {
-    let server = credentials(agent.0).server_config(&CONTROLLER_NAME.parse().unwrap()).unwrap();
-    let client = credentials(controller.0).client_config(&AGENT_NAME.parse().unwrap()).unwrap();
+    let server = credentials(agent.0)
+        .server_config(&CONTROLLER_NAME.parse().unwrap())
+        .unwrap();
+    let client = credentials(controller.0)
+        .client_config(&AGENT_NAME.parse().unwrap())
+        .unwrap();
     let mut server = (*server).clone();
     let mut client = (*client).clone();
     server.time_provider = Arc::new(At(agent.1));
@@ -68,7 +77,11 @@ pub(super) fn api_server_accepts(webhook: &Value, configuration: &Value, at: u64
     own.not_before <= at
         && at <= own.not_after
         && webhooks.iter().all(|one| {
-            let bundle = STANDARD.decode(one["clientConfig"]["caBundle"].as_str().unwrap()).unwrap();
-            Certificate::parse_all(&bundle).iter().any(|authority| own.is_signed_by(authority, Usage::Server))
+            let bundle = STANDARD
+                .decode(one["clientConfig"]["caBundle"].as_str().unwrap())
+                .unwrap();
+            Certificate::parse_all(&bundle)
+                .iter()
+                .any(|authority| own.is_signed_by(authority, Usage::Server))
         })
 }

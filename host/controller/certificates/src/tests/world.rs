@@ -36,7 +36,10 @@ impl World {
     pub(super) fn new(settings: CertificateSettings, now: u64) -> Self {
         let empty = |role: CertificateRole| {
             let metadata = json!({ "namespace": "edge", "name": settings.names.secret(role), "resourceVersion": "1" });
-            (role, json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque" }))
+            (
+                role,
+                json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque" }),
+            )
         };
         let secrets = settings.names.roles().map(empty).collect();
         let webhook = |name: &str| json!({ "name": name, "clientConfig": { "service": { "name": "haptic-webhook" } } });
@@ -48,7 +51,16 @@ impl World {
         let keys = Keys::random();
         let versions = BTreeMap::new();
         let written = Vec::new();
-        Self { settings, now, secrets, configuration, versions, written, version: 1, keys }
+        Self {
+            settings,
+            now,
+            secrets,
+            configuration,
+            versions,
+            written,
+            version: 1,
+            keys,
+        }
     }
 
     pub(super) fn observe(&self) -> Observation {
@@ -60,13 +72,22 @@ impl World {
         let configuration = self
             .configuration
             .as_ref()
-            .map_or(ObservedWebhookConfig::Missing, |object| ObservedWebhookConfig::Found(decode(object).unwrap()));
-        Observation { secrets, configuration: Some(configuration) }
+            .map_or(ObservedWebhookConfig::Missing, |object| {
+                ObservedWebhookConfig::Found(decode(object).unwrap())
+            });
+        Observation {
+            secrets,
+            configuration: Some(configuration),
+        }
     }
 
     /// Returns the decision of a replica with this jitter.
     pub(super) fn decide(&self, seen: &Observation, jitter_fraction: f64) -> Decision {
-        let policy = Policy { settings: &self.settings, keys: &self.keys, jitter_fraction };
+        let policy = Policy {
+            settings: &self.settings,
+            keys: &self.keys,
+            jitter_fraction,
+        };
         policy.decide(seen, self.now).unwrap()
     }
 
@@ -74,7 +95,11 @@ impl World {
     pub(super) fn apply(&mut self, step: Step) -> bool {
         self.version += 1;
         match step {
-            Step::Write { role, object, summary: WriteSummary { reason, .. } } => {
+            Step::Write {
+                role,
+                object,
+                summary: WriteSummary { reason, .. },
+            } => {
                 let mut object = to_json(&object);
                 let known = self.secrets.get_mut(&role).unwrap();
                 if known["metadata"]["resourceVersion"] != object["metadata"]["resourceVersion"] {
@@ -82,7 +107,10 @@ impl World {
                 }
                 object["metadata"]["resourceVersion"] = self.version.to_string().into();
                 *known = object;
-                self.versions.entry(Some(role)).or_default().push((self.now, known.clone()));
+                self.versions
+                    .entry(Some(role))
+                    .or_default()
+                    .push((self.now, known.clone()));
                 self.written.push((self.now, Some(role), reason));
             }
             Step::Trust { patch } => {
@@ -108,7 +136,9 @@ impl World {
     pub(super) fn pass(&mut self, jitter_fraction: f64) -> Decision {
         for _ in 0..STEPS {
             let mut decision = self.decide(&self.observe(), jitter_fraction);
-            let Some(step) = decision.step.take() else { return decision };
+            let Some(step) = decision.step.take() else {
+                return decision;
+            };
             assert!(self.apply(step), "there is no concurrent writer");
         }
         panic!("the writes never converge: {:?}", self.written);
@@ -129,6 +159,8 @@ impl World {
 
     /// Returns the number of trusted CAs.
     pub(super) fn authorities(&self) -> usize {
-        self.entry(CertificateRole::Authority, "ca.crt").matches("BEGIN CERTIFICATE").count()
+        self.entry(CertificateRole::Authority, "ca.crt")
+            .matches("BEGIN CERTIFICATE")
+            .count()
     }
 }

@@ -43,30 +43,53 @@ fn the_digests_of_copies_are_those_of_the_recorded_releases() {
     if env::var_os("HAPTIC_BLESS").is_some() {
         fs::write(&path, &expected).unwrap();
     }
-    assert_eq!(fs::read_to_string(path).unwrap(), expected, "run this test with HAPTIC_BLESS=1");
+    assert_eq!(
+        fs::read_to_string(path).unwrap(),
+        expected,
+        "run this test with HAPTIC_BLESS=1"
+    );
 }
 
 #[test]
 fn unedited_copies_of_every_release_load_the_bundled_libraries() {
     for release in RELEASES {
-        let copies: Vec<_> = released_libraries(release).into_iter().map(|(raw, _)| raw.value()).collect();
+        let copies: Vec<_> = released_libraries(release)
+            .into_iter()
+            .map(|(raw, _)| raw.value())
+            .collect();
         let is_copied = |name: &&str| copies.iter().any(|copy| copy["metadata"]["name"] == *name);
-        let names: Vec<_> = BUNDLED_LIBRARIES.iter().map(|library| library.name).filter(is_copied).collect();
+        let names: Vec<_> = BUNDLED_LIBRARIES
+            .iter()
+            .map(|library| library.name)
+            .filter(is_copied)
+            .collect();
 
         let from_copies = load(&names.join(" "), &copies, json!({})).unwrap();
         let bundled = load(&names.join(" "), &[], json!({})).unwrap();
-        assert!(format!("{:?}", from_copies.templates) == format!("{:?}", bundled.templates), "{release}");
-        assert_eq!((from_copies.watched, from_copies.warnings), (bundled.watched, vec![]), "{release}");
+        assert!(
+            format!("{:?}", from_copies.templates) == format!("{:?}", bundled.templates),
+            "{release}"
+        );
+        assert_eq!(
+            (from_copies.watched, from_copies.warnings),
+            (bundled.watched, vec![]),
+            "{release}"
+        );
     }
 }
 
 #[test]
 fn an_edited_copy_of_another_release_is_rejected() {
     for release in RELEASES {
-        for (raw, _) in released_libraries(release).iter().filter(|(raw, _)| ["base", "ingress"].contains(&&*raw.name))
+        for (raw, _) in released_libraries(release)
+            .iter()
+            .filter(|(raw, _)| ["base", "ingress"].contains(&&*raw.name))
         {
             let message = error(&raw.name, &[edited(raw.value())], json!({}));
-            assert!(message.contains("edited copy") && message.contains("library export"), "{release}: {message}");
+            assert!(
+                message.contains("edited copy") && message.contains("library export"),
+                "{release}: {message}"
+            );
         }
     }
 
@@ -91,8 +114,18 @@ fn an_edited_export_of_this_release_loads_and_meets_requirements() {
 #[test]
 fn an_export_has_the_same_content_and_marks_what_is_private() {
     for library in &BUNDLED_LIBRARIES {
-        assert_eq!(exported(library.name)["spec"], library.object().value()["spec"], "{}", library.name);
-        assert_eq!(library.export().lines().count(), library.text().lines().count(), "{}", library.name);
+        assert_eq!(
+            exported(library.name)["spec"],
+            library.object().value()["spec"],
+            "{}",
+            library.name
+        );
+        assert_eq!(
+            library.export().lines().count(),
+            library.text().lines().count(),
+            "{}",
+            library.name
+        );
     }
 
     let text = BundledLibrary::find("base").unwrap().export();
@@ -104,6 +137,11 @@ fn an_export_has_the_same_content_and_marks_what_is_private() {
 #[test]
 fn an_own_library_may_have_the_name_of_a_bundled_one() {
     let spec = json!({ "revision": "1", "templateSnippets": { "frontends/60-mine": { "template": "" } } });
-    let candidate = load("base metrics", &[manifest("HAProxyTemplateLibrary", "metrics", spec)], json!({})).unwrap();
+    let candidate = load(
+        "base metrics",
+        &[manifest("HAProxyTemplateLibrary", "metrics", spec)],
+        json!({}),
+    )
+    .unwrap();
     assert!(candidate.templates.snippets.contains_key("frontends/60-mine"));
 }

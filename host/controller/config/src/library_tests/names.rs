@@ -11,13 +11,23 @@ use crate::{Access, BUNDLED_LIBRARIES, BundledLibrary, INCLUDABLE_SNIPPETS, REPL
 #[test]
 fn replacing_a_private_snippet_or_file_is_an_error_that_names_it() {
     for library in &BUNDLED_LIBRARIES {
-        let loaded = if library.name == "base" { "base".to_owned() } else { format!("base {}", library.name) };
+        let loaded = if library.name == "base" {
+            "base".to_owned()
+        } else {
+            format!("base {}", library.name)
+        };
         let names = library.spec().template_snippets.keys();
         for name in names.filter(|name| Access::for_snippet(name) != Access::Replace) {
-            assert!(error(&loaded, &[], snippet(name, "")).contains(&format!("`{name}`")), "{name}");
+            assert!(
+                error(&loaded, &[], snippet(name, "")).contains(&format!("`{name}`")),
+                "{name}"
+            );
         }
         for name in library.spec().files.keys() {
-            assert!(error(&loaded, &[], json!({ "files": { name: { "template": "" } } })).contains(name), "{name}");
+            assert!(
+                error(&loaded, &[], json!({ "files": { name: { "template": "" } } })).contains(name),
+                "{name}"
+            );
         }
     }
 }
@@ -54,25 +64,43 @@ fn using_a_private_or_retired_snippet_is_an_error() {
         ("_backend", "{% include '_backend' %}"),
         ("_secrets", "{% from '_secrets' import read %}"),
         ("_secrets", "{% set name = '_secrets' %}{% include name %}"),
-        ("ingress", "{% from 'ingress-classes' import each_ingress %}{{ each_ingress('ingress') }}"),
+        (
+            "ingress",
+            "{% from 'ingress-classes' import each_ingress %}{{ each_ingress('ingress') }}",
+        ),
         ("ingress-names", "{% from 'ingress-names' import shortened %}"),
-        ("ingress-tls", "{% for name in ['tls'] %}{% include 'ingress-' ~ name ignore missing %}{% endfor %}"),
+        (
+            "ingress-tls",
+            "{% for name in ['tls'] %}{% include 'ingress-' ~ name ignore missing %}{% endfor %}",
+        ),
     ] {
-        assert!(error("annotations", &[], snippet("units/70-mine", text)).contains(&format!("`{name}`")), "{text}");
+        assert!(
+            error("annotations", &[], snippet("units/70-mine", text)).contains(&format!("`{name}`")),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn an_override_of_a_retired_template_never_vanishes() {
     for name in include_str!("../private/retired.txt").lines() {
-        let field = if name.contains('.') { "files" } else { "templateSnippets" };
+        let field = if name.contains('.') {
+            "files"
+        } else {
+            "templateSnippets"
+        };
         assert!(error(ALL, &[], json!({ field: { name: { "template": "" } } })).contains(&format!("`{name}`")));
     }
 }
 
 #[test]
 fn hooks_public_snippets_and_own_names_load_without_findings() {
-    let text = |name| BUNDLED_LIBRARIES.iter().find_map(|library| library.snippet(name)).unwrap();
+    let text = |name| {
+        BUNDLED_LIBRARIES
+            .iter()
+            .find_map(|library| library.snippet(name))
+            .unwrap()
+    };
     let main = &BundledLibrary::find("base").unwrap().spec().haproxy_config;
     let mut own_macros = snippet("routing-macros", "{% macro team() %}shop{% endmacro %}");
     own_macros["templateSnippets"]["frontend/40-team"] =
@@ -80,7 +108,10 @@ fn hooks_public_snippets_and_own_names_load_without_findings() {
     let mut specs = vec![
         json!({ "haproxyConfig": main }),
         own_macros,
-        snippet("filters/65-policy", "{# {% include '_backend' %} #}{{ 'ingress' }}{{ collected('gateway-port') }}"),
+        snippet(
+            "filters/65-policy",
+            "{# {% include '_backend' %} #}{{ 'ingress' }}{{ collected('gateway-port') }}",
+        ),
         snippet("frontend-tcp/mine", ""),
         snippet("route-backend/mine", ""),
     ];
@@ -88,9 +119,16 @@ fn hooks_public_snippets_and_own_names_load_without_findings() {
     specs.extend(INCLUDABLE_SNIPPETS.map(|name| snippet("units/70-mine", &format!("{{% include '{name}' %}}"))));
 
     for spec in specs {
-        assert_eq!(load(ALL, &[], spec.clone()).map(|candidate| candidate.warnings), Ok(vec![]), "{spec}");
+        assert_eq!(
+            load(ALL, &[], spec.clone()).map(|candidate| candidate.warnings),
+            Ok(vec![]),
+            "{spec}"
+        );
     }
-    assert!(load("annotations", &[], snippet("frontends/70-tcp", "")).is_ok(), "its library is not loaded");
+    assert!(
+        load("annotations", &[], snippet("frontends/70-tcp", "")).is_ok(),
+        "its library is not loaded"
+    );
 }
 
 #[test]
@@ -106,14 +144,26 @@ fn a_setting_cannot_have_the_name_of_a_built_in_or_a_private_variable() {
 fn new_bundled_names_are_recognizable() {
     let mut released = BTreeSet::new();
     for (_, library) in released_libraries(RELEASES[RELEASES.len() - 1]) {
-        released.extend(library.spec.template_snippets.into_keys().chain(library.spec.files.into_keys()));
+        released.extend(
+            library
+                .spec
+                .template_snippets
+                .into_keys()
+                .chain(library.spec.files.into_keys()),
+        );
     }
 
     for library in &BUNDLED_LIBRARIES {
         let spec = library.spec();
         for name in spec.template_snippets.keys().chain(spec.files.keys()) {
-            assert!(released.contains(name) || name.contains("haptic") || name.starts_with('_'), "rename `{name}`");
+            assert!(
+                released.contains(name) || name.contains("haptic") || name.starts_with('_'),
+                "rename `{name}`"
+            );
         }
-        assert!(!spec.extra_context.contains_key("own"), "the key `own` belongs to users");
+        assert!(
+            !spec.extra_context.contains_key("own"),
+            "the key `own` belongs to users"
+        );
     }
 }

@@ -22,18 +22,27 @@ pub(super) struct StoredObject {
 pub(super) fn to_file(objects: &ConfigObjects) -> File {
     let stored: Vec<_> = objects.all().map(|object| StoredObject::from_object(object)).collect();
     let path = FilePath::new(FILE_NAME).expect("the path is a constant");
-    File::new(path, FileKind::General, serde_json::to_vec(&stored).expect("the objects were read from JSON"))
+    File::new(
+        path,
+        FileKind::General,
+        serde_json::to_vec(&stored).expect("the objects were read from JSON"),
+    )
 }
 
 /// Restores the objects. Unchanged ones are taken from `live`, so that [`ConfigObjects::is_same`] recognizes them.
 pub(super) fn from_files(files: &FileSet, live: &ConfigObjects) -> Option<ConfigObjects> {
     let stored: Vec<StoredObject> = serde_json::from_slice(&files.get(FILE_NAME)?.content).ok()?;
-    let live: Vec<_> = live.all().map(|object| (StoredObject::from_object(object), object)).collect();
+    let live: Vec<_> = live
+        .all()
+        .map(|object| (StoredObject::from_object(object), object))
+        .collect();
     let restore = |stored: StoredObject| match live.iter().find(|(current, _)| *current == stored) {
         Some((_, object)) => Some(Arc::clone(object)),
         None => RawObject::new(&stored.content, &stored.namespace, stored.source).map(Arc::new),
     };
-    Some(ConfigObjects::select(stored.into_iter().map(restore).collect::<Option<Vec<_>>>()?))
+    Some(ConfigObjects::select(
+        stored.into_iter().map(restore).collect::<Option<Vec<_>>>()?,
+    ))
 }
 
 impl StoredObject {
@@ -48,7 +57,11 @@ impl StoredObject {
         if *object.kind == *"Secret" {
             content = without_credentials(&content);
         }
-        Self { namespace: object.namespace.clone(), source: object.source.clone(), content }
+        Self {
+            namespace: object.namespace.clone(),
+            source: object.source.clone(),
+            content,
+        }
     }
 }
 

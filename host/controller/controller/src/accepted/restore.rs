@@ -43,7 +43,11 @@ pub(crate) async fn restore<S: Storage>(
         if objects.is_none() && !config.is_empty() {
             damaged.push("config".to_owned());
         }
-        Restored { objects, last_good, damaged }
+        Restored {
+            objects,
+            last_good,
+            damaged,
+        }
     };
     Ok(spawn_blocking(unpack).await.unwrap_or_default())
 }
@@ -69,7 +73,9 @@ pub(super) async fn read<S: Storage>(
 
 /// Logs and returns the warning for a stored configuration that does not pass the load gate.
 pub(crate) fn not_loaded(error: impl Display) -> Finding {
-    loss(format!("haptic started without the last accepted configuration, which failed to load: {error}"))
+    loss(format!(
+        "haptic started without the last accepted configuration, which failed to load: {error}"
+    ))
 }
 
 fn loss(message: String) -> Finding {

@@ -54,10 +54,19 @@ fn config(text: &str) -> Arc<ConfigSource> {
     };
     let objects = ConfigObjects::select([
         object("haptic.rs/v1alpha1", "HAProxyTemplateConfig", "spec", json!(text)),
-        object("haptic.rs/v1alpha1", "HAProxyPlugin", "spec", json!({ "module": { "oci": { "pullSecret": "a" } } })),
+        object(
+            "haptic.rs/v1alpha1",
+            "HAProxyPlugin",
+            "spec",
+            json!({ "module": { "oci": { "pullSecret": "a" } } }),
+        ),
         object("v1", "Secret", "data", json!({ ".dockerconfigjson": "password" })),
     ]);
-    Arc::new(ConfigSource { objects, modules: Vec::new(), data: Vec::new() })
+    Arc::new(ConfigSource {
+        objects,
+        modules: Vec::new(),
+        data: Vec::new(),
+    })
 }
 
 fn certificates(contents: &[(&str, &str)]) -> LastGood {
@@ -76,13 +85,28 @@ async fn restored(storage: &Memory) -> Restored {
 #[tokio::test]
 async fn unchanged_objects_are_the_live_ones_and_credentials_are_not_stored() {
     let mut storage = Memory::default();
-    RetainedConfigWriter::new(modules().0).sync(&mut storage, &config("old"), None).await.unwrap();
+    RetainedConfigWriter::new(modules().0)
+        .sync(&mut storage, &config("old"), None)
+        .await
+        .unwrap();
     for (text, is_same) in [("old", true), ("new", false)] {
         let live = config(text).objects.clone();
-        let objects = restore(&storage, live.clone(), modules().0).await.unwrap().objects.unwrap();
-        assert_eq!((objects.is_same(&live), &objects.configs[0].value()["spec"]), (is_same, &json!("old")));
+        let objects = restore(&storage, live.clone(), modules().0)
+            .await
+            .unwrap()
+            .objects
+            .unwrap();
+        assert_eq!(
+            (objects.is_same(&live), &objects.configs[0].value()["spec"]),
+            (is_same, &json!("old"))
+        );
     }
-    assert!(!restored(&storage).await.objects.unwrap().attached[0].value().to_string().contains("password"));
+    assert!(
+        !restored(&storage).await.objects.unwrap().attached[0]
+            .value()
+            .to_string()
+            .contains("password")
+    );
 }
 
 #[tokio::test]
@@ -91,7 +115,10 @@ async fn an_interrupted_write_never_restores_the_older_configuration() {
     let mut config_writer = RetainedConfigWriter::new(modules().0);
     config_writer.sync(&mut storage, &config("open"), None).await.unwrap();
     storage.is_full = true;
-    config_writer.sync(&mut storage, &config("protected"), None).await.unwrap_err();
+    config_writer
+        .sync(&mut storage, &config("protected"), None)
+        .await
+        .unwrap_err();
     let Restored { objects, damaged, .. } = restored(&storage).await;
     assert_eq!((objects.is_none(), damaged), (true, vec!["config-0".to_owned()]));
 }
@@ -105,7 +132,13 @@ async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
     let after = certificates(&[("kept", "1"), ("replaced", "2")]);
     config_writer.sync(&mut storage, &config, Some(&before)).await.unwrap();
     let due = config_writer.sync(&mut storage, &config, Some(&after)).await.unwrap();
-    assert!(restored(&storage).await.last_good.changes_since(&certificates(&[("kept", "1")])).is_empty());
+    assert!(
+        restored(&storage)
+            .await
+            .last_good
+            .changes_since(&certificates(&[("kept", "1")]))
+            .is_empty()
+    );
 
     tokio::time::sleep_until(due.unwrap()).await;
     assert_eq!(config_writer.sync(&mut storage, &config, Some(&after)).await, Ok(None));
@@ -114,7 +147,10 @@ async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
     storage.parts.borrow_mut().clear();
     config_writer.verify(&storage).await.unwrap();
     config_writer.sync(&mut storage, &config, Some(&after)).await.unwrap();
-    assert!(restored(&storage).await.last_good.changes_since(&after).is_empty(), "the damage must be repaired");
+    assert!(
+        restored(&storage).await.last_good.changes_since(&after).is_empty(),
+        "the damage must be repaired"
+    );
 }
 
 #[tokio::test]
@@ -127,18 +163,33 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
         std::fs::write(&path, &content).unwrap();
         let source = Source::File { path };
         let pin = Some(Digest::compute(&content));
-        ModuleRequest { name: name.to_owned(), source, pin, cosign_key: None, kind: ContentKind::Data }
+        ModuleRequest {
+            name: name.to_owned(),
+            source,
+            pin,
+            cosign_key: None,
+            kind: ContentKind::Data,
+        }
     });
-    let config =
-        Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec(), data: Vec::new() });
+    let config = Arc::new(ConfigSource {
+        objects: ConfigObjects::default(),
+        modules: requests.to_vec(),
+        data: Vec::new(),
+    });
     let mut storage = Memory::default();
     let mut config_writer = RetainedConfigWriter::new(first);
     config_writer.sync(&mut storage, &config, None).await.unwrap();
-    assert!(config_writer.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
+    assert!(
+        config_writer.warnings()[0]
+            .message
+            .contains("plugins `large`, because at most 32 MB")
+    );
 
     drop(directory);
     let (second, _cache) = modules();
-    restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
+    restore(&storage, ConfigObjects::default(), second.clone())
+        .await
+        .unwrap();
     assert_eq!(requests.map(|request| second.open(&request).is_some()), [false, true]);
 }
 
@@ -147,22 +198,48 @@ async fn the_last_good_version_of_a_data_file_survives_a_restart() {
     let (first, _directory) = modules();
     let slot = DataSlot::new("haptic", "country", "country.mmdb");
     let digest = Digest::compute(b"database");
-    first.cache().unwrap().set_last_good(&slot, digest, b"database").unwrap();
-    let config = ConfigSource { objects: ConfigObjects::default(), modules: Vec::new(), data: vec![slot.clone()] };
+    first
+        .cache()
+        .unwrap()
+        .set_last_good(&slot, digest, b"database")
+        .unwrap();
+    let config = ConfigSource {
+        objects: ConfigObjects::default(),
+        modules: Vec::new(),
+        data: vec![slot.clone()],
+    };
     let mut storage = Memory::default();
-    RetainedConfigWriter::new(first).sync(&mut storage, &Arc::new(config), None).await.unwrap();
+    RetainedConfigWriter::new(first)
+        .sync(&mut storage, &Arc::new(config), None)
+        .await
+        .unwrap();
 
     let (second, _cache) = modules();
-    restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
+    restore(&storage, ConfigObjects::default(), second.clone())
+        .await
+        .unwrap();
     assert_eq!(second.cache().unwrap().last_good(&slot).unwrap().0, digest);
 }
 
 #[tokio::test]
 async fn only_a_damaged_part_is_reported() {
     let mut storage = Memory::default();
-    assert!(restored(&storage).await.report_damage().is_empty(), "a first start loses nothing");
-    RetainedConfigWriter::new(modules().0).sync(&mut storage, &config(""), None).await.unwrap();
+    assert!(
+        restored(&storage).await.report_damage().is_empty(),
+        "a first start loses nothing"
+    );
+    RetainedConfigWriter::new(modules().0)
+        .sync(&mut storage, &config(""), None)
+        .await
+        .unwrap();
     assert!(restored(&storage).await.report_damage().is_empty());
-    storage.parts.borrow_mut().insert("config-0".to_owned(), b"damaged".to_vec());
-    assert!(restored(&storage).await.report_damage()[0].message.contains("`config-0`"));
+    storage
+        .parts
+        .borrow_mut()
+        .insert("config-0".to_owned(), b"damaged".to_vec());
+    assert!(
+        restored(&storage).await.report_damage()[0]
+            .message
+            .contains("`config-0`")
+    );
 }

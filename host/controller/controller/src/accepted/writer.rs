@@ -93,14 +93,23 @@ impl RetainedConfigWriter {
     async fn write_config<S: Storage>(&mut self, storage: &mut S, config: &Arc<ConfigSource>) -> Result<(), S::Error> {
         let source = config.clone();
         let modules = self.modules.clone();
-        let encode = move || (archive::parts(&[&objects::to_file(&source.objects)]), encode_modules(&modules, &source));
+        let encode = move || {
+            (
+                archive::parts(&[&objects::to_file(&source.objects)]),
+                encode_modules(&modules, &source),
+            )
+        };
         // The task is lost only when the runtime shuts down.
-        let Ok((objects, (plugins, omitted))) = spawn_blocking(encode).await else { return Ok(()) };
+        let Ok((objects, (plugins, omitted))) = spawn_blocking(encode).await else {
+            return Ok(());
+        };
         let objects = self.within_limit(Section::Config, objects, "the objects of the accepted configuration");
         self.omitted.remove(&Section::Plugins);
         if !omitted.is_empty() {
-            self.omitted
-                .insert(Section::Plugins, format!("modules or data files of the plugins {}", omitted.join(", ")));
+            self.omitted.insert(
+                Section::Plugins,
+                format!("modules or data files of the plugins {}", omitted.join(", ")),
+            );
         }
         write(storage, &[(Section::Config, objects), (Section::Plugins, plugins)]).await?;
         self.config = Some(config.clone());
@@ -118,16 +127,27 @@ impl RetainedConfigWriter {
         {
             let due = (!changes.is_empty()).then_some(self.next_write);
             if changes.outdated != storage.index().outdated {
-                storage.put_index(Index { outdated: changes.outdated, parts: storage.index().parts.clone() }).await?;
+                storage
+                    .put_index(Index {
+                        outdated: changes.outdated,
+                        parts: storage.index().parts.clone(),
+                    })
+                    .await?;
             }
             return Ok(due);
         }
         let mut encoder = std::mem::take(&mut self.encoder);
         let current = last_good.clone();
         let encode = move || (encoder.encode(&current.to_files()), encoder);
-        let Ok((parts, encoder)) = spawn_blocking(encode).await else { return Ok(None) };
+        let Ok((parts, encoder)) = spawn_blocking(encode).await else {
+            return Ok(None);
+        };
         self.encoder = encoder;
-        let parts = self.within_limit(Section::LastGood, parts, "the last good certificates, objects and URL contents");
+        let parts = self.within_limit(
+            Section::LastGood,
+            parts,
+            "the last good certificates, objects and URL contents",
+        );
         write(storage, &[(Section::LastGood, parts)]).await?;
         self.last_good = Some(last_good.clone());
         self.next_write = next_write(started);
@@ -147,11 +167,18 @@ impl RetainedConfigWriter {
 /// Encodes as many modules as fit, the smallest first. Also returns the plugins of the others.
 fn encode_modules(modules: &Modules, source: &ConfigSource) -> (Vec<Part>, Vec<String>) {
     let compress = |request| archive::compress(&Vec::from_iter(&modules.export(request)));
-    let mut frames: Vec<_> = source.modules.iter().map(|request| (compress(request), &request.name)).collect();
+    let mut frames: Vec<_> = source
+        .modules
+        .iter()
+        .map(|request| (compress(request), &request.name))
+        .collect();
     if let Some(cache) = modules.cache() {
         let pins: Vec<_> = source.modules.iter().filter_map(|request| request.pin).collect();
         for slot in &source.data {
-            frames.push((archive::compress(&Vec::from_iter(&cache.export_last_good(slot, &pins))), &slot.plugin));
+            frames.push((
+                archive::compress(&Vec::from_iter(&cache.export_last_good(slot, &pins))),
+                &slot.plugin,
+            ));
         }
     }
     frames.sort_by_key(|(frame, _)| frame.len());
@@ -171,7 +198,9 @@ fn encode_modules(modules: &Modules, source: &ConfigSource) -> (Vec<Part>, Vec<S
 async fn write<S: Storage>(storage: &mut S, sections: &[(Section, Vec<Part>)]) -> Result<(), S::Error> {
     let mut index = storage.index().clone();
     for (section, parts) in sections {
-        index.parts.insert(*section, parts.iter().map(|part| part.digest).collect());
+        index
+            .parts
+            .insert(*section, parts.iter().map(|part| part.digest).collect());
         if *section == Section::LastGood {
             index.outdated.clear();
         }

@@ -74,7 +74,8 @@ impl ProcessContext {
 
     /// Records why no configuration is active, for the status of the current configuration object.
     pub(super) fn reject(&self, rejected: RejectedGeneration) {
-        self.config_state.send_modify(|config_state| Arc::make_mut(config_state).rejected = Some(rejected));
+        self.config_state
+            .send_modify(|config_state| Arc::make_mut(config_state).rejected = Some(rejected));
     }
 
     /// Returns the current configuration object.

@@ -117,9 +117,14 @@ impl DiscoverySettings {
         if match_labels.is_empty() {
             let message = "spec.podSelector.matchLabels is empty, so the HAProxy pods cannot be identified";
             let finding = Finding::error(FindingCode::ConfigInvalid, message);
-            return Err(vec![finding.hint("set spec.podSelector.matchLabels to the labels of the HAProxy pods")]);
+            return Err(vec![
+                finding.hint("set spec.podSelector.matchLabels to the labels of the HAProxy pods"),
+            ]);
         }
-        let labels: Vec<_> = match_labels.iter().map(|(label, value)| format!("{label}={value}")).collect();
+        let labels: Vec<_> = match_labels
+            .iter()
+            .map(|(label, value)| format!("{label}={value}"))
+            .collect();
         let spec = api::WatchedResource {
             api_version: Some("v1".to_owned()),
             resources: "pods".to_owned(),
@@ -129,7 +134,13 @@ impl DiscoverySettings {
             ..api::WatchedResource::default()
         };
         let wanted = WatchRequest::whole(WatchedResource::new("spec.podSelector", &spec, &[])?);
-        Ok(Self { wanted, agent_port, source, metrics, min_haproxy })
+        Ok(Self {
+            wanted,
+            agent_port,
+            source,
+            metrics,
+            min_haproxy,
+        })
     }
 }
 
@@ -144,7 +155,13 @@ impl Discovery {
         connect: Connect,
         stop: CancellationToken,
     ) -> (Self, Fleet) {
-        let DiscoverySettings { wanted, agent_port, source, metrics, min_haproxy } = settings;
+        let DiscoverySettings {
+            wanted,
+            agent_port,
+            source,
+            metrics,
+            min_haproxy,
+        } = settings;
         let rounds = watch::Sender::new(1);
         let results = mpsc::channel(RESULT_CAPACITY);
         let senders = FleetSenders {
@@ -222,8 +239,12 @@ impl Discovery {
     }
 
     fn publish(&mut self) {
-        self.senders.seen_epoch.send_if_modified(|seen| update(seen, self.registry.seen_epoch()));
-        self.senders.rejected.send_if_modified(|rejected| update(rejected, self.registry.rejected().into()));
+        self.senders
+            .seen_epoch
+            .send_if_modified(|seen| update(seen, self.registry.seen_epoch()));
+        self.senders
+            .rejected
+            .send_if_modified(|rejected| update(rejected, self.registry.rejected().into()));
         self.senders.terminating.send_replace(self.registry.terminating());
         if let Some(pods) = self.registry.fleet()
             && self.published.as_deref() != Some(&pods[..])
@@ -233,11 +254,18 @@ impl Discovery {
             let pods: Arc<[Pod]> = pods.into();
             self.published = Some(pods.clone());
             self.senders.pods.send_replace(pods.clone());
-            self.bus.publish(Event::HAProxyPodsDiscovered { correlation: self.bus.correlate(), pods });
+            self.bus.publish(Event::HAProxyPodsDiscovered {
+                correlation: self.bus.correlate(),
+                pods,
+            });
         }
-        self.senders.settled.send_if_modified(|settled| update(settled, self.registry.settled_round()));
+        self.senders
+            .settled
+            .send_if_modified(|settled| update(settled, self.registry.settled_round()));
         // Set last, so that waiters find the pods. It never goes back to false.
-        self.senders.synced.send_if_modified(|synced| !*synced && update(synced, self.registry.is_synced()));
+        self.senders
+            .synced
+            .send_if_modified(|synced| !*synced && update(synced, self.registry.is_synced()));
     }
 }
 

@@ -32,6 +32,10 @@ impl FromStr for HandOverFault {
     type Err = InvalidHandOverFault;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == "handed_over:fail" { Ok(Self(Arc::default())) } else { Err(InvalidHandOverFault(text.to_owned())) }
+        if text == "handed_over:fail" {
+            Ok(Self(Arc::default()))
+        } else {
+            Err(InvalidHandOverFault(text.to_owned()))
+        }
     }
 }

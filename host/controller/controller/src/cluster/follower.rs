@@ -92,12 +92,18 @@ impl FollowerWarmer {
 
     /// Shares each render with the overview, so that searches on a follower use its newest render.
     pub(crate) fn with_overview(self, overview: &Overview) -> Self {
-        Self { overview: Some(overview.clone()), ..self }
+        Self {
+            overview: Some(overview.clone()),
+            ..self
+        }
     }
 
     /// Records each render as served, so that the load gate of a follower protects the same routes as the leader's.
     pub(crate) fn with_last_served(self, last_served: &LastServed) -> Self {
-        Self { last_served: last_served.clone(), ..self }
+        Self {
+            last_served: last_served.clone(),
+            ..self
+        }
     }
 
     /// Runs until the bus is closed.
@@ -145,7 +151,8 @@ impl FollowerWarmer {
                 tracing::debug!(%correlation, plan = %render.plan().0.short(), "warm");
                 // A successor's first render precedes its term, and says nothing about what the pods run.
                 if *self.warm.borrow() {
-                    self.last_served.record(&render.snapshot, &render.output, Evidence::Rendered);
+                    self.last_served
+                        .record(&render.snapshot, &render.output, Evidence::Rendered);
                 }
                 if let Some(overview) = &self.overview {
                     overview.record_warm_render(Arc::new(render));
@@ -162,7 +169,10 @@ impl FollowerWarmer {
 
 impl RenderBudget {
     fn next_render(&self, now: Instant) -> Instant {
-        now + self.0.saturating_duration_since(now).saturating_sub(INTERVAL * (BURST - 1))
+        now + self
+            .0
+            .saturating_duration_since(now)
+            .saturating_sub(INTERVAL * (BURST - 1))
     }
 
     fn spend(&mut self, now: Instant) {

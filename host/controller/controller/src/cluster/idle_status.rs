@@ -45,11 +45,18 @@ pub(super) async fn report_while_inactive(shared: &ProcessContext) -> Infallible
 async fn wait_for_other_leader(shared: &ProcessContext, wanted: bool) {
     let clock = ElectionClock::new(shared.clock.reader());
     loop {
-        let lease =
-            shared.config_updates.borrow().as_ref().map_or_else(default_lease_name, |observed| observed.lease());
+        let lease = shared
+            .config_updates
+            .borrow()
+            .as_ref()
+            .map_or_else(default_lease_name, |observed| observed.lease());
         let settings = ElectionSettings::new(&*shared.config.namespace, lease, shared.identity.clone());
         // A replica that cannot read the Lease assumes there is no leader, so that it still reports the status.
-        if is_held_by_another(&shared.api, &settings, &clock).await.unwrap_or(false) == wanted {
+        if is_held_by_another(&shared.api, &settings, &clock)
+            .await
+            .unwrap_or(false)
+            == wanted
+        {
             return;
         }
         sleep(settings.retry_period).await;

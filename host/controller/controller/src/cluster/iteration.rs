@@ -133,7 +133,10 @@ impl Iteration {
         let stop = shared.stop.child_token();
         spawn_validators(&bus, &mut supervisor);
         spawn_observers(&bus, &mut supervisor, &shared.observers, number);
-        supervisor.spawn("Overview", shared.debug_state.overview().observe(&bus, shared.clock.clone()).run());
+        supervisor.spawn(
+            "Overview",
+            shared.debug_state.overview().observe(&bus, shared.clock.clone()).run(),
+        );
         Self {
             number,
             authority: Arc::default(),
@@ -186,13 +189,17 @@ impl Iteration {
             ),
             metrics: self.shared.cluster_metrics.clone(),
         };
-        self.shared.cluster_metrics.set_active(self.number, prepared.compiled.clone());
+        self.shared
+            .cluster_metrics
+            .set_active(self.number, prepared.compiled.clone());
         self.shared.config_state.send_modify(|config_state| {
             let config_state = Arc::make_mut(config_state);
             config_state.owner = self.shared.owner();
             config_state.active = Some(prepared.served.clone());
         });
-        self.shared.credentials_in_use.send_replace(prepared.observed.credentials_key().cloned());
+        self.shared
+            .credentials_in_use
+            .send_replace(prepared.observed.credentials_key().cloned());
         let (leader, election_handle) = LeaderElection::start(context, election, candidate, prepared.is_leader.clone());
         self.supervisor.spawn_fallible("LeaderElection", leader.run());
         if resumes {
@@ -239,13 +246,21 @@ impl Iteration {
 
     fn election(&self, prepared: &Prepared) -> (Election, haptic_kubernetes::Candidate) {
         let clock = ElectionClock::new(self.shared.clock.reader());
-        Election::new(self.shared.api.clone(), prepared.leader_election.clone(), clock, Jitter::random())
+        Election::new(
+            self.shared.api.clone(),
+            prepared.leader_election.clone(),
+            clock,
+            Jitter::random(),
+        )
     }
 
     /// Runs Stage 7, after which this iteration reviews admission requests.
     fn install_reviewer(&self, prepared: &Prepared) {
         let Some(webhook) = &self.shared.webhook else {
-            tracing::info!(iteration = self.number, "admission webhook disabled because --webhook-listen is not set");
+            tracing::info!(
+                iteration = self.number,
+                "admission webhook disabled because --webhook-listen is not set"
+            );
             return;
         };
         let fresh = Arc::new(ApiReader::new(self.shared.api.clone(), prepared.pinned.clone()));
@@ -257,11 +272,22 @@ impl Iteration {
         let fleet = prepared.fleet.clone();
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);
         let admission = Admission::new(compiled, quarantine, checker, clock, haproxy, fresh);
-        webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
+        webhook.install(Reviewer::new(
+            self.number,
+            prepared.pinned.clone(),
+            admission,
+            self.shared.api.clone(),
+        ));
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {
-        let Prepared { compiled, quarantine, fleet, states, .. } = self.prepared.as_ref()?;
+        let Prepared {
+            compiled,
+            quarantine,
+            fleet,
+            states,
+            ..
+        } = self.prepared.as_ref()?;
         Some(Predecessor {
             compiled: compiled.clone(),
             quarantine: quarantine.clone(),
@@ -291,7 +317,11 @@ impl Iteration {
         let findings = rejected.findings.clone();
         self.shared.reject(rejected);
         let name = self.shared.config.to_string().into();
-        self.bus.publish(Event::ConfigInvalid { correlation: self.bus.correlate(), name, findings });
+        self.bus.publish(Event::ConfigInvalid {
+            correlation: self.bus.correlate(),
+            name,
+            findings,
+        });
     }
 
     /// Stops and joins all tasks. [`StopMode::Release`] releases the Lease, even if it was kept earlier for a successor
@@ -300,7 +330,11 @@ impl Iteration {
         if let Some(election_handle) = &mut self.election_handle {
             let ended_before = election_handle.has_ended();
             election_handle.end(ending).await;
-            if let Some(prepared) = self.prepared.as_ref().filter(|_| ended_before && ending == StopMode::Release) {
+            if let Some(prepared) = self
+                .prepared
+                .as_ref()
+                .filter(|_| ended_before && ending == StopMode::Release)
+            {
                 let (election, candidate) = self.election(prepared);
                 candidate.end(ending);
                 election.run().await;
@@ -309,7 +343,12 @@ impl Iteration {
         self.health.retired();
         self.shared.debug_state.withdraw(self.number);
         // During shutdown, keep reviewing requests until the API servers stop sending them to this pod.
-        if let Some(webhook) = self.shared.webhook.as_ref().filter(|_| !self.shared.health.is_stopping()) {
+        if let Some(webhook) = self
+            .shared
+            .webhook
+            .as_ref()
+            .filter(|_| !self.shared.health.is_stopping())
+        {
             webhook.withdraw(self.number);
         }
         self.shared.cluster_metrics.withdraw(self.number);

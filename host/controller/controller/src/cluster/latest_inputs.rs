@@ -22,15 +22,30 @@ pub(super) async fn track(mut updates: ConfigUpdates, state: &watch::Sender<Arc<
         let mut due = None;
         if let Some(observed) = observed {
             let inputs = observed.inputs();
-            let is_rejected = current.rejected.as_ref().is_some_and(|rejected| rejected.inputs == inputs);
+            let is_rejected = current
+                .rejected
+                .as_ref()
+                .is_some_and(|rejected| rejected.inputs == inputs);
             rejected_since.take_if(|(earlier, _)| !is_rejected || earlier.differs(&observed));
             if is_rejected {
                 let (_, since) = rejected_since.get_or_insert_with(|| (observed.clone(), Instant::now()));
-                due = Some(*since + if current.active.is_some() { SETTLE_TIME } else { FIRST_SETTLE_TIME });
+                due = Some(
+                    *since
+                        + if current.active.is_some() {
+                            SETTLE_TIME
+                        } else {
+                            FIRST_SETTLE_TIME
+                        },
+                );
             }
             let is_rejection_final = due.take_if(|due| *due <= Instant::now()).is_some();
             let unreferenced = observed.unreferenced.clone();
-            let latest = LatestInputs { inputs, unreferenced, release: observed.release, is_rejection_final };
+            let latest = LatestInputs {
+                inputs,
+                unreferenced,
+                release: observed.release,
+                is_rejection_final,
+            };
             state.send_if_modified(|state| {
                 let differs = state.latest != latest || state.owner != observed.owner;
                 if differs {

@@ -93,7 +93,11 @@ impl ElectionHandle {
     /// Waits, without a timeout, until this iteration is the leader.
     pub(crate) async fn until_leader(&self) {
         let mut leadership = self.leadership.clone();
-        if leadership.wait_for(|leadership| matches!(leadership, Leadership::Leader { .. })).await.is_err() {
+        if leadership
+            .wait_for(|leadership| matches!(leadership, Leadership::Leader { .. }))
+            .await
+            .is_err()
+        {
             std::future::pending::<()>().await;
         }
     }
@@ -105,7 +109,9 @@ impl ElectionHandle {
 
     /// Stops the term and then the election, and waits for both.
     pub(crate) async fn end(&mut self, ending: StopMode) -> FinalRole {
-        let Some(stop_sender) = self.stop_sender.take() else { return FinalRole::Follower };
+        let Some(stop_sender) = self.stop_sender.take() else {
+            return FinalRole::Follower;
+        };
         let (done, role) = oneshot::channel();
         if stop_sender.send((ending, done)).is_err() {
             return FinalRole::Follower;
@@ -130,8 +136,17 @@ impl LeaderElection {
         candidate.observe_agent_epoch(*context.fleet.seen_epoch().borrow());
         let election = tokio::spawn(election.run());
         (
-            Self { context, election, candidate, is_leader, stop_request },
-            ElectionHandle { stop_sender: Some(stop_sender), leadership },
+            Self {
+                context,
+                election,
+                candidate,
+                is_leader,
+                stop_request,
+            },
+            ElectionHandle {
+                stop_sender: Some(stop_sender),
+                leadership,
+            },
         )
     }
 
@@ -217,7 +232,17 @@ impl LeaderElection {
     }
 
     fn begin(&self, epoch: u64) -> Term {
-        let LeaderContext { bus, compiled, quarantine, clock, gate, connect, fleet, writers, .. } = &self.context;
+        let LeaderContext {
+            bus,
+            compiled,
+            quarantine,
+            clock,
+            gate,
+            connect,
+            fleet,
+            writers,
+            ..
+        } = &self.context;
         let scope = bus.scope();
         let stop = CancellationToken::new();
         let mut supervisor = Supervisor::default();
@@ -236,7 +261,12 @@ impl LeaderElection {
         spawn_leader_stages(&scope, &mut supervisor, stages);
         writers.spawn(&scope, compiled, fleet, &stop, &mut supervisor);
 
-        let term = Term { scope, supervisor, stop, epoch };
+        let term = Term {
+            scope,
+            supervisor,
+            stop,
+            epoch,
+        };
         self.announce_term(&term);
         term
     }
@@ -258,11 +288,22 @@ impl LeaderElection {
                 break;
             }
         }
-        term.scope.publish(Event::BecameLeader { correlation, epoch: term.epoch });
+        term.scope.publish(Event::BecameLeader {
+            correlation,
+            epoch: term.epoch,
+        });
     }
 
     async fn finish(&self, term: Option<Term>) {
-        let Some(Term { scope, supervisor, stop, .. }) = term else { return };
+        let Some(Term {
+            scope,
+            supervisor,
+            stop,
+            ..
+        }) = term
+        else {
+            return;
+        };
         stop.cancel();
         scope.close();
         // Stages that do not stop in time are aborted when the supervisor is dropped.

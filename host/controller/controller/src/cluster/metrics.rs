@@ -68,7 +68,10 @@ impl ClusterMetrics {
     ) -> Self {
         let state = Arc::new(Mutex::new(ClusterState::default()));
         let buses = BusTotals::default();
-        registry.register_collector(Box::new(ClusterCollector { state: state.clone(), config_state }));
+        registry.register_collector(Box::new(ClusterCollector {
+            state: state.clone(),
+            config_state,
+        }));
         registry.register_collector(Box::new(buses.clone()));
         let reinitializations: Family<ResultLabel, Counter> = Family::default();
         for result in ReinitResult::ALL {
@@ -79,11 +82,18 @@ impl ClusterMetrics {
             "Attempts to build an iteration, including the first, by result",
             reinitializations.clone(),
         );
-        Self { buses, stages, state, reinitializations }
+        Self {
+            buses,
+            stages,
+            state,
+            reinitializations,
+        }
     }
 
     pub(crate) fn reinitialized(&self, result: ReinitResult) {
-        self.reinitializations.get_or_create(&ResultLabel { result: result.label() }).inc();
+        self.reinitializations
+            .get_or_create(&ResultLabel { result: result.label() })
+            .inc();
     }
 
     /// Sets the iteration whose objects are counted.
@@ -143,14 +153,30 @@ impl Collector for ClusterCollector {
             let state = self.state.lock();
             let time_as_leader = state.time_as_leader + state.leading.map_or(Duration::ZERO, |since| since.elapsed());
             let serving = state.serving.as_ref().map(|(_, compiled)| compiled.clone());
-            (state.leading.is_some(), time_as_leader, state.epoch, state.terms, serving)
+            (
+                state.leading.is_some(),
+                time_as_leader,
+                state.epoch,
+                state.terms,
+                serving,
+            )
         };
         let accepted = accepted(&self.config_state.borrow());
         for (name, help, value) in [
-            ("haptic_leader_election_is_leader", "Whether this replica is the leader", u64::from(leading)),
-            ("haptic_leader_election_epoch", "Fencing epoch of this replica's last term", epoch),
+            (
+                "haptic_leader_election_is_leader",
+                "Whether this replica is the leader",
+                u64::from(leading),
+            ),
+            (
+                "haptic_leader_election_epoch",
+                "Fencing epoch of this replica's last term",
+                epoch,
+            ),
         ] {
-            encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)?;
+            encoder
+                .encode_descriptor(name, help, None, MetricType::Gauge)?
+                .encode_gauge(&value)?;
         }
         encoder
             .encode_descriptor(
@@ -175,18 +201,31 @@ impl Collector for ClusterCollector {
                 None,
                 MetricType::Gauge,
             )?
-            .encode_family(&[("status", format!("{:?}", accepted.status)), ("reason", accepted.reason)])?
+            .encode_family(&[
+                ("status", format!("{:?}", accepted.status)),
+                ("reason", accepted.reason),
+            ])?
             .encode_gauge(&1_u64)?;
         let snapshot = serving.map(|compiled| compiled.get().store.lock().snapshot());
         let sizes: [(&str, &str, Size); 2] = [
-            ("haptic_resource_count", "Number of objects per watched resource", Snapshot::count),
-            ("haptic_resource_bytes", "Memory used by the objects of each watched resource", Snapshot::bytes),
+            (
+                "haptic_resource_count",
+                "Number of objects per watched resource",
+                Snapshot::count,
+            ),
+            (
+                "haptic_resource_bytes",
+                "Memory used by the objects of each watched resource",
+                Snapshot::bytes,
+            ),
         ];
         for (name, help, size) in sizes {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for resource in snapshot.iter().flat_map(|snapshot| snapshot.resources()) {
                 let size = snapshot.as_ref().map_or(0, |snapshot| size(snapshot, resource));
-                family.encode_family(&[("type", resource.as_ref())])?.encode_gauge(&(size as u64))?;
+                family
+                    .encode_family(&[("type", resource.as_ref())])?
+                    .encode_gauge(&(size as u64))?;
             }
         }
         Ok(())

@@ -47,7 +47,12 @@ pub struct ControllerPermissions {
     grants: Grants,
 }
 
-const PUBLISHED: [&str; 4] = ["haproxycfgs", "haproxycrtlistfiles", "haproxygeneralfiles", "haproxymapfiles"];
+const PUBLISHED: [&str; 4] = [
+    "haproxycfgs",
+    "haproxycrtlistfiles",
+    "haproxygeneralfiles",
+    "haproxymapfiles",
+];
 
 /// Cluster-scoped resources that a configuration may watch, as group and plural name. A namespace list does not
 /// restrict them, and a Role cannot grant them.
@@ -76,10 +81,15 @@ impl ControllerPermissions {
     /// Returns findings, each with file and line, if the objects are not a valid configuration.
     pub fn from_objects(objects: &ConfigObjects, names: AccessNames) -> Result<Self, Vec<Finding>> {
         let candidate = objects.candidate()?;
-        let watched = candidate.resources().map_err(|findings| candidate.sources.all_in_manifests(findings))?;
+        let watched = candidate
+            .resources()
+            .map_err(|findings| candidate.sources.all_in_manifests(findings))?;
         // A candidate always has exactly one configuration object.
         let Some(config) = objects.configs.first() else {
-            return Err(vec![Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")]);
+            return Err(vec![Finding::error(
+                FindingCode::ConfigInvalid,
+                "no HAProxyTemplateConfig found",
+            )]);
         };
         let namespace = names.namespace.clone().unwrap_or_else(|| config.namespace.to_string());
         let spec = config.decode::<api::HAProxyTemplateConfig>()?.spec;
@@ -91,7 +101,10 @@ impl ControllerPermissions {
         }
         grant_plugin_references(&mut grants, &own_namespace, &objects.plugins)?;
         if let Some(secret) = &spec.credentials_secret_ref {
-            let scope = secret.namespace.clone().map_or_else(|| own_namespace.clone(), GrantScope::Namespace);
+            let scope = secret
+                .namespace
+                .clone()
+                .map_or_else(|| own_namespace.clone(), GrantScope::Namespace);
             grants.named(&scope, "", "secrets", Verbs::WATCH, &secret.name);
         }
         if let Some(certificates) = &names.certificates {
@@ -105,7 +118,12 @@ impl ControllerPermissions {
         grant_lease(&mut grants, &own_namespace, &spec.controller.leader_election);
         grants.all(&own_namespace, "events.k8s.io", "events", Verbs::CREATE_PATCH);
         // Watch CRDs to notice added, changed and removed kinds immediately.
-        grants.all(&GrantScope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::WATCH);
+        grants.all(
+            &GrantScope::Cluster,
+            "apiextensions.k8s.io",
+            "customresourcedefinitions",
+            Verbs::WATCH,
+        );
         let status = spec.controller.ingress_status;
         let features = Features {
             admission: watched.iter().any(|resource| resource.admission),
@@ -113,7 +131,13 @@ impl ControllerPermissions {
         };
         for resource in &watched {
             grant_watched(&mut grants, resource, features);
-            if status.is_some() && candidate.reporting.address_lists.iter().any(|list| *list.watch == *resource.name) {
+            if status.is_some()
+                && candidate
+                    .reporting
+                    .address_lists
+                    .iter()
+                    .any(|list| *list.watch == *resource.name)
+            {
                 grant_status(&mut grants, resource);
             }
         }
@@ -131,7 +155,11 @@ impl ControllerPermissions {
             let scope = service.namespace.map_or(own_namespace, GrantScope::Namespace);
             grants.named(&scope, "", "services", Verbs::GET, &service.name);
         }
-        Ok(Self { namespace, names, grants })
+        Ok(Self {
+            namespace,
+            names,
+            grants,
+        })
     }
 
     /// Returns the objects in apply order. The output is deterministic.
@@ -164,9 +192,21 @@ fn grant_own_kinds(grants: &mut Grants, own_namespace: &GrantScope, config: &str
     let group = api::GROUP;
     grants.named(own_namespace, group, "haproxytemplateconfigs", Verbs::GET, config);
     grants.named(own_namespace, group, "haproxytemplateconfigs", Verbs::WATCH, config);
-    grants.named(own_namespace, group, "haproxytemplateconfigs/status", Verbs::PATCH, config);
+    grants.named(
+        own_namespace,
+        group,
+        "haproxytemplateconfigs/status",
+        Verbs::PATCH,
+        config,
+    );
     // Published objects are owned by the configuration and block its foreground deletion.
-    grants.named(own_namespace, group, "haproxytemplateconfigs/finalizers", Verbs::UPDATE, config);
+    grants.named(
+        own_namespace,
+        group,
+        "haproxytemplateconfigs/finalizers",
+        Verbs::UPDATE,
+        config,
+    );
     grants.all(own_namespace, group, "haproxytemplatelibraries", Verbs::GET);
     grants.all(own_namespace, group, "haproxytemplatelibraries", Verbs::WATCH);
     grants.all(own_namespace, group, "haproxytemplatelibraries/status", Verbs::PATCH);
@@ -193,7 +233,11 @@ fn grant_plugin_references<'a>(
             plugin.decode::<api::HAProxyPlugin>()?;
         }
         for object in haptic_config::references(plugin) {
-            let resource = if &*object.kind == "Secret" { "secrets" } else { "configmaps" };
+            let resource = if &*object.kind == "Secret" {
+                "secrets"
+            } else {
+                "configmaps"
+            };
             grants.named(own_namespace, "", resource, Verbs::WATCH, &object.name);
         }
     }
@@ -219,7 +263,13 @@ fn grant_webhook_copy(grants: &mut Grants, source: &str) {
     let group = "admissionregistration.k8s.io";
     let resource = "validatingwebhookconfigurations";
     grants.named(&GrantScope::Cluster, group, resource, Verbs::GET, source);
-    grants.named(&GrantScope::Cluster, group, resource, Verbs::GET_PATCH, &token_configuration_name(source));
+    grants.named(
+        &GrantScope::Cluster,
+        group,
+        resource,
+        Verbs::GET_PATCH,
+        &token_configuration_name(source),
+    );
 }
 
 fn grant_lease(grants: &mut Grants, own_namespace: &GrantScope, election: &api::LeaderElection) {
@@ -231,9 +281,20 @@ fn grant_lease(grants: &mut Grants, own_namespace: &GrantScope, election: &api::
 fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Features) {
     if resource.admission && resource.versions.len() > 1 {
         // A write may use a different version than the templates read. The CRD shows whether their fields differ.
-        for group in resource.versions.iter().map(|version| api_group(version)).filter(|group| group.contains('.')) {
+        for group in resource
+            .versions
+            .iter()
+            .map(|version| api_group(version))
+            .filter(|group| group.contains('.'))
+        {
             let name = format!("{}.{group}", resource.resources);
-            grants.named(&GrantScope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::GET, &name);
+            grants.named(
+                &GrantScope::Cluster,
+                "apiextensions.k8s.io",
+                "customresourcedefinitions",
+                Verbs::GET,
+                &name,
+            );
         }
     }
     for group in resource.versions.iter().map(|version| api_group(version)) {
@@ -242,7 +303,10 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
         let fetched_by_webhook = features.admission && resource.is_indexed_by_names() && !cluster_scoped;
         let needs_get = fetched_by_webhook || resource.has_on_demand_objects();
         for scope in scopes(resource, group) {
-            for verbs in [Some(Verbs::WATCH), needs_get.then_some(Verbs::GET)].into_iter().flatten() {
+            for verbs in [Some(Verbs::WATCH), needs_get.then_some(Verbs::GET)]
+                .into_iter()
+                .flatten()
+            {
                 match only_name(&resource.field_selector) {
                     Some(name) => grants.named(&scope, group, &resource.resources, verbs, &name),
                     None => grants.all(&scope, group, &resource.resources, verbs),
@@ -275,7 +339,11 @@ fn grant_status(grants: &mut Grants, resource: &WatchedResource) {
 }
 
 fn grant_owned(grants: &mut Grants, own_namespace: &GrantScope, kind: &OwnedKind) {
-    let scope = if kind.namespace().is_some() { own_namespace } else { &GrantScope::Cluster };
+    let scope = if kind.namespace().is_some() {
+        own_namespace
+    } else {
+        &GrantScope::Cluster
+    };
     for version in &kind.resource.versions {
         grants.all(scope, api_group(version), &kind.resource.resources, Verbs::OWN);
     }

@@ -88,7 +88,9 @@ impl Reinitialization {
     pub(super) async fn run(&mut self) -> Infallible {
         Box::pin(self.resume()).await;
         loop {
-            let Some(attempt) = self.next_attempt().await else { continue };
+            let Some(attempt) = self.next_attempt().await else {
+                continue;
+            };
             self.attempt(attempt).await;
         }
     }
@@ -124,7 +126,10 @@ impl Reinitialization {
             // The error can be fixed at any time, including while the failed attempt was being validated.
             let mut config_updates = self.shared.config_updates.clone();
             let has_changed = |newest: &Option<Arc<ObservedConfig>>| {
-                newest.as_ref().zip(self.failed.as_ref()).is_some_and(|(newest, failed)| newest.differs(failed))
+                newest
+                    .as_ref()
+                    .zip(self.failed.as_ref())
+                    .is_some_and(|(newest, failed)| newest.differs(failed))
             };
             tokio::select! {
                 () = sleep_until_due(retry) => {}
@@ -167,7 +172,11 @@ impl Reinitialization {
     /// last active one. If that fails too, attempts alternate between the two.
     fn live(&self) -> Attempt {
         let required = self.active_iteration.is_none() || self.has_invalid_snapshots();
-        let last_good = self.last_active.as_ref().filter(|_| required).map(|(observed, _)| observed.clone());
+        let last_good = self
+            .last_active
+            .as_ref()
+            .filter(|_| required)
+            .map(|(observed, _)| observed.clone());
         let newest = self.shared.config_updates.borrow().clone();
         let failed = self.failed.as_ref().filter(|_| self.failures > 0);
         let already_failed = newest.filter(|newest| failed.is_some_and(|failed| !newest.differs(failed)));
@@ -280,7 +289,12 @@ impl Reinitialization {
         self.failures = self.failures.saturating_add(1);
         let backoff = BACKOFF.delay(self.failures);
         self.retry = Some(Instant::now() + backoff);
-        tracing::error!(iteration = self.number, ?backoff, "failed to start the iteration: {}", ErrorChain(error));
+        tracing::error!(
+            iteration = self.number,
+            ?backoff,
+            "failed to start the iteration: {}",
+            ErrorChain(error)
+        );
         let findings: Arc<[Finding]> = match error {
             StartError::ValidationFailed(findings)
             | StartError::NotSynced(findings)
@@ -301,9 +315,20 @@ impl Reinitialization {
         if let Some(active_iteration) = self.active_iteration.take() {
             active_iteration.tear_down(StopMode::Release).await;
         }
-        let was_stable = self.last_active.as_ref().is_some_and(|(_, since)| since.elapsed() >= STABLE_UPTIME);
-        self.short_lived = if was_stable { 0 } else { self.short_lived.saturating_add(1) };
-        let backoff = if self.short_lived > 1 { BACKOFF.delay(self.short_lived - 1) } else { Duration::ZERO };
+        let was_stable = self
+            .last_active
+            .as_ref()
+            .is_some_and(|(_, since)| since.elapsed() >= STABLE_UPTIME);
+        self.short_lived = if was_stable {
+            0
+        } else {
+            self.short_lived.saturating_add(1)
+        };
+        let backoff = if self.short_lived > 1 {
+            BACKOFF.delay(self.short_lived - 1)
+        } else {
+            Duration::ZERO
+        };
         self.failed.clone_from(&self.shared.config_updates.borrow());
         self.retry = Some(Instant::now() + backoff);
     }
@@ -350,7 +375,9 @@ async fn next_accepted_config(
         let needs_validation = |observed: &ObservedConfig| {
             recheck || !observed.is_equivalent(&validated) || (rejected && observed.differs(&validated))
         };
-        let Some(observed) = newest.filter(|observed| needs_validation(observed)) else { continue };
+        let Some(observed) = newest.filter(|observed| needs_validation(observed)) else {
+            continue;
+        };
         validated = observed.clone();
         match loader.load(observed).await {
             Ok(snapshot) => return snapshot,

@@ -31,8 +31,14 @@ const MAX_PARTS: usize = 16;
 /// Returns the names of all Secrets that may hold the retained configuration or the retained objects of `config`.
 pub(super) fn secret_names(config: &str) -> impl Iterator<Item = String> {
     let parts = (0..MAX_PARTS).map(|index| part_name(config, index));
-    let accepted = Section::ALL.into_iter().flat_map(Section::part_names).map(|part| part_name(config, part));
-    std::iter::once(head_name(config)).chain(parts).chain(accepted).chain([objects_name(config)])
+    let accepted = Section::ALL
+        .into_iter()
+        .flat_map(Section::part_names)
+        .map(|part| part_name(config, part));
+    std::iter::once(head_name(config))
+        .chain(parts)
+        .chain(accepted)
+        .chain([objects_name(config)])
 }
 
 /// Returns the keys of the same Secrets.
@@ -46,7 +52,10 @@ pub(super) fn secret_keys(config: &ConfigName) -> impl Iterator<Item = RawKey> {
 }
 
 fn head_name(config: &str) -> String {
-    format!("{}-retained", config[..config.floor_char_boundary(200)].trim_end_matches(['.', '-']))
+    format!(
+        "{}-retained",
+        config[..config.floor_char_boundary(200)].trim_end_matches(['.', '-'])
+    )
 }
 
 fn part_name(config: &str, part: impl Display) -> String {

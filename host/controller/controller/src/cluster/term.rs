@@ -84,9 +84,17 @@ impl Tracker {
             EventKind::DriftPreventionTriggered,
         ];
         state.send_modify(|state| {
-            *state = TermState { settings, resync_count: state.resync_count + 1, ..TermState::default() }
+            *state = TermState {
+                settings,
+                resync_count: state.resync_count + 1,
+                ..TermState::default()
+            }
         });
-        Self { events: bus.subscribe("RetainedConfig", &kinds), state, health }
+        Self {
+            events: bus.subscribe("RetainedConfig", &kinds),
+            state,
+            health,
+        }
     }
 
     /// Exits when the term ends. The acknowledged render stays in the state, so that the writer can finish.
@@ -99,7 +107,12 @@ impl Tracker {
 
     fn update(&self, change: impl FnOnce(&mut TermState)) {
         self.state.send_modify(change);
-        let reason = self.state.borrow().render_error.as_ref().map(|error| format!("a valid render: {error}"));
+        let reason = self
+            .state
+            .borrow()
+            .render_error
+            .as_ref()
+            .map(|error| format!("a valid render: {error}"));
         self.health.component(COMPONENT, reason);
     }
 }
@@ -138,14 +151,20 @@ impl TermState {
                 self.intend(render.seq, render.plan());
             }
             Event::DeploymentCompleted { render, reports, .. } => {
-                let runs =
-                    reports.iter().any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan());
+                let runs = reports
+                    .iter()
+                    .any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan());
                 if runs && self.acknowledged.as_ref().is_none_or(|known| known.seq <= render.seq) {
                     let rendered = &render.output.rendered;
                     let plan = rendered.plan.clone();
                     let files = rendered.files.clone();
                     let modules = rendered.modules.clone();
-                    self.acknowledged = Some(Acknowledged { seq: render.seq, plan, files, modules });
+                    self.acknowledged = Some(Acknowledged {
+                        seq: render.seq,
+                        plan,
+                        files,
+                        modules,
+                    });
                     self.intend(render.seq, render.plan());
                 }
             }
@@ -156,7 +175,9 @@ impl TermState {
 
     /// Returns the acknowledged render if no newer one is on its way to the pods.
     pub(super) fn settled(&self) -> Option<&Acknowledged> {
-        self.acknowledged.as_ref().filter(|known| self.intent.is_some_and(|(_, plan)| plan == known.plan.id))
+        self.acknowledged
+            .as_ref()
+            .filter(|known| self.intent.is_some_and(|(_, plan)| plan == known.plan.id))
     }
 
     fn intend(&mut self, seq: u64, plan: PlanId) {

@@ -104,8 +104,17 @@ impl WebhookServer {
         let handler = Handler::new(queue.clone(), active_reviewer.clone(), metrics.clone());
         let router = handler.router(copier.token_check());
         let server = Server::bind(address, certificate, router).await?;
-        let handle = WebhookHandle { reviewer: Arc::new(reviewer), metrics };
-        Ok(Self { server, copier, queue, active_reviewer, handle })
+        let handle = WebhookHandle {
+            reviewer: Arc::new(reviewer),
+            metrics,
+        };
+        Ok(Self {
+            server,
+            copier,
+            queue,
+            active_reviewer,
+            handle,
+        })
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -147,7 +156,9 @@ impl WebhookHandle {
     /// Removes the reviewer of `iteration`, unless a successor has already replaced it.
     pub(crate) fn withdraw(&self, iteration: u64) {
         self.reviewer.send_if_modified(|reviewer| {
-            let gone = reviewer.as_ref().is_some_and(|reviewer| reviewer.iteration == iteration);
+            let gone = reviewer
+                .as_ref()
+                .is_some_and(|reviewer| reviewer.iteration == iteration);
             if gone {
                 *reviewer = None;
             }
@@ -160,7 +171,12 @@ impl WebhookHandle {
 
 impl Reviewer {
     pub(crate) fn new(iteration: u64, resources: Vec<ResolvedResource>, admission: Admission, api: Api) -> Self {
-        Self { iteration, registered: RegisteredResources::new(resources), admission, api }
+        Self {
+            iteration,
+            registered: RegisteredResources::new(resources),
+            admission,
+            api,
+        }
     }
 }
 
@@ -189,7 +205,10 @@ async fn run_worker(queue: Arc<AdmissionQueue>, active_reviewer: watch::Receiver
             let decisions = review_batch(reviewer, &mut tickets).await;
             // This precedes the responses, so a client that writes one object after another never waits.
             let writers = tickets.len() + queue.depth();
-            tickets.into_iter().zip(decisions).for_each(|(ticket, decision)| send_decision(ticket, decision));
+            tickets
+                .into_iter()
+                .zip(decisions)
+                .for_each(|(ticket, decision)| send_decision(ticket, decision));
             if writers > 1 {
                 queue.gather(writers, started.elapsed()).await;
             }
@@ -200,7 +219,9 @@ async fn run_worker(queue: Arc<AdmissionQueue>, active_reviewer: watch::Receiver
 async fn release_memos(active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>) {
     loop {
         sleep(MEMO_LIFETIME).await;
-        let Some(reviewer) = active_reviewer.borrow().clone() else { continue };
+        let Some(reviewer) = active_reviewer.borrow().clone() else {
+            continue;
+        };
         // The task is lost only when the runtime shuts down.
         let _ = spawn_blocking(move || reviewer.admission.release_memo()).await;
     }
@@ -220,7 +241,9 @@ async fn review_batch(reviewer: Arc<Reviewer>, tickets: &mut [Ticket]) -> Vec<Ad
             reviewing.await
         }
     };
-    decisions.inspect_err(|error| tracing::error!(%error, "admission review stopped unexpectedly")).unwrap_or_default()
+    decisions
+        .inspect_err(|error| tracing::error!(%error, "admission review stopped unexpectedly"))
+        .unwrap_or_default()
 }
 
 async fn all_abandoned(tickets: &mut [Ticket]) {

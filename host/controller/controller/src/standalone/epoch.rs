@@ -20,7 +20,11 @@ pub(super) async fn next(directory: &Path, seen: u64) -> Result<u64, EpochError>
     let path = directory.join("epoch");
     let failed = |operation: &'static str| {
         let path = path.clone();
-        move |source| EpochError { operation, path, source }
+        move |source| EpochError {
+            operation,
+            path,
+            source,
+        }
     };
     let stored = match tokio::fs::read_to_string(&path).await {
         // A crash may have truncated the file. The epoch that the agent has seen covers that case.
@@ -30,7 +34,11 @@ pub(super) async fn next(directory: &Path, seen: u64) -> Result<u64, EpochError>
     };
     let epoch = seen.max(stored) + 1;
     tokio::fs::create_dir_all(directory).await.map_err(failed("write"))?;
-    AtomicFile::new(&path).single_writer().write_async(format!("{epoch}\n").into()).await.map_err(failed("write"))?;
+    AtomicFile::new(&path)
+        .single_writer()
+        .write_async(format!("{epoch}\n").into())
+        .await
+        .map_err(failed("write"))?;
     Ok(epoch)
 }
 

@@ -137,7 +137,10 @@ impl Feed {
             self.notify_watcher(&compiled, &changed, &update.changes);
         }
         // Scanning all objects is too slow for the hot path, such as an endpoint change.
-        if raw_changes.iter().any(|change| self.last_validated.is_affected_by(change)) {
+        if raw_changes
+            .iter()
+            .any(|change| self.last_validated.is_affected_by(change))
+        {
             let objects = ConfigObjects::select(self.cache.values().cloned());
             if !objects.is_same(&self.last_validated) {
                 self.start_validation(objects);
@@ -148,19 +151,25 @@ impl Feed {
     /// Reports each changed object to the ResourceWatcher, once per resource it belongs to.
     fn notify_watcher(&mut self, compiled: &CompiledConfig, changed: &Changed, changes: &[(RawChange, Change)]) {
         let store = compiled.store.lock();
-        for resource in store.resources().filter(|resource| changed.resources.contains(&resource.name)) {
+        for resource in store
+            .resources()
+            .filter(|resource| changed.resources.contains(&resource.name))
+        {
             for (change, kind) in changes {
                 let object = match change {
                     RawChange::Upsert(object) => object.reference(),
-                    RawChange::Delete(key) => {
-                        ObjectRef { kind: key.kind.clone(), namespace: key.namespace.clone(), name: key.name.clone() }
-                    }
+                    RawChange::Delete(key) => ObjectRef {
+                        kind: key.kind.clone(),
+                        namespace: key.namespace.clone(),
+                        name: key.name.clone(),
+                    },
                 };
                 // Match any API version, because an object in an unwatched version changes the resource's findings.
                 // So does an object that a misspelt resource was meant to read.
                 let is_unwatched = || !store.resources().any(|other| other.is_kind(&object.kind));
                 if changed.objects.contains(&object) && (resource.is_kind(&object.kind) || is_unwatched()) {
-                    self.watcher.changed(&self.bus, &resource.name, ChangedObject { object, change: *kind });
+                    self.watcher
+                        .changed(&self.bus, &resource.name, ChangedObject { object, change: *kind });
                 }
             }
         }
@@ -190,10 +199,18 @@ impl Feed {
             inheritance: Inheritance::default(),
         };
         let result = tokio::spawn(loader.run(changes, module_wait.clone(), cancellation.clone()));
-        self.validation =
-            Some(ValidationTask { result, module_wait, cancellation, pending_changes: Vec::new(), outdated: false });
+        self.validation = Some(ValidationTask {
+            result,
+            module_wait,
+            cancellation,
+            pending_changes: Vec::new(),
+            outdated: false,
+        });
         let name = self.compiled.get().name.clone();
-        self.bus.publish(Event::ConfigParsed { correlation: self.bus.correlate(), name });
+        self.bus.publish(Event::ConfigParsed {
+            correlation: self.bus.correlate(),
+            name,
+        });
     }
 
     /// Handles a module that has arrived or whose fetch error has changed.
@@ -206,7 +223,9 @@ impl Feed {
     }
 
     fn finish_validation(&mut self, result: LoadResult) {
-        let Some(validation) = self.validation.take() else { return };
+        let Some(validation) = self.validation.take() else {
+            return;
+        };
         self.awaits_modules = result.awaits_modules;
         if validation.outdated {
             let objects = ConfigObjects::select(self.cache.values().cloned());
@@ -214,7 +233,8 @@ impl Feed {
         }
         let correlation = self.bus.correlate();
         let name = result.name;
-        self.retry.schedule(result.outcome.as_ref().err().map_or(&[], Vec::as_slice));
+        self.retry
+            .schedule(result.outcome.as_ref().err().map_or(&[], Vec::as_slice));
         match result.outcome {
             Ok((mut accepted, source)) => {
                 self.active.send_replace(Arc::new(source));
@@ -223,10 +243,18 @@ impl Feed {
                 self.compiled.replace(Arc::new(accepted.compiled));
                 self.configure_debounce();
                 let warnings = accepted.warnings.into();
-                self.bus.publish(Event::ConfigValidated { correlation, name, warnings });
+                self.bus.publish(Event::ConfigValidated {
+                    correlation,
+                    name,
+                    warnings,
+                });
             }
             Err(findings) => {
-                self.bus.publish(Event::ConfigInvalid { correlation, name, findings: findings.into() });
+                self.bus.publish(Event::ConfigInvalid {
+                    correlation,
+                    name,
+                    findings: findings.into(),
+                });
             }
         }
         // Pick up modules that arrived during the validation.
@@ -236,7 +264,11 @@ impl Feed {
     fn configure_debounce(&mut self) {
         let compiled = self.compiled.get();
         let store = compiled.store.lock();
-        self.watcher.configure(store.resources().map(|resource| (resource.name.clone(), resource.debounce)));
+        self.watcher.configure(
+            store
+                .resources()
+                .map(|resource| (resource.name.clone(), resource.debounce)),
+        );
     }
 }
 
@@ -259,8 +291,15 @@ fn apply_update(cache: &mut RawObjects, update: &SourceUpdate, findings: &Source
         if !own && known.own.is_empty() && known.manifests == update.findings {
             return false;
         }
-        let own = if own { haptic_config::decode_errors(cache.values()) } else { known.own.clone() };
-        let next = ManifestFindings { manifests: update.findings.clone(), own };
+        let own = if own {
+            haptic_config::decode_errors(cache.values())
+        } else {
+            known.own.clone()
+        };
+        let next = ManifestFindings {
+            manifests: update.findings.clone(),
+            own,
+        };
         let changed = *known != next;
         for finding in next.all().filter(|finding| !known.all().any(|known| known == *finding)) {
             tracing::warn!(target: "haptic::finding", code = %finding.code, "{finding}");

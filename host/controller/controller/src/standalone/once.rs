@@ -45,9 +45,18 @@ pub(super) struct OncePass {
 
 impl OncePass {
     pub(super) fn observe(bus: &EventBus) -> Self {
-        let kinds = [EventKind::ReconciliationFailed, EventKind::RenderGateCompleted, EventKind::DeploymentCompleted];
+        let kinds = [
+            EventKind::ReconciliationFailed,
+            EventKind::RenderGateCompleted,
+            EventKind::DeploymentCompleted,
+        ];
         let events = bus.observe("Once", &kinds);
-        Self { events, started: tokio::time::Instant::now(), checked: None, applied: None }
+        Self {
+            events,
+            started: tokio::time::Instant::now(),
+            checked: None,
+            applied: None,
+        }
     }
 
     /// Waits until the same plan has been both deployed and checked.
@@ -66,7 +75,11 @@ impl OncePass {
                 _ => {}
             }
             if let Some((render, pods)) = self.applied.take_if(|(render, _)| self.checked == Some(render.plan())) {
-                return Ok(OnceReport { render, pods, duration: self.started.elapsed() });
+                return Ok(OnceReport {
+                    render,
+                    pods,
+                    duration: self.started.elapsed(),
+                });
             }
         }
         Err(OnceError::Closed)
@@ -75,7 +88,10 @@ impl OncePass {
     fn deployed(&mut self, render: Arc<Render>, reports: &[PodReport]) -> Result<(), OnceError> {
         if let Some(failed) = reports.iter().find(|report| report.outcome == PodOutcome::Failed) {
             let message = failed.error.clone().unwrap_or_default();
-            return Err(OnceError::Deployment { pod: failed.pod.clone(), message });
+            return Err(OnceError::Deployment {
+                pod: failed.pod.clone(),
+                message,
+            });
         }
         // A scheduled reload is reported again when it completes.
         if reports.iter().all(|report| report.outcome == PodOutcome::Serving) {

@@ -43,26 +43,40 @@ pub(super) struct Writer {
 impl RetainedDirectory {
     pub(super) async fn open(state_dir: &Path, modules: Arc<Modules>) -> Self {
         let path = state_dir.join("retained");
-        let index: io::Result<Index> =
-            fs::read(path.join(INDEX_FILE)).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
-        let error = index.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound);
+        let index: io::Result<Index> = fs::read(path.join(INDEX_FILE))
+            .await
+            .and_then(|json| Ok(serde_json::from_slice(&json)?));
+        let error = index
+            .as_ref()
+            .err()
+            .filter(|error| error.kind() != io::ErrorKind::NotFound);
         if let Some(error) = error {
             tracing::warn!(%error, path = %path.display(), "cannot read the index of the retained configuration");
         }
         let is_damaged = error.is_some();
-        Self { path, index: index.unwrap_or_default(), is_damaged, modules }
+        Self {
+            path,
+            index: index.unwrap_or_default(),
+            is_damaged,
+            modules,
+        }
     }
 
     /// Reads the accepted state, unless its configuration object is gone from `live`.
     pub(super) async fn restore(&self, live: &ConfigObjects) -> Restored {
-        let damaged = |part: String| Restored { damaged: vec![part], ..Restored::default() };
+        let damaged = |part: String| Restored {
+            damaged: vec![part],
+            ..Restored::default()
+        };
         if self.is_damaged {
             return damaged(INDEX_FILE.to_owned());
         }
-        let restored = accepted::restore(self, live.clone(), self.modules.clone()).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, path = %self.path.display(), "cannot read the retained configuration");
-            damaged(self.path.display().to_string())
-        });
+        let restored = accepted::restore(self, live.clone(), self.modules.clone())
+            .await
+            .unwrap_or_else(|error| {
+                tracing::warn!(%error, path = %self.path.display(), "cannot read the retained configuration");
+                damaged(self.path.display().to_string())
+            });
         let mut stored = restored.objects.iter().flat_map(|objects| &objects.configs);
         let exists = stored.all(|stored| live.configs.iter().any(|config| config.key() == stored.key()));
         if exists { restored } else { Restored::default() }
@@ -95,7 +109,11 @@ impl Storage for RetainedDirectory {
     }
 
     async fn put_part(&self, name: &str, content: &[u8]) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.path).await?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.path)
+            .await?;
         let file = AtomicFile::new(self.path.join(name)).single_writer().owner_only();
         let content = content.to_vec();
         spawn_blocking(move || file.write(&content)).await?
@@ -110,7 +128,14 @@ impl Writer {
     ) -> Self {
         let events = bus.subscribe("RetainedConfig", &[EventKind::TemplateRendered]);
         let retained_config = RetainedConfigWriter::new(directory.modules.clone());
-        Self { directory, retained_config, events, config, last_good: None, reported: Vec::new() }
+        Self {
+            directory,
+            retained_config,
+            events,
+            config,
+            last_good: None,
+            reported: Vec::new(),
+        }
     }
 
     /// Runs until the bus is closed.
@@ -133,7 +158,10 @@ impl Writer {
 
     async fn sync(&mut self) -> Option<Instant> {
         let config = self.config.borrow_and_update().clone();
-        let due = self.retained_config.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
+        let due = self
+            .retained_config
+            .sync(&mut self.directory, &config, self.last_good.as_ref())
+            .await;
         let warnings = self.retained_config.warnings();
         for warning in warnings.iter().filter(|warning| !self.reported.contains(warning)) {
             tracing::warn!(target: "haptic::config", "{warning}");

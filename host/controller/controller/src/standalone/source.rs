@@ -43,7 +43,12 @@ impl Directories {
     /// Opens `dirs`. The last valid objects of each file are saved in `last_good` for the next start.
     pub(super) fn open(dirs: &[PathBuf], last_good: PathBuf) -> Result<Self, haptic_store::OpenDirectoryError> {
         let source = DirectorySource::open(dirs.iter().cloned())?.with_last_good(last_good);
-        Ok(Self { source: Some(source), watcher: None, scan: None, known: RawObjects::new() })
+        Ok(Self {
+            source: Some(source),
+            watcher: None,
+            scan: None,
+            known: RawObjects::new(),
+        })
     }
 
     /// Returns all current objects. The changes that [`Self::next`] returns start from them.
@@ -92,6 +97,10 @@ impl Directories {
             };
             (change, kind)
         });
-        Ok(SourceUpdate { changes: changes.collect(), objects: scan.objects, findings: scan.findings })
+        Ok(SourceUpdate {
+            changes: changes.collect(),
+            objects: scan.objects,
+            findings: scan.findings,
+        })
     }
 }

@@ -139,7 +139,12 @@ impl StatusApplier {
                 self.config.accepted = Condition::rejected(&findings, &self.config.accepted, now);
             }
             Event::TemplateRendered { render, .. } => {
-                if self.config.observed_plan.replace(render.plan()).is_some_and(|before| before != render.plan()) {
+                if self
+                    .config
+                    .observed_plan
+                    .replace(render.plan())
+                    .is_some_and(|before| before != render.plan())
+                {
                     self.config.validated = self.config.validated.unchecked(now);
                 }
                 self.render_findings.clone_from(&render.output.findings);
@@ -149,7 +154,11 @@ impl StatusApplier {
                 self.deferred = render.describe_deferred();
                 self.settle(None);
             }
-            Event::ReconciliationFailed { correlation, error, trigger } => {
+            Event::ReconciliationFailed {
+                correlation,
+                error,
+                trigger,
+            } => {
                 self.config.render_error = Some(document::RenderError {
                     phase: error.phase,
                     since: self.config.render_error.as_ref().map_or(now, |known| known.since),
@@ -158,7 +167,11 @@ impl StatusApplier {
                 self.config.last_reconciliation =
                     Some(LastReconciliation::failed(correlation, &trigger, error.phase, now));
             }
-            Event::ReconciliationCompleted { correlation, duration, render } => {
+            Event::ReconciliationCompleted {
+                correlation,
+                duration,
+                render,
+            } => {
                 self.config.last_reconciliation =
                     Some(LastReconciliation::completed(correlation, &render, duration, now));
             }
@@ -184,7 +197,9 @@ impl StatusApplier {
 
     /// Records the declarations of the newest render whose plan the pod serves.
     fn settle(&mut self, completed: Option<&Render>) {
-        let (Some(progress), Some(serving)) = (&mut self.progress, self.serving) else { return };
+        let (Some(progress), Some(serving)) = (&mut self.progress, self.serving) else {
+            return;
+        };
         if self.config.observed_plan == Some(serving) {
             progress.deployed = Some(progress.newest.clone());
             self.deployed_seq = self.newest_seq;
@@ -199,7 +214,10 @@ impl StatusApplier {
     fn pod(&mut self, report: &PodReport) {
         let now = self.clock.timestamp();
         self.serving = (report.outcome == PodOutcome::Serving).then_some(report.plan);
-        let status = self.pods.entry(report.pod.clone()).or_insert_with(|| PodStatus::new(now));
+        let status = self
+            .pods
+            .entry(report.pod.clone())
+            .or_insert_with(|| PodStatus::new(now));
         match report.outcome {
             PodOutcome::Failed => status.failed(report, now),
             PodOutcome::Serving | PodOutcome::Scheduled => status.succeeded(report, now),
@@ -214,7 +232,9 @@ impl StatusApplier {
         let objects = ObjectsStatus::from_findings(findings.chain(failed_checks));
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
-        let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());
+        let plugins = self
+            .plugin_statuses
+            .list(&states, Some(&compiled.plugins), self.clock.timestamp());
         let plan = self.config.observed_plan;
         let previous = &self.config.deployed;
         let now = self.clock.timestamp();
@@ -248,7 +268,9 @@ pub(super) async fn write_plugin_status(
     loop {
         let states = plugins.borrow_and_update().clone();
         if !states.is_empty() {
-            files.write("plugins.yaml", &statuses.list(&states, None, clock.timestamp())).await;
+            files
+                .write("plugins.yaml", &statuses.list(&states, None, clock.timestamp()))
+                .await;
         }
         if plugins.changed().await.is_err() {
             std::future::pending::<()>().await;

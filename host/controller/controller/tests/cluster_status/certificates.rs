@@ -19,7 +19,12 @@ use tokio::{sync::watch, task::JoinSet};
 
 use crate::{cluster::TestEnv, permissions::account, scene::eventually};
 
-const SECRETS: [&str; 4] = ["haptic-authority", "haptic-agent", "haptic-controller", "haptic-webhook"];
+const SECRETS: [&str; 4] = [
+    "haptic-authority",
+    "haptic-agent",
+    "haptic-controller",
+    "haptic-webhook",
+];
 
 struct Replica {
     config_state: watch::Receiver<Arc<ConfigState>>,
@@ -52,7 +57,11 @@ impl Fixture {
             },
             lifetimes: Lifetimes::new(Duration::from_secs(certificate), Duration::from_secs(authority))?,
         };
-        Ok(Self { room: env, settings, replicas: JoinSet::new() })
+        Ok(Self {
+            room: env,
+            settings,
+            replicas: JoinSet::new(),
+        })
     }
 
     fn replica(&mut self, api: Api) -> Result<Replica> {
@@ -72,12 +81,18 @@ impl Fixture {
             let ended = issuer.run().await;
             panic!("{ended:?}");
         });
-        Ok(Replica { config_state: config_state.subscribe(), registry })
+        Ok(Replica {
+            config_state: config_state.subscribe(),
+            registry,
+        })
     }
 
     async fn make_secret(&self, name: &str) -> Result<()> {
         let secret = json!({ "metadata": { "name": name, "labels": { "app": "haptic" } } });
-        self.room.send(Method::POST, &self.room.path("api/v1", "secrets"), &secret).await.map(|_| ())
+        self.room
+            .send(Method::POST, &self.room.path("api/v1", "secrets"), &secret)
+            .await
+            .map(|_| ())
     }
 
     async fn secret(&self, name: &str) -> Result<Value> {
@@ -123,9 +138,13 @@ impl Fixture {
             }
             let configuration = self.configuration().await?;
             let bundle = &secrets[0]["data"]["ca.crt"];
-            let same = secrets.iter().all(|secret| secret["data"]["ca.crt"] == *bundle && bundle.is_string());
+            let same = secrets
+                .iter()
+                .all(|secret| secret["data"]["ca.crt"] == *bundle && bundle.is_string());
             let webhooks = configuration["webhooks"].as_array().cloned().unwrap_or_default();
-            let bundle_matches = webhooks.iter().all(|webhook| webhook["clientConfig"]["caBundle"] == *bundle);
+            let bundle_matches = webhooks
+                .iter()
+                .all(|webhook| webhook["clientConfig"]["caBundle"] == *bundle);
             Ok((same && bundle_matches && webhooks.len() == 2).then_some(secrets))
         })
         .await
@@ -143,17 +162,25 @@ async fn allow_in_cluster(env: &TestEnv, rule: Value) -> Result<()> {
         "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": named["name"] },
         "subjects": [{ "kind": "ServiceAccount", "name": "haptic", "namespace": env.namespace }],
     });
-    env.send(Method::POST, &rbac("clusterrolebindings"), &binding).await.map(|_| ())
+    env.send(Method::POST, &rbac("clusterrolebindings"), &binding)
+        .await
+        .map(|_| ())
 }
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
 
 fn credentials(secret: &Value) -> Result<Credentials> {
     let entry = |name: &str| {
-        let encoded = secret["data"][name].as_str().with_context(|| format!("the Secret has `{name}`"))?;
+        let encoded = secret["data"][name]
+            .as_str()
+            .with_context(|| format!("the Secret has `{name}`"))?;
         BASE64_STANDARD.decode(encoded).context("the entry is base64")
     };
-    Ok(Credentials::from_pem(&entry("tls.crt")?, &entry("tls.key")?, &entry("ca.crt")?)?)
+    Ok(Credentials::from_pem(
+        &entry("tls.crt")?,
+        &entry("tls.key")?,
+        &entry("ca.crt")?,
+    )?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,7 +201,13 @@ async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Resu
     let one = fixture.replica(api.clone())?;
     let other = fixture.replica(api)?;
     let findings = |replica: &Replica| -> Vec<String> {
-        replica.config_state.borrow().certificates.iter().map(ToString::to_string).collect()
+        replica
+            .config_state
+            .borrow()
+            .certificates
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     };
     eventually("both replicas report the missing Secret", || async {
         let all = [findings(&one), findings(&other)];
@@ -201,14 +234,22 @@ async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Resu
     credentials(&secrets[1])?.server_config(&CONTROLLER_NAME.parse()?)?;
     credentials(&secrets[2])?.client_config(&AGENT_NAME.parse()?)?;
     let authority = BASE64_STANDARD.decode(secrets[0]["data"]["ca.crt"].as_str().context("ca.crt exists")?)?;
-    ensure!(String::from_utf8(authority)?.matches("BEGIN CERTIFICATE").count() == 1, "there is exactly one CA");
+    ensure!(
+        String::from_utf8(authority)?.matches("BEGIN CERTIFICATE").count() == 1,
+        "there is exactly one CA"
+    );
     let mut issued = 0;
     for replica in [&one, &other] {
         let mut text = String::new();
         encode(&mut text, &replica.registry)?;
-        ensure!(text.contains(r#"haptic_certificate_expiry_timestamp_seconds{certificate="webhook"}"#), "{text}");
+        ensure!(
+            text.contains(r#"haptic_certificate_expiry_timestamp_seconds{certificate="webhook"}"#),
+            "{text}"
+        );
         let counted = text.lines().filter(|line| line.contains(r#"result="issued"}"#));
-        issued += counted.filter_map(|line| line.rsplit(' ').next()?.parse::<u32>().ok()).sum::<u32>();
+        issued += counted
+            .filter_map(|line| line.rsplit(' ').next()?.parse::<u32>().ok())
+            .sum::<u32>();
     }
     ensure!(issued == 4, "{issued} certificates were issued for four Secrets");
 
@@ -223,10 +264,16 @@ async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Resu
     let foreign = json!({ "metadata": { "annotations": { "haptic.rs/certificate": null } } });
     let before = fixture.room.send(Method::PATCH, &path, &foreign).await?;
     eventually("the Secret is reported as unmanaged", || async {
-        Ok(findings(&one).iter().any(|finding| finding.contains("not managed by haptic")).then_some(()))
+        Ok(findings(&one)
+            .iter()
+            .any(|finding| finding.contains("not managed by haptic"))
+            .then_some(()))
     })
     .await?;
-    ensure!(fixture.secret("haptic-agent").await?["data"] == before["data"], "the unmanaged Secret is unchanged");
+    ensure!(
+        fixture.secret("haptic-agent").await?["data"] == before["data"],
+        "the unmanaged Secret is unchanged"
+    );
     Ok(())
 }
 
@@ -243,7 +290,11 @@ async fn forbidden_write_is_reported_with_the_rbac_command() -> Result<()> {
     let replica = fixture.replica(api)?;
     let finding = eventually("the forbidden update is reported", || async {
         let config_state = replica.config_state.borrow().clone();
-        Ok(config_state.certificates.iter().find(|finding| finding.message.contains("update")).cloned())
+        Ok(config_state
+            .certificates
+            .iter()
+            .find(|finding| finding.message.contains("update"))
+            .cloned())
     })
     .await?;
     let hint = finding.hint.clone().unwrap_or_default();

@@ -62,10 +62,17 @@ impl Widgets {
             }),
         ];
         let leases = fixture.room.path("apis/coordination.k8s.io/v1", "leases");
-        fixture.room.send(Method::POST, &leases, &json!({ "metadata": { "name": LEASE } })).await?;
+        fixture
+            .room
+            .send(Method::POST, &leases, &json!({ "metadata": { "name": LEASE } }))
+            .await?;
         let (api, token) = account(&fixture.room, rules).await?;
         fixture.api = api;
-        let widgets = Self { fixture, group, _token: token };
+        let widgets = Self {
+            fixture,
+            group,
+            _token: token,
+        };
         widgets.install("Widget").await?;
         Ok(widgets)
     }
@@ -96,9 +103,16 @@ impl Widgets {
             },
         });
         let room = &self.fixture.room;
-        room.send(Method::POST, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &crd).await?;
+        room.send(
+            Method::POST,
+            "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+            &crd,
+        )
+        .await?;
         eventually("the CRD is served", || async {
-            let served = room.send(Method::GET, &format!("/{}", self.api()), &Value::Null).await?;
+            let served = room
+                .send(Method::GET, &format!("/{}", self.api()), &Value::Null)
+                .await?;
             Ok(served["resources"]
                 .as_array()
                 .into_iter()
@@ -120,7 +134,10 @@ impl Widgets {
     async fn create(&self, name: &str, spec: Value) -> Result<Value> {
         let api_version = format!("{}/v1", self.group);
         let widget = json!({ "apiVersion": api_version, "kind": "Widget", "metadata": { "name": name }, "spec": spec });
-        self.fixture.room.send(Method::POST, &self.fixture.room.path(&self.api(), "widgets"), &widget).await
+        self.fixture
+            .room
+            .send(Method::POST, &self.fixture.room.path(&self.api(), "widgets"), &widget)
+            .await
     }
 
     /// Sends a merge patch to `NAME` or `NAME/status`.
@@ -155,8 +172,9 @@ impl Widgets {
     async fn write_failure(&self, name: &str) -> Result<String> {
         eventually(&format!("{name} has an Event"), || async {
             let events = self.fixture.list("apis/events.k8s.io/v1", "events").await?;
-            let event =
-                events.iter().find(|event| event["reason"] == "WriteFailed" && event["regarding"]["name"] == name);
+            let event = events
+                .iter()
+                .find(|event| event["reason"] == "WriteFailed" && event["regarding"]["name"] == name);
             Ok(event.map(|event| event["note"].to_string()))
         })
         .await
@@ -169,20 +187,31 @@ impl Widgets {
 
     async fn find_event(&self, text: &str) -> Result<Option<Value>> {
         let events = self.fixture.list("apis/events.k8s.io/v1", "events").await?;
-        Ok(events.into_iter().find(|event| event["note"].as_str().is_some_and(|note| note.contains(text))))
+        Ok(events
+            .into_iter()
+            .find(|event| event["note"].as_str().is_some_and(|note| note.contains(text))))
     }
 
     /// Counts the requests of the stages for a resource by verb, from the API server's audit log.
     fn requests(&self, resource: &str) -> Result<BTreeMap<String, usize>> {
         let room = &self.fixture.room;
-        let log = room.kubeconfig.parent().context("the kubeconfig is in a directory")?.join("logs/audit.log");
+        let log = room
+            .kubeconfig
+            .parent()
+            .context("the kubeconfig is in a directory")?
+            .join("logs/audit.log");
         let user = format!("\"system:serviceaccount:{}:haptic\"", room.namespace);
         let mut counts = BTreeMap::new();
-        for line in std::fs::read_to_string(log)?.lines().filter(|line| line.contains(&user)) {
+        for line in std::fs::read_to_string(log)?
+            .lines()
+            .filter(|line| line.contains(&user))
+        {
             // The last line may be incomplete.
             let entry: Value = serde_json::from_str(line).unwrap_or_default();
             if entry["objectRef"]["resource"] == resource {
-                *counts.entry(entry["verb"].as_str().unwrap_or_default().to_owned()).or_default() += 1;
+                *counts
+                    .entry(entry["verb"].as_str().unwrap_or_default().to_owned())
+                    .or_default() += 1;
             }
         }
         Ok(counts)
@@ -190,7 +219,10 @@ impl Widgets {
 
     /// Waits until the stages have made exactly these numbers of requests for a resource.
     async fn expect_requests(&self, resource: &str, expected: &[(&str, usize)]) -> Result<()> {
-        let expected: BTreeMap<_, _> = expected.iter().map(|(verb, count)| ((*verb).to_owned(), *count)).collect();
+        let expected: BTreeMap<_, _> = expected
+            .iter()
+            .map(|(verb, count)| ((*verb).to_owned(), *count))
+            .collect();
         eventually("the requests are logged", || async {
             let found = self.requests(resource)?;
             anyhow::ensure!(found == expected, "the requests are {found:?} instead of {expected:?}");

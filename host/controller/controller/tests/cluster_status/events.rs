@@ -42,7 +42,12 @@ async fn rejected_object_gets_one_event_with_the_problem_location_and_fix() -> R
     broken["spec"]["rules"] = json!([]);
     let good = fixture.ingress("good", "good.example").await?;
     let render = fixture.render(1, &[broken.clone(), good.clone()]);
-    let finding = render.output.findings.first().context("the template reports a finding")?.clone();
+    let finding = render
+        .output
+        .findings
+        .first()
+        .context("the template reports a finding")?
+        .clone();
     let term = fixture.lead(&["a"]);
     term.deploy(&render, &["a"]);
     let event = events(&fixture, 1).await?.remove(0);
@@ -51,7 +56,10 @@ async fn rejected_object_gets_one_event_with_the_problem_location_and_fix() -> R
         "namespace": fixture.room.namespace, "uid": uid,
     });
     assert_eq!(event["regarding"], expected);
-    assert_eq!((&event["type"], &event["reason"]), (&json!("Warning"), &json!(finding.code)));
+    assert_eq!(
+        (&event["type"], &event["reason"]),
+        (&json!("Warning"), &json!(finding.code))
+    );
     assert_eq!(event["reportingController"], "haptic.rs/controller");
     assert_eq!(event["reportingInstance"], "haptic-0");
     let note = event["note"].as_str().context("the Event has a note")?;
@@ -70,23 +78,37 @@ async fn rejected_object_gets_one_event_with_the_problem_location_and_fix() -> R
     let second = with(&again, findings);
     term.deploy(&second, &["a"]);
     let both = events(&fixture, 2).await?;
-    assert!(both.iter().any(|known| known["metadata"]["resourceVersion"] == event["metadata"]["resourceVersion"]));
+    assert!(
+        both.iter()
+            .any(|known| known["metadata"]["resourceVersion"] == event["metadata"]["resourceVersion"])
+    );
     term.end().await?;
 
     // The next leader does not repeat existing Events. Its own new finding shows that its pass ran.
     let term = fixture.lead(&["a"]);
     let mut findings = second.output.findings.clone();
-    findings.push(Finding::error(FindingCode::InvalidValue, "x".repeat(5_000)).about(Some(ObjectRef::new(
-        "Service",
-        &fixture.room.namespace,
-        "web",
-    ))));
+    findings.push(
+        Finding::error(FindingCode::InvalidValue, "x".repeat(5_000)).about(Some(ObjectRef::new(
+            "Service",
+            &fixture.room.namespace,
+            "web",
+        ))),
+    );
     term.deploy(&with(&again, findings), &["a"]);
     let all = events(&fixture, 3).await?;
-    let longest = all.iter().filter_map(|event| event["note"].as_str()).map(str::len).max();
+    let longest = all
+        .iter()
+        .filter_map(|event| event["note"].as_str())
+        .map(str::len)
+        .max();
     assert_eq!(longest, Some(1024));
-    let first = all.iter().find(|known| known["metadata"]["uid"] == event["metadata"]["uid"]);
-    assert_eq!(first.map(|known| &known["metadata"]["resourceVersion"]), Some(&event["metadata"]["resourceVersion"]));
+    let first = all
+        .iter()
+        .find(|known| known["metadata"]["uid"] == event["metadata"]["uid"]);
+    assert_eq!(
+        first.map(|known| &known["metadata"]["resourceVersion"]),
+        Some(&event["metadata"]["resourceVersion"])
+    );
     term.end().await
 }
 
@@ -115,11 +137,16 @@ async fn recurring_finding_increments_its_event_series() -> Result<()> {
     seconds.fetch_add(120, Ordering::Relaxed);
     term.deploy(&with(&render, vec![about("one"), about("two")]), &["a"]);
     let series = eventually("the series count is incremented", || async {
-        let event = fixture.object(GROUP, "events", first["metadata"]["name"].as_str().unwrap_or_default()).await?;
+        let event = fixture
+            .object(GROUP, "events", first["metadata"]["name"].as_str().unwrap_or_default())
+            .await?;
         Ok(event.get("series").cloned())
     })
     .await?;
-    assert_eq!(series, json!({ "count": 2, "lastObservedTime": "2027-01-15T08:02:00.000000Z" }));
+    assert_eq!(
+        series,
+        json!({ "count": 2, "lastObservedTime": "2027-01-15T08:02:00.000000Z" })
+    );
     assert_eq!(events(&fixture, 2).await?.len(), 2);
     term.end().await
 }

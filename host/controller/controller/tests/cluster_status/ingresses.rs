@@ -24,7 +24,11 @@ async fn wait_for_entries(fixture: &Fixture, name: &str, expected: Value) -> Res
 
 async fn wait_for_no_entries(fixture: &Fixture, name: &str) -> Result<()> {
     eventually(&format!("{name} lists no address"), || async {
-        Ok(entries(fixture, name).await?.as_array().is_none_or(Vec::is_empty).then_some(()))
+        Ok(entries(fixture, name)
+            .await?
+            .as_array()
+            .is_none_or(Vec::is_empty)
+            .then_some(()))
     })
     .await
 }
@@ -54,7 +58,11 @@ async fn ingress_gets_addresses_once_every_pod_serves_it_and_keeps_foreign_entri
 
     // The resulting watch event is recognised as haptic's own write.
     let written = fixture.object(GROUP, "ingresses", "web").await?;
-    let source = SourceLocation { file: "the cluster".into(), line: 0, column: 0 };
+    let source = SourceLocation {
+        file: "the cluster".into(),
+        line: 0,
+        column: 0,
+    };
     let echo = RawObject::new(&written, &fixture.room.namespace, source);
     assert!(echo.is_some_and(|echo| fixture.own_writes.contains(&echo)));
 
@@ -67,7 +75,10 @@ async fn ingress_gets_addresses_once_every_pod_serves_it_and_keeps_foreign_entri
     assert_eq!(render.output.rendered.failed_units.len(), 1, "the Ingress has no host");
     term.deploy(&render, &["a", "b"]);
     wait_for_entries(&fixture, "web", json!([theirs])).await?;
-    assert_eq!(fixture.object(GROUP, "ingresses", "other").await?["metadata"]["resourceVersion"], version);
+    assert_eq!(
+        fixture.object(GROUP, "ingresses", "other").await?["metadata"]["resourceVersion"],
+        version
+    );
 
     // `other` no longer matches the selector.
     term.deploy(&fixture.render(3, &[]), &["a", "b"]);
@@ -95,7 +106,10 @@ async fn keeps_a_shared_address_that_another_controller_wrote() -> Result<()> {
         wait_for_entries(&fixture, name, json!([{ "ip": "192.0.2.1" }])).await?;
     }
     let now = fixture.object(GROUP, "ingresses", "theirs").await?;
-    assert_eq!(now["metadata"]["resourceVersion"], theirs["metadata"]["resourceVersion"]);
+    assert_eq!(
+        now["metadata"]["resourceVersion"],
+        theirs["metadata"]["resourceVersion"]
+    );
     term.end().await
 }
 
@@ -107,7 +121,10 @@ async fn next_leader_removes_addresses_that_are_no_longer_configured() -> Result
     let term = fixture.lead(&["a"]);
     term.deploy(&fixture.render(1, std::slice::from_ref(&web)), &["a"]);
     wait_for_entries(&fixture, "web", json!([{ "ip": "192.0.2.1" }])).await?;
-    assert_eq!(fixture.config().await?["status"]["ingressAddresses"], json!(["192.0.2.1"]));
+    assert_eq!(
+        fixture.config().await?["status"]["ingressAddresses"],
+        json!(["192.0.2.1"])
+    );
     term.end().await?;
 
     // Switch to a publish Service that has only an external IP.
@@ -145,10 +162,17 @@ async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() ->
     let theirs = json!({ "ip": "198.51.100.7" });
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": [released["ip"]] } })).await?;
     let write_as_other = async |fixture: &Fixture, name: &str, entries: Value| {
-        let status = format!("{}/{name}/status?fieldManager=other", fixture.room.path(GROUP, "ingresses"));
+        let status = format!(
+            "{}/{name}/status?fieldManager=other",
+            fixture.room.path(GROUP, "ingresses")
+        );
         fixture
             .room
-            .send(Method::PATCH, &status, &json!({ "status": { "loadBalancer": { "ingress": entries } } }))
+            .send(
+                Method::PATCH,
+                &status,
+                &json!({ "status": { "loadBalancer": { "ingress": entries } } }),
+            )
             .await
     };
     // No Ingress has only haptic's address, and the other controller is the last to write to `after`.
@@ -162,7 +186,9 @@ async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() ->
     term.end().await?;
     write_as_other(&fixture, "after", json!([released, theirs])).await?;
 
-    let fixture = fixture.reinstalled(json!({ "ingressStatus": { "addresses": [new["ip"]] } })).await?;
+    let fixture = fixture
+        .reinstalled(json!({ "ingressStatus": { "addresses": [new["ip"]] } }))
+        .await?;
     let term = fixture.lead(&["a"]);
     term.deploy(&fixture.render(1, &ingresses(&fixture).await?), &["a"]);
     for name in ["after", "before"] {
@@ -172,5 +198,8 @@ async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() ->
 }
 
 async fn ingresses(fixture: &Fixture) -> Result<[Value; 2]> {
-    Ok([fixture.object(GROUP, "ingresses", "after").await?, fixture.object(GROUP, "ingresses", "before").await?])
+    Ok([
+        fixture.object(GROUP, "ingresses", "after").await?,
+        fixture.object(GROUP, "ingresses", "before").await?,
+    ])
 }

@@ -17,13 +17,17 @@ use crate::{
 /// Parses the rules from the documented table.
 fn rules() -> Result<Vec<Value>> {
     let text = include_str!("../../../../../docs/reference/conditions.md");
-    let (_, table) = text.split_once("| API group | Resources | Verbs | Scope |").context("the table exists")?;
+    let (_, table) = text
+        .split_once("| API group | Resources | Verbs | Scope |")
+        .context("the table exists")?;
     let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
     let split_list = |cell: &str| -> Vec<String> { cell.split(',').map(|word| word.trim().to_owned()).collect() };
     let rules: Vec<_> = rows
         .filter_map(|row| {
             let cells: Vec<_> = row.split('|').map(str::trim).collect();
-            let [_, group, resources, verbs, ..] = cells.as_slice() else { return None };
+            let [_, group, resources, verbs, ..] = cells.as_slice() else {
+                return None;
+            };
             let group = group.trim_matches('"');
             Some(json!({ "apiGroups": [group], "resources": split_list(resources), "verbs": split_list(verbs) }))
         })
@@ -48,13 +52,28 @@ pub(crate) async fn account(env: &TestEnv, rules: Vec<Value>) -> Result<(Api, Te
         "subjects": [{ "kind": "ServiceAccount", "name": "haptic", "namespace": env.namespace }],
     });
     env.send(Method::POST, &rbac("rolebindings"), &binding).await?;
-    let token = env.send(Method::POST, &format!("{accounts}/haptic/token"), &json!({ "spec": {} })).await?;
+    let token = env
+        .send(
+            Method::POST,
+            &format!("{accounts}/haptic/token"),
+            &json!({ "spec": {} }),
+        )
+        .await?;
 
     let kubeconfig = haptic_api::yaml::read(&std::fs::read_to_string(&env.kubeconfig)?)?;
-    let kubeconfig = kubeconfig.into_iter().next().context("the kubeconfig has a document")?.into_value();
+    let kubeconfig = kubeconfig
+        .into_iter()
+        .next()
+        .context("the kubeconfig has a document")?
+        .into_value();
     let cluster = &kubeconfig["clusters"][0]["cluster"];
-    let ca = cluster["certificate-authority-data"].as_str().context("the kubeconfig has a CA")?;
-    let server: http::Uri = cluster["server"].as_str().context("the kubeconfig has a server")?.parse()?;
+    let ca = cluster["certificate-authority-data"]
+        .as_str()
+        .context("the kubeconfig has a CA")?;
+    let server: http::Uri = cluster["server"]
+        .as_str()
+        .context("the kubeconfig has a server")?
+        .parse()?;
     let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("ca.crt"), BASE64_STANDARD.decode(ca)?)?;
     std::fs::write(directory.path().join("namespace"), &env.namespace)?;
@@ -79,7 +98,10 @@ async fn documented_permissions_are_sufficient() -> Result<()> {
         "metadata": { "name": "haproxy" },
         "spec": { "clusterIP": "None", "externalIPs": ["192.0.2.9"], "ports": [{ "port": 80 }] },
     });
-    fixture.room.send(Method::POST, &fixture.room.path("api/v1", "services"), &service).await?;
+    fixture
+        .room
+        .send(Method::POST, &fixture.room.path("api/v1", "services"), &service)
+        .await?;
     let web = fixture.ingress("web", "web.example").await?;
     let mut broken = fixture.ingress("broken", "broken.example").await?;
     broken["spec"]["rules"] = json!([]);

@@ -13,7 +13,11 @@ const PODS: [&str; 2] = ["a", "b"];
 /// Waits for an `HAProxyCfg` that matches the predicate.
 async fn cfg(fixture: &Fixture, description: &str, predicate: impl Fn(&Value) -> bool) -> Result<Value> {
     eventually(description, || async {
-        Ok(fixture.published("haproxycfgs").await?.into_iter().find(|cfg| predicate(cfg)))
+        Ok(fixture
+            .published("haproxycfgs")
+            .await?
+            .into_iter()
+            .find(|cfg| predicate(cfg)))
     })
     .await
 }
@@ -33,18 +37,36 @@ async fn publishes_the_deployed_render_reuses_unchanged_files_and_deletes_unused
     term.rendered(&first);
     term.report_outcome(&first, &["a"], PodOutcome::Serving);
     let plan = first.plan().to_string();
-    let one = cfg(&fixture, "the render is published once one pod runs it", |cfg| cfg["spec"]["plan"] == *plan).await?;
+    let one = cfg(&fixture, "the render is published once one pod runs it", |cfg| {
+        cfg["spec"]["plan"] == *plan
+    })
+    .await?;
     let owner = &one["metadata"]["ownerReferences"][0];
-    assert_eq!((&owner["uid"], &owner["kind"]), (&json!(*fixture.owner.uid), &json!("HAProxyTemplateConfig")));
-    assert!(one["spec"]["content"].as_str().context("the content is a string")?.contains("backend b_web"));
+    assert_eq!(
+        (&owner["uid"], &owner["kind"]),
+        (&json!(*fixture.owner.uid), &json!("HAProxyTemplateConfig"))
+    );
+    assert!(
+        one["spec"]["content"]
+            .as_str()
+            .context("the content is a string")?
+            .contains("backend b_web")
+    );
     assert_eq!(
         synced(&cfg(&fixture, "the HAProxyCfg has a status", |cfg| synced(cfg).is_some()).await?),
         Some("False")
     );
     term.report_outcome(&first, &["b"], PodOutcome::Serving);
     cfg(&fixture, "every pod is synced", |cfg| synced(cfg) == Some("True")).await?;
-    let map = fixture.published("haproxymapfiles").await?.pop().context("the map is published")?;
-    assert_eq!((&map["spec"]["mapName"], &map["spec"]["path"]), (&json!("hosts.map"), &json!("maps/hosts.map")));
+    let map = fixture
+        .published("haproxymapfiles")
+        .await?
+        .pop()
+        .context("the map is published")?;
+    assert_eq!(
+        (&map["spec"]["mapName"], &map["spec"]["path"]),
+        (&json!("hosts.map"), &json!("maps/hosts.map"))
+    );
     assert_eq!(one["spec"].get("compressed"), None);
     let listed = cfg(&fixture, "the status lists the files", |cfg| {
         cfg["status"]["auxiliaryFiles"]["mapFiles"][0]["name"] == map["metadata"]["name"]
@@ -57,7 +79,10 @@ async fn publishes_the_deployed_render_reuses_unchanged_files_and_deletes_unused
     term.rendered(&other);
     term.report_outcome(&other, &["a"], PodOutcome::Serving);
     let plan = other.plan().to_string();
-    cfg(&fixture, "the newest render is published", |cfg| cfg["spec"]["plan"] == *plan).await?;
+    cfg(&fixture, "the newest render is published", |cfg| {
+        cfg["spec"]["plan"] == *plan
+    })
+    .await?;
     let older = cfg(&fixture, "pod b still uses the older render", |cfg| {
         let pods = cfg["status"]["deployedToPods"].as_array();
         name(cfg) == name(&one) && pods.is_some_and(|pods| pods.len() == 1 && pods[0]["podName"] == "b")
@@ -71,7 +96,10 @@ async fn publishes_the_deployed_render_reuses_unchanged_files_and_deletes_unused
     .await?;
     let maps = fixture.published("haproxymapfiles").await?;
     assert_eq!(maps.len(), 1);
-    assert_eq!(maps[0]["metadata"]["uid"], map["metadata"]["uid"], "an unchanged file keeps its object");
+    assert_eq!(
+        maps[0]["metadata"]["uid"], map["metadata"]["uid"],
+        "an unchanged file keeps its object"
+    );
 
     // Deleting the Ingress removes its map entry.
     let empty = fixture.render(3, &[]);
@@ -107,11 +135,21 @@ async fn failure_keeps_the_last_deployment_and_the_next_leader_preserves_it() ->
     })
     .await?;
     let b = pod(&failing, "b").context("pod b is listed")?;
-    assert_eq!((&b["appliedPlan"], &b["lastError"]), (&json!(first.plan()), &json!("the agent does not respond")));
-    assert!(b["deployedAt"].is_string() && b["lastErrorFirstSeenAt"].is_string(), "{b}");
+    assert_eq!(
+        (&b["appliedPlan"], &b["lastError"]),
+        (&json!(first.plan()), &json!("the agent does not respond"))
+    );
+    assert!(
+        b["deployedAt"].is_string() && b["lastErrorFirstSeenAt"].is_string(),
+        "{b}"
+    );
     term.end().await?;
     for cfg in fixture.published("haproxycfgs").await? {
-        assert_eq!(pod(&cfg, "b").as_ref(), Some(&b), "the older render's status is written first");
+        assert_eq!(
+            pod(&cfg, "b").as_ref(),
+            Some(&b),
+            "the older render's status is written first"
+        );
     }
 
     // Pod b fails again, and that is the only report the new leader gets from it.
@@ -151,19 +189,44 @@ async fn compresses_large_text_and_reverts_external_changes() -> Result<()> {
     term.deploy(&render, &PODS);
     let created = cfg(&fixture, "every pod is synced", |cfg| synced(cfg) == Some("True")).await?;
     assert_eq!(created["spec"]["compressed"], json!(true));
-    let map = fixture.published("haproxymapfiles").await?.pop().context("the map is published")?;
+    let map = fixture
+        .published("haproxymapfiles")
+        .await?
+        .pop()
+        .context("the map is published")?;
     assert_eq!(map["spec"].get("compressed"), None, "the map is below the threshold");
 
-    let path = format!("{}/{}", fixture.room.path("apis/haptic.rs/v1alpha1", "haproxycfgs"), name(&created));
-    fixture.room.send(Method::PATCH, &path, &json!({ "spec": { "content": "not ours" } })).await?;
-    let map_path = format!("{}/{}", fixture.room.path("apis/haptic.rs/v1alpha1", "haproxymapfiles"), name(&map));
+    let path = format!(
+        "{}/{}",
+        fixture.room.path("apis/haptic.rs/v1alpha1", "haproxycfgs"),
+        name(&created)
+    );
+    fixture
+        .room
+        .send(Method::PATCH, &path, &json!({ "spec": { "content": "not ours" } }))
+        .await?;
+    let map_path = format!(
+        "{}/{}",
+        fixture.room.path("apis/haptic.rs/v1alpha1", "haproxymapfiles"),
+        name(&map)
+    );
     fixture.room.delete(&map_path).await?;
     // An object without the owner reference is never touched, whatever its labels.
     let mut foreign = map.clone();
     foreign["metadata"] = json!({ "name": "foreign", "labels": map["metadata"]["labels"] });
-    fixture.room.send(Method::POST, &fixture.room.path("apis/haptic.rs/v1alpha1", "haproxymapfiles"), &foreign).await?;
+    fixture
+        .room
+        .send(
+            Method::POST,
+            &fixture.room.path("apis/haptic.rs/v1alpha1", "haproxymapfiles"),
+            &foreign,
+        )
+        .await?;
     term.resync();
-    cfg(&fixture, "the content is restored", |cfg| cfg["spec"] == created["spec"]).await?;
+    cfg(&fixture, "the content is restored", |cfg| {
+        cfg["spec"] == created["spec"]
+    })
+    .await?;
     let maps = eventually("the map is recreated", || async {
         let maps = fixture.published("haproxymapfiles").await?;
         Ok((maps.len() == 2).then_some(maps))
@@ -193,7 +256,9 @@ async fn ended_term_publishes_nothing() -> Result<()> {
     let next = fixture.lead(&PODS);
     next.found(&["a"]);
     cfg(&fixture, "the next leader writes", |cfg| {
-        cfg["status"]["deployedToPods"].as_array().is_some_and(|pods| pods.len() == 1)
+        cfg["status"]["deployedToPods"]
+            .as_array()
+            .is_some_and(|pods| pods.len() == 1)
     })
     .await?;
     let all = fixture.published("haproxycfgs").await?;
@@ -209,11 +274,17 @@ async fn joined(fixture: &Fixture, parts: u64) -> Result<String> {
     })
     .await?;
     let part = |number: u64| {
-        let found = all.iter().find(|cfg| cfg["spec"]["part"] == number && cfg["spec"]["parts"] == parts);
-        found.and_then(|cfg| cfg["spec"]["content"].as_str()).context("a part is missing")
+        let found = all
+            .iter()
+            .find(|cfg| cfg["spec"]["part"] == number && cfg["spec"]["parts"] == parts);
+        found
+            .and_then(|cfg| cfg["spec"]["content"].as_str())
+            .context("a part is missing")
     };
     let text = (1..=parts).map(part).collect::<Result<String>>()?;
-    Ok(String::from_utf8(zstd::decode_all(BASE64_STANDARD.decode(text)?.as_slice())?)?)
+    Ok(String::from_utf8(zstd::decode_all(
+        BASE64_STANDARD.decode(text)?.as_slice(),
+    )?)?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -245,12 +316,17 @@ async fn splits_large_text_and_reports_text_over_the_part_limit() -> Result<()> 
     let plan = render.plan().to_string();
     let too_large = cfg(&fixture, "the Published condition reports TooLarge", |cfg| {
         let conditions = cfg["status"]["conditions"].as_array();
-        let published = conditions.into_iter().flatten().find(|condition| condition["type"] == "Published");
+        let published = conditions
+            .into_iter()
+            .flatten()
+            .find(|condition| condition["type"] == "Published");
         cfg["spec"]["plan"] == *plan && published.is_some_and(|published| published["reason"] == "TooLarge")
     })
     .await?;
     assert!(
-        too_large["spec"]["content"].as_str().is_some_and(|text| text.contains("not published: TooLarge")),
+        too_large["spec"]["content"]
+            .as_str()
+            .is_some_and(|text| text.contains("not published: TooLarge")),
         "{too_large}"
     );
     eventually("all parts of the older render are deleted", || async {

@@ -107,11 +107,21 @@ impl Fixture {
         let path = env.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs");
         let created = env.send(Method::POST, &path, &object).await?;
         let compiled = compiled(&created)?;
-        let uid = created["metadata"]["uid"].as_str().context("the object has a UID")?.into();
-        let owner = ConfigOwner { namespace: env.namespace.as_str().into(), name: "shop".into(), uid };
+        let uid = created["metadata"]["uid"]
+            .as_str()
+            .context("the object has a UID")?
+            .into();
+        let owner = ConfigOwner {
+            namespace: env.namespace.as_str().into(),
+            name: "shop".into(),
+            uid,
+        };
         let config_state = ConfigState {
             owner: Some(owner.clone()),
-            active: Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() }),
+            active: Some(ActiveGeneration {
+                generation: 1,
+                ..ActiveGeneration::default()
+            }),
             rejected: None,
             ..ConfigState::default()
         };
@@ -134,7 +144,10 @@ impl Fixture {
     /// Returns the same fixture with a different active configuration.
     pub(crate) fn reconfigured(self, controller: Value) -> Result<Self> {
         let compiled = compiled(&configuration(CONFIG, INGRESS, &controller))?;
-        Ok(Self { compiled: ActiveConfig::new(Arc::new(compiled)), ..self })
+        Ok(Self {
+            compiled: ActiveConfig::new(Arc::new(compiled)),
+            ..self
+        })
     }
 
     /// Deletes the configuration, and returns a fixture with a new one of the same name.
@@ -151,7 +164,13 @@ impl Fixture {
 
     /// Like [`Self::lead`], but with a grace period that no rollout exceeds.
     pub(crate) fn lead_with_grace(&self, pods: &[&str]) -> Term {
-        self.lead_with(pods, WriteSettings { grace: TIMEOUT, ..Self::write_settings() })
+        self.lead_with(
+            pods,
+            WriteSettings {
+                grace: TIMEOUT,
+                ..Self::write_settings()
+            },
+        )
     }
 
     fn lead_with(&self, pods: &[&str], write_settings: WriteSettings) -> Term {
@@ -225,7 +244,10 @@ impl Fixture {
     }
 
     pub(crate) async fn list(&self, group: &str, resources: &str) -> Result<Vec<Value>> {
-        let list = self.room.send(Method::GET, &self.room.path(group, resources), &Value::Null).await?;
+        let list = self
+            .room
+            .send(Method::GET, &self.room.path(group, resources), &Value::Null)
+            .await?;
         Ok(list["items"].as_array().cloned().unwrap_or_default())
     }
 
@@ -234,7 +256,8 @@ impl Fixture {
     }
 
     pub(crate) async fn config(&self) -> Result<Value> {
-        self.object("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs", "shop").await
+        self.object("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs", "shop")
+            .await
     }
 
     /// Waits until a condition of the configuration object has this status and reason.
@@ -259,11 +282,17 @@ impl Term {
             endpoint: Endpoint::Unix(format!("/{name}").into()),
             haproxy: Some(MinorVersion::new(3, 2)),
         });
-        self.bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods: pods.collect() });
+        self.bus.publish(Event::HAProxyPodsDiscovered {
+            correlation: Correlation(0),
+            pods: pods.collect(),
+        });
     }
 
     pub(crate) fn rendered(&self, render: &Arc<Render>) {
-        self.bus.publish(Event::TemplateRendered { correlation: render.correlation, render: render.clone() });
+        self.bus.publish(Event::TemplateRendered {
+            correlation: render.correlation,
+            render: render.clone(),
+        });
     }
 
     /// Publishes these pods' reports about the render.
@@ -271,7 +300,11 @@ impl Term {
         let reports = pods.iter().map(|pod| report(render, pod, outcome)).collect();
         let correlation = render.correlation;
         let render = render.clone();
-        self.bus.publish(Event::DeploymentCompleted { correlation, render, reports });
+        self.bus.publish(Event::DeploymentCompleted {
+            correlation,
+            render,
+            reports,
+        });
     }
 
     /// Publishes the render and a successful report from every pod.
@@ -281,14 +314,18 @@ impl Term {
     }
 
     pub(crate) fn resync(&self) {
-        self.bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(0) });
+        self.bus.publish(Event::DriftPreventionTriggered {
+            correlation: Correlation(0),
+        });
     }
 
     /// Ends the term and waits for its stages.
     pub(crate) async fn end(self) -> Result<()> {
         self.bus.close();
         for stage in self.stages {
-            tokio::time::timeout(TIMEOUT, stage).await.context("a stage did not stop with its term")??;
+            tokio::time::timeout(TIMEOUT, stage)
+                .await
+                .context("a stage did not stop with its term")??;
         }
         Ok(())
     }
@@ -356,7 +393,13 @@ pub(crate) fn render_resource(compiled: &CompiledConfig, resource: &str, seq: u6
     };
     let output = compiled
         .pipeline
-        .execute(&snapshot, MinorVersion::new(3, 2), Exclusions::default(), &mut compiled.memo.lock(), Now(0))
+        .execute(
+            &snapshot,
+            MinorVersion::new(3, 2),
+            Exclusions::default(),
+            &mut compiled.memo.lock(),
+            Now(0),
+        )
         .unwrap();
     let trigger = Trigger::new(Cause::Synchronized, Instant::now());
     Arc::new(Render {
@@ -386,8 +429,15 @@ fn configuration(config: &str, ingress: &str, controller: &Value) -> Value {
 }
 
 fn raw(object: &Value) -> RawObject {
-    let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
-    let source = SourceLocation { file: "the cluster".into(), line: 0, column: 0 };
+    let namespace = object
+        .pointer("/metadata/namespace")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    let source = SourceLocation {
+        file: "the cluster".into(),
+        line: 0,
+        column: 0,
+    };
     RawObject::new(object, namespace, source).unwrap()
 }
 
@@ -397,7 +447,9 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
     let plugins = Arc::new(PluginSet::new(Vec::new())?);
     let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone())
         .map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
-    let resources = candidate.resources().map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
+    let resources = candidate
+        .resources()
+        .map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
     Ok(CompiledConfig {
         name: candidate.name.clone(),
         pipeline: Pipeline::new(Arc::new(renderer), plugins.clone(), candidate.settings.check_budget),
@@ -415,7 +467,11 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
 fn fast_backoff() -> Backoff {
     let first = Duration::from_millis(20);
     let longest = Duration::from_millis(200);
-    Backoff { initial: first, max: longest, max_unreachable: longest }
+    Backoff {
+        initial: first,
+        max: longest,
+        max_unreachable: longest,
+    }
 }
 
 /// Installs haptic's CRDs.
@@ -426,7 +482,8 @@ async fn install(env: &TestEnv) -> Result<()> {
         let mut object = serde_json::to_value(&crd)?;
         object["apiVersion"] = json!("apiextensions.k8s.io/v1");
         object["kind"] = json!("CustomResourceDefinition");
-        env.apply(&format!("{definitions}/{}?fieldManager=test", name(&object)), &object).await?;
+        env.apply(&format!("{definitions}/{}?fieldManager=test", name(&object)), &object)
+            .await?;
         names.push(crd.spec.names.plural);
     }
     for plural in names {

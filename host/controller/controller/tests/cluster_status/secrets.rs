@@ -9,7 +9,13 @@ use serde_json::{Value, json};
 use crate::scene::{CONFIG, Fixture, INGRESS, eventually};
 
 /// Unique markers that occur nowhere else.
-const SECRETS: [&str; 5] = ["kEYmATERIAL0001", "sENSITIVE0005", "pASSWORD0002", "hASH0003", "tOKEN0004"];
+const SECRETS: [&str; 5] = [
+    "kEYmATERIAL0001",
+    "sENSITIVE0005",
+    "pASSWORD0002",
+    "hASH0003",
+    "tOKEN0004",
+];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-cluster"]
@@ -18,7 +24,12 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
         "{CONFIG}userlist people\n  user ann insecure-password pASSWORD0002\n  user bob password $6$salt$hASH0003\n\
          frontend admin\n  stats auth ann:pASSWORD0002\n  http-request set-header Authorization \"Bearer tOKEN0004\"\n"
     );
-    let fixture = Fixture::with(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } }), &config, INGRESS).await?;
+    let fixture = Fixture::with(
+        json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } }),
+        &config,
+        INGRESS,
+    )
+    .await?;
     let web = fixture.ingress("web", "web.example").await?;
     let mut broken = fixture.ingress("broken", "broken.example").await?;
     broken["spec"]["rules"] = json!([]);
@@ -36,10 +47,19 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
     }
     for (path, kind) in [("general/token", FileKind::General), ("maps/tokens.map", FileKind::Map)] {
         let path = FilePath::new(path)?;
-        files.insert(path.clone(), File { sensitive: true, ..File::new(path, kind, "sENSITIVE0005 a\n") });
+        files.insert(
+            path.clone(),
+            File {
+                sensitive: true,
+                ..File::new(path, kind, "sENSITIVE0005 a\n")
+            },
+        );
     }
     let rendered = String::from_utf8_lossy(&files[CONFIG_PATH].content).into_owned();
-    assert!(SECRETS[2..].iter().all(|secret| rendered.contains(secret)), "the render contains the secrets: {rendered}");
+    assert!(
+        SECRETS[2..].iter().all(|secret| rendered.contains(secret)),
+        "the render contains the secrets: {rendered}"
+    );
     render.output.rendered.files = Arc::new(files);
     let render = Arc::new(render);
 
@@ -48,7 +68,11 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
     fixture.condition("Deployed", "True", "AllPodsServe").await?;
     let cfg = eventually("everything is published", || async {
         let cfg = fixture.published("haproxycfgs").await?.pop();
-        Ok(cfg.filter(|cfg| cfg["status"]["withheldFiles"].as_array().is_some_and(|files| files.len() == 6)))
+        Ok(cfg.filter(|cfg| {
+            cfg["status"]["withheldFiles"]
+                .as_array()
+                .is_some_and(|files| files.len() == 6)
+        }))
     })
     .await?;
     eventually("the broken Ingress has an Event", || async {
@@ -56,13 +80,21 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
     })
     .await?;
     let content = cfg["spec"]["content"].as_str().unwrap_or_default();
-    assert!(content.contains("insecure-password ***") && content.contains("backend b_web"), "{content}");
+    assert!(
+        content.contains("insecure-password ***") && content.contains("backend b_web"),
+        "{content}"
+    );
     assert!(cfg["status"]["withheldFiles"].to_string().contains("certs/web.pem"));
     term.end().await?;
 
     let config = fixture.config().await?["status"].clone();
     let mut written = vec![config];
-    for resources in ["haproxycfgs", "haproxymapfiles", "haproxygeneralfiles", "haproxycrtlistfiles"] {
+    for resources in [
+        "haproxycfgs",
+        "haproxymapfiles",
+        "haproxygeneralfiles",
+        "haproxycrtlistfiles",
+    ] {
         written.extend(fixture.published(resources).await?);
     }
     written.extend(fixture.list("apis/events.k8s.io/v1", "events").await?);

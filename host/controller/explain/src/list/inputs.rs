@@ -26,10 +26,15 @@ impl Inputs {
         let objects = kinds.iter().flat_map(|kind| snapshot.objects_by_kind(kind));
         Self {
             files: read.map(|(path, file)| (path.clone(), file.digest)).collect(),
-            origins: maps.filter_map(|(path, _)| rendered.sources.files.get(path).cloned()).collect(),
+            origins: maps
+                .filter_map(|(path, _)| rendered.sources.files.get(path).cloned())
+                .collect(),
             binds: rendered.plan.binds.clone(),
             findings: findings.to_vec(),
-            faulty: objects.filter(|object| named.remove(object.reference())).cloned().collect(),
+            faulty: objects
+                .filter(|object| named.remove(object.reference()))
+                .cloned()
+                .collect(),
         }
     }
 }
@@ -38,6 +43,10 @@ impl PartialEq for Inputs {
     fn eq(&self, other: &Self) -> bool {
         (&self.files, &self.origins, &self.binds, &self.findings)
             == (&other.files, &other.origins, &other.binds, &other.findings)
-            && self.faulty.iter().map(Arc::as_ptr).eq(other.faulty.iter().map(Arc::as_ptr))
+            && self
+                .faulty
+                .iter()
+                .map(Arc::as_ptr)
+                .eq(other.faulty.iter().map(Arc::as_ptr))
     }
 }

@@ -47,7 +47,11 @@ struct FaultyObject<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(RouteTracer(plugin): &'a RouteTracer, rendered: &'a Rendered) -> Self {
-        Self { lookups: Lookups::new(plugin, rendered), rendered, error: None }
+        Self {
+            lookups: Lookups::new(plugin, rendered),
+            rendered,
+            error: None,
+        }
     }
 
     /// Returns the routes, and why any are missing.
@@ -65,7 +69,10 @@ impl<'a> Reader<'a> {
         routes.extend(skipped);
 
         for route in &mut routes {
-            for text in [&mut route.host, &mut route.path].into_iter().chain(&mut route.conditions) {
+            for text in [&mut route.host, &mut route.path]
+                .into_iter()
+                .chain(&mut route.conditions)
+            {
                 *text = truncate(text, MAX_TEXT_BYTES);
             }
         }
@@ -81,7 +88,9 @@ impl<'a> Reader<'a> {
 
         let mut final_part = None;
         for route in &mut routes {
-            let Some(entry) = entries.get(route.entry) else { continue };
+            let Some(entry) = entries.get(route.entry) else {
+                continue;
+            };
             route.object = entry.object().cloned();
             if final_part.is_some_and(|part| entry.follows(part)) {
                 route.state = RouteState::Shadowed;
@@ -120,7 +129,12 @@ impl<'a> Reader<'a> {
                 let spec = field(object, &["spec"]);
                 let json =
                     json!({ "owner": number, "kind": kind, "spec": spec, "annotations": keys, "has_error": has_error });
-                objects.push(FaultyObject { number, reference, bytes: json.to_string().len(), json });
+                objects.push(FaultyObject {
+                    number,
+                    reference,
+                    bytes: json.to_string().len(),
+                    json,
+                });
             }
         }
 
@@ -131,7 +145,12 @@ impl<'a> Reader<'a> {
             let served = served.entry(object.reference).or_default();
             for host in hosts.into_iter().filter(|host| !is_served(host, served)) {
                 let object = Some(object.reference.clone());
-                rows.push(ListedRoute { host, object, state: RouteState::Skipped, ..ListedRoute::default() });
+                rows.push(ListedRoute {
+                    host,
+                    object,
+                    state: RouteState::Skipped,
+                    ..ListedRoute::default()
+                });
             }
         }
         rows
@@ -139,8 +158,11 @@ impl<'a> Reader<'a> {
 
     fn call<I: BatchItem, T: DeserializeOwned>(&mut self, filter: &str, items: &[I]) -> Vec<T> {
         let mut record = |item: &I, error| {
-            let object = item.object().map_or_else(|| "the configuration".to_owned(), ToString::to_string);
-            self.error.get_or_insert(format!("cannot read a route of {object}: {error}"));
+            let object = item
+                .object()
+                .map_or_else(|| "the configuration".to_owned(), ToString::to_string);
+            self.error
+                .get_or_insert(format!("cannot read a route of {object}: {error}"));
             Vec::new()
         };
         call_in_batches(items, &mut |batch| self.lookups.call(filter, batch), &mut record)

@@ -51,14 +51,24 @@ impl Proxy {
             return Self::parse(server, url, "the kubeconfig's proxy-url").map(Some);
         }
         let first_set = |names: [&'static str; 2]| {
-            names.into_iter().find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))
+            names
+                .into_iter()
+                .find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))
         };
-        let no_proxy = first_set(["NO_PROXY", "no_proxy"]).map(|(_, list)| list).unwrap_or_default();
+        let no_proxy = first_set(["NO_PROXY", "no_proxy"])
+            .map(|(_, list)| list)
+            .unwrap_or_default();
         if is_loopback(server) || is_excluded(server, &no_proxy) {
             return Ok(None);
         }
-        let names = if is_plain(server) { ["HTTP_PROXY", "http_proxy"] } else { ["HTTPS_PROXY", "https_proxy"] };
-        first_set(names).map(|(name, url)| Self::parse(server, url, name)).transpose()
+        let names = if is_plain(server) {
+            ["HTTP_PROXY", "http_proxy"]
+        } else {
+            ["HTTPS_PROXY", "https_proxy"]
+        };
+        first_set(names)
+            .map(|(name, url)| Self::parse(server, url, name))
+            .transpose()
     }
 
     fn parse(server: &Uri, url: String, setting: &'static str) -> Result<Self, ConnectError> {
@@ -67,8 +77,14 @@ impl Proxy {
             Some("socks5" | "socks5h") => proxy.uri().port().is_some(),
             _ => false,
         };
-        let intercept = Matcher::builder().all(url).build().intercept(server).filter(is_supported);
-        intercept.map(|intercept| Self { intercept, setting }).ok_or(ConnectError::Proxy { setting })
+        let intercept = Matcher::builder()
+            .all(url)
+            .build()
+            .intercept(server)
+            .filter(is_supported);
+        intercept
+            .map(|intercept| Self { intercept, setting })
+            .ok_or(ConnectError::Proxy { setting })
     }
 
     /// Opens a tunnel to `server`. The proxy resolves the server's name.
@@ -80,7 +96,9 @@ impl Proxy {
         let proxy = self.intercept.uri().clone();
         let setting = self.setting;
         // Both connectors assume port 443 for any scheme.
-        let server = format!("{}:{}", server.host().unwrap_or_default(), port(&server)).parse().unwrap_or(server);
+        let server = format!("{}:{}", server.host().unwrap_or_default(), port(&server))
+            .parse()
+            .unwrap_or(server);
         let connecting = if is_plain(&proxy) {
             let mut tunnel = Tunnel::new(proxy.clone(), tcp);
             if let Some(credentials) = self.intercept.basic_auth() {
@@ -109,19 +127,28 @@ fn port(server: &Uri) -> u16 {
 fn is_loopback(server: &Uri) -> bool {
     let host = server.host().unwrap_or_default();
     host == "localhost"
-        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+        || host
+            .trim_matches(['[', ']'])
+            .parse::<IpAddr>()
+            .is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 /// Returns whether the `NO_PROXY` list covers `server`.
 fn is_excluded(server: &Uri, no_proxy: &str) -> bool {
     // The matcher knows names, addresses and networks, but not ports, `*.NAME`, or `*` for an address.
     let port = format!(":{}", port(server));
-    let entries = no_proxy.split(',').map(str::trim).map(|entry| match entry.parse::<IpAddr>() {
-        Ok(_) => entry,
-        Err(_) => entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']']),
-    });
+    let entries = no_proxy
+        .split(',')
+        .map(str::trim)
+        .map(|entry| match entry.parse::<IpAddr>() {
+            Ok(_) => entry,
+            Err(_) => entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']']),
+        });
     let entries: Vec<_> = entries.map(|entry| entry.strip_prefix("*.").unwrap_or(entry)).collect();
-    let matcher = Matcher::builder().all("http://proxy.invalid").no(entries.join(",")).build();
+    let matcher = Matcher::builder()
+        .all("http://proxy.invalid")
+        .no(entries.join(","))
+        .build();
     entries.contains(&"*") || matcher.intercept(server).is_none()
 }
 

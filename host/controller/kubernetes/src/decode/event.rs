@@ -24,22 +24,29 @@ pub(crate) enum Event {
     /// The object was deleted, no longer matches the selectors, or can no longer be stored.
     Delete(Transcribed),
     /// All events up to this version have been sent.
-    Bookmark { version: ResourceVersion, ends_initial_events: bool },
+    Bookmark {
+        version: ResourceVersion,
+        ends_initial_events: bool,
+    },
     /// The server ended the watch with an error.
     Error(Status),
 }
 
 pub(crate) fn read_event(line: &[u8], served: &ServedResource) -> Result<Event, MalformedResponse> {
-    let seed = Line(Transcribe { api_version: &served.api_version, kind: &served.kind });
+    let seed = Line(Transcribe {
+        api_version: &served.api_version,
+        kind: &served.kind,
+    });
     let mut deserializer = serde_json::Deserializer::from_slice(line);
     let (kind, object) = seed.deserialize(&mut deserializer).map_err(MalformedResponse::Json)?;
     deserializer.end().map_err(MalformedResponse::Json)?;
     match kind.as_str() {
         "ADDED" | "MODIFIED" if object.is_storable(served) => Ok(Event::Upsert(object)),
         "ADDED" | "MODIFIED" | "DELETED" => Ok(Event::Delete(object)),
-        "BOOKMARK" => {
-            Ok(Event::Bookmark { version: object.version(), ends_initial_events: object.ends_initial_events })
-        }
+        "BOOKMARK" => Ok(Event::Bookmark {
+            version: object.version(),
+            ends_initial_events: object.ends_initial_events,
+        }),
         "ERROR" => {
             let status = serde_json::from_str(&object.json).map_err(MalformedResponse::Json)?;
             Ok(Event::Error(status))
@@ -80,7 +87,10 @@ impl<'de> Visitor<'de> for Line<'_> {
             }
         }
         let missing = <A::Error as serde::de::Error>::missing_field;
-        Ok((kind.ok_or_else(|| missing("type"))?, object.ok_or_else(|| missing("object"))?))
+        Ok((
+            kind.ok_or_else(|| missing("type"))?,
+            object.ok_or_else(|| missing("object"))?,
+        ))
     }
 }
 

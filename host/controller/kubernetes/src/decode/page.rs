@@ -27,16 +27,25 @@ pub(crate) struct Page {
 }
 
 pub(crate) fn read_page(body: &[u8], served: &ServedResource) -> Result<Page, MalformedResponse> {
-    let seed = List(Transcribe { api_version: &served.api_version, kind: &served.kind });
+    let seed = List(Transcribe {
+        api_version: &served.api_version,
+        kind: &served.kind,
+    });
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let (metadata, mut items) = seed.deserialize(&mut deserializer).map_err(MalformedResponse::Json)?;
     // A truncated body must not be mistaken for a shorter list.
     deserializer.end().map_err(MalformedResponse::Json)?;
-    let version =
-        metadata.resource_version.filter(|version| !version.is_empty()).ok_or(MalformedResponse::MissingVersion)?;
+    let version = metadata
+        .resource_version
+        .filter(|version| !version.is_empty())
+        .ok_or(MalformedResponse::MissingVersion)?;
     items.retain(|item| item.is_storable(served));
     let next = metadata.next.filter(|next| !next.is_empty());
-    Ok(Page { version: version.as_str().into(), next, items })
+    Ok(Page {
+        version: version.as_str().into(),
+        next,
+        items,
+    })
 }
 
 #[derive(Default, Deserialize)]
@@ -81,7 +90,10 @@ impl<'de> Visitor<'de> for List<'_> {
             }
         }
         let missing = <A::Error as serde::de::Error>::missing_field;
-        Ok((metadata.ok_or_else(|| missing("metadata"))?, items.ok_or_else(|| missing("items"))?))
+        Ok((
+            metadata.ok_or_else(|| missing("metadata"))?,
+            items.ok_or_else(|| missing("items"))?,
+        ))
     }
 }
 

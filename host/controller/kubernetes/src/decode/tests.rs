@@ -7,11 +7,20 @@ use serde_json::{Value, json};
 use super::{transcribe::Transcribe, *};
 
 fn served() -> ServedResource {
-    ServedResource { api_version: "v1".into(), resources: "things".into(), kind: "Thing".into(), namespaced: true }
+    ServedResource {
+        api_version: "v1".into(),
+        resources: "things".into(),
+        kind: "Thing".into(),
+        namespaced: true,
+    }
 }
 
 fn transcribe(text: &str) -> Result<Transcribed, serde_json::Error> {
-    Transcribe { api_version: "v1", kind: "Thing" }.deserialize(&mut serde_json::Deserializer::from_str(text))
+    Transcribe {
+        api_version: "v1",
+        kind: "Thing",
+    }
+    .deserialize(&mut serde_json::Deserializer::from_str(text))
 }
 
 #[test]
@@ -38,7 +47,10 @@ fn strips_fields_that_are_never_stored() {
     let metadata = expected["metadata"].as_object_mut().unwrap();
     metadata.remove("managedFields");
     metadata.remove("resourceVersion");
-    metadata["annotations"].as_object_mut().unwrap().remove("kubectl.kubernetes.io/last-applied-configuration");
+    metadata["annotations"]
+        .as_object_mut()
+        .unwrap()
+        .remove("kubectl.kubernetes.io/last-applied-configuration");
     assert_eq!(serde_json::from_str::<Value>(&transcribed.json).unwrap(), expected);
 }
 
@@ -57,9 +69,17 @@ fn rejects_malformed_objects() {
     for text in ["[]", "{", "null", r#"{"metadata":{"name":7}}"#, r#"{"a":}"#] {
         assert!(transcribe(text).is_err(), "{text}");
     }
-    for text in ["{}", r#"{"metadata":{}}"#, r#"{"metadata":{"name":""}}"#, r#"{"metadata":null}"#] {
+    for text in [
+        "{}",
+        r#"{"metadata":{}}"#,
+        r#"{"metadata":{"name":""}}"#,
+        r#"{"metadata":null}"#,
+    ] {
         let transcribed = transcribe(text).unwrap();
-        assert!(matches!(decoder.object(transcribed), Err(MalformedResponse::MissingName)), "{text}");
+        assert!(
+            matches!(decoder.object(transcribed), Err(MalformedResponse::MissingName)),
+            "{text}"
+        );
     }
 }
 
@@ -74,7 +94,10 @@ fn objects_in_one_namespace_share_the_namespace_string() {
     let b = object("b", "x");
     let c = object("c", "y");
     assert!(Arc::ptr_eq(&a.namespace, &b.namespace) && Arc::ptr_eq(&a.kind, &c.kind));
-    assert_eq!((&*b.namespace, &*c.namespace, &*c.kind, &*c.api_version), ("x", "y", "Thing", "v1"));
+    assert_eq!(
+        (&*b.namespace, &*c.namespace, &*c.kind, &*c.api_version),
+        ("x", "y", "Thing", "v1")
+    );
     assert_eq!(c.value()["metadata"]["name"], "c");
 }
 
@@ -82,23 +105,48 @@ fn objects_in_one_namespace_share_the_namespace_string() {
 fn decodes_every_event_type() {
     let event = |text: &str| read_event(text.as_bytes(), &served());
     let added = r#"{"type":"ADDED","object":{"metadata":{"name":"a","resourceVersion":"5"}}}"#;
-    let Ok(Event::Upsert(object)) = event(added) else { panic!("{added}") };
+    let Ok(Event::Upsert(object)) = event(added) else {
+        panic!("{added}")
+    };
     assert_eq!(object.version().as_str(), "5");
     let deleted = r#"{"object":{"metadata":{"name":"a","resourceVersion":"6"}},"type":"DELETED","more":[1]}"#;
     assert!(matches!(event(deleted), Ok(Event::Delete(object)) if object.version().as_str() == "6"));
     let bookmark = r#"{"type":"BOOKMARK","object":{"kind":"Thing","metadata":{"resourceVersion":"9",
                        "annotations":{"k8s.io/initial-events-end":"true"}},"spec":{}}}"#;
-    assert!(matches!(event(bookmark), Ok(Event::Bookmark { ends_initial_events: true, .. })));
+    assert!(matches!(
+        event(bookmark),
+        Ok(Event::Bookmark {
+            ends_initial_events: true,
+            ..
+        })
+    ));
     let plain = r#"{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"9"}}}"#;
-    assert!(matches!(event(plain), Ok(Event::Bookmark { ends_initial_events: false, .. })));
+    assert!(matches!(
+        event(plain),
+        Ok(Event::Bookmark {
+            ends_initial_events: false,
+            ..
+        })
+    ));
     let error = r#"{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure",
                     "message":"too old resource version: 1 (9)","reason":"Expired","code":410}}"#;
-    let Ok(Event::Error(status)) = event(error) else { panic!("{error}") };
-    assert_eq!(crate::ErrorResponse::from(status).to_string(), "410 Expired: too old resource version: 1 (9)");
+    let Ok(Event::Error(status)) = event(error) else {
+        panic!("{error}")
+    };
+    assert_eq!(
+        crate::ErrorResponse::from(status).to_string(),
+        "410 Expired: too old resource version: 1 (9)"
+    );
     assert!(
         matches!(event(r#"{"type":"NEW","object":{}}"#), Err(MalformedResponse::UnknownEvent(kind)) if kind == "NEW")
     );
-    for broken in ["", "{}", r#"{"type":"ADDED"}"#, r#"{"type":"ADDED","object":{}} {}"#, r#"{"type":"ADDED","obj"#] {
+    for broken in [
+        "",
+        "{}",
+        r#"{"type":"ADDED"}"#,
+        r#"{"type":"ADDED","object":{}} {}"#,
+        r#"{"type":"ADDED","obj"#,
+    ] {
         assert!(matches!(event(broken), Err(MalformedResponse::Json(_))), "{broken}");
     }
 }
@@ -111,11 +159,22 @@ fn rejects_truncated_page() {
     });
     let body = body.to_string();
     let page = read_page(body.as_bytes(), &served()).unwrap();
-    assert_eq!((page.version.as_str(), page.next.as_deref(), page.items.len()), ("12", Some("t"), 2));
+    assert_eq!(
+        (page.version.as_str(), page.next.as_deref(), page.items.len()),
+        ("12", Some("t"), 2)
+    );
     for end in 0..body.len() {
-        assert!(read_page(&body.as_bytes()[..end], &served()).is_err(), "{}", &body[..end]);
+        assert!(
+            read_page(&body.as_bytes()[..end], &served()).is_err(),
+            "{}",
+            &body[..end]
+        );
     }
-    let last = read_page(br#"{"metadata":{"resourceVersion":"1","continue":""},"items":null}"#, &served()).unwrap();
+    let last = read_page(
+        br#"{"metadata":{"resourceVersion":"1","continue":""},"items":null}"#,
+        &served(),
+    )
+    .unwrap();
     assert!(last.next.is_none() && last.items.is_empty());
     let unversioned = read_page(br#"{"metadata":{},"items":[]}"#, &served());
     assert!(matches!(unversioned, Err(MalformedResponse::MissingVersion)));

@@ -59,7 +59,11 @@ impl<'de> DeserializeSeed<'de> for Transcribe<'_> {
         string(json, self.api_version);
         json.push_str(",\"kind\":");
         string(json, self.kind);
-        deserializer.deserialize_map(Writer { into: &mut transcribed, location: Location::Root, depth: 0 })?;
+        deserializer.deserialize_map(Writer {
+            into: &mut transcribed,
+            location: Location::Root,
+            depth: 0,
+        })?;
         Ok(transcribed)
     }
 }
@@ -126,7 +130,14 @@ impl<'de> Visitor<'de> for Writer<'_> {
             if !std::mem::take(&mut first) {
                 self.into.json.push(',');
             }
-            if items.next_element_seed(Writer { into: self.into, location: Location::Nested, depth })?.is_none() {
+            if items
+                .next_element_seed(Writer {
+                    into: self.into,
+                    location: Location::Nested,
+                    depth,
+                })?
+                .is_none()
+            {
                 self.into.json.truncate(length);
                 break;
             }
@@ -165,20 +176,38 @@ impl<'de> Visitor<'de> for Writer<'_> {
             into.json.push(':');
             match (location, name) {
                 (Location::Root, "metadata") => {
-                    fields.next_value_seed(Writer { into, location: Location::Metadata, depth })?;
+                    fields.next_value_seed(Writer {
+                        into,
+                        location: Location::Metadata,
+                        depth,
+                    })?;
                 }
                 (Location::Metadata, "annotations") => {
-                    fields.next_value_seed(Writer { into, location: Location::Annotations, depth })?;
+                    fields.next_value_seed(Writer {
+                        into,
+                        location: Location::Annotations,
+                        depth,
+                    })?;
                 }
                 (Location::Metadata, "name") => {
-                    fields.next_value_seed(CapturedString { json: &mut into.json, text: &mut into.name })?;
+                    fields.next_value_seed(CapturedString {
+                        json: &mut into.json,
+                        text: &mut into.name,
+                    })?;
                 }
                 (Location::Metadata, "namespace") => {
-                    fields.next_value_seed(CapturedString { json: &mut into.json, text: &mut into.namespace })?;
+                    fields.next_value_seed(CapturedString {
+                        json: &mut into.json,
+                        text: &mut into.namespace,
+                    })?;
                 }
                 _ => {
                     into.ends_initial_events |= location == Location::Annotations && name == INITIAL_EVENTS_END;
-                    fields.next_value_seed(Writer { into, location: Location::Nested, depth })?;
+                    fields.next_value_seed(Writer {
+                        into,
+                        location: Location::Nested,
+                        depth,
+                    })?;
                 }
             }
         }

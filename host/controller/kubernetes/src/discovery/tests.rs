@@ -28,7 +28,9 @@ fn resource(name: &str, kind: &str, verbs: &[&str]) -> APIResource {
 #[test]
 fn irregular_plural_error_suggests_the_kind() {
     let found = resource("foos", "BigFoo", &["list", "watch"]);
-    let error = request("foos", None).check("example.com/v1", found.clone()).unwrap_err();
+    let error = request("foos", None)
+        .check("example.com/v1", found.clone())
+        .unwrap_err();
     assert_eq!(
         error.to_string(),
         "`foos` of example.com/v1 has the kind BigFoo, but a kind that matches the plural name is expected; set \
@@ -41,9 +43,16 @@ fn irregular_plural_error_suggests_the_kind() {
 
 #[test]
 fn rejects_resource_that_cannot_be_watched() {
-    let error = request("foos", None).check("example.com/v1", resource("foos", "Foo", &["get", "list"])).unwrap_err();
-    assert_eq!(error.to_string(), "`foos` of example.com/v1 cannot be watched; watch another resource");
-    request("foos", None).check("example.com/v1", resource("foos", "Foo", &[])).unwrap();
+    let error = request("foos", None)
+        .check("example.com/v1", resource("foos", "Foo", &["get", "list"]))
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "`foos` of example.com/v1 cannot be watched; watch another resource"
+    );
+    request("foos", None)
+        .check("example.com/v1", resource("foos", "Foo", &[]))
+        .unwrap();
 }
 
 #[test]

@@ -53,7 +53,10 @@ impl Claim {
         let spec = lease.spec.get_or_insert_default();
         spec.holder_identity = Some(settings.identity.to_string());
         // Two terms never share an acquire time, even if the clock stalls or goes backwards.
-        let acquire_time = spec.acquire_time.as_ref().map_or(now.clone(), |before| now.clone().max(after(before)));
+        let acquire_time = spec
+            .acquire_time
+            .as_ref()
+            .map_or(now.clone(), |before| now.clone().max(after(before)));
         spec.acquire_time = Some(acquire_time);
         spec.renew_time = Some(now);
         spec.lease_duration_seconds = Some(seconds(settings.lease_duration));
@@ -78,7 +81,12 @@ impl Claim {
         let mut lease = lease.clone();
         lease.set_epoch(epoch);
         let spec = lease.spec.get_or_insert_default();
-        let LeaseSpec { holder_identity, lease_duration_seconds, renew_time, .. } = spec;
+        let LeaseSpec {
+            holder_identity,
+            lease_duration_seconds,
+            renew_time,
+            ..
+        } = spec;
         *holder_identity = None;
         *lease_duration_seconds = Some(1);
         *renew_time = Some(now);
@@ -87,8 +95,20 @@ impl Claim {
 
     /// Strips server-assigned metadata, so that a deleted Lease can be recreated in the same term.
     pub(super) fn for_recreation(mut self) -> Self {
-        let ObjectMeta { namespace, name, annotations, labels, .. } = std::mem::take(&mut self.lease.metadata);
-        self.lease.metadata = ObjectMeta { namespace, name, annotations, labels, ..ObjectMeta::default() };
+        let ObjectMeta {
+            namespace,
+            name,
+            annotations,
+            labels,
+            ..
+        } = std::mem::take(&mut self.lease.metadata);
+        self.lease.metadata = ObjectMeta {
+            namespace,
+            name,
+            annotations,
+            labels,
+            ..ObjectMeta::default()
+        };
         self
     }
 }
@@ -97,7 +117,11 @@ impl Claim {
 
 impl LeaseExt for Lease {
     fn holder(&self) -> Option<&str> {
-        self.spec.as_ref()?.holder_identity.as_deref().filter(|holder| !holder.is_empty())
+        self.spec
+            .as_ref()?
+            .holder_identity
+            .as_deref()
+            .filter(|holder| !holder.is_empty())
     }
 
     fn acquired(&self) -> Option<&MicroTime> {
@@ -110,14 +134,21 @@ impl LeaseExt for Lease {
     }
 
     fn epoch(&self) -> u64 {
-        let annotation = self.metadata.annotations.as_ref().and_then(|annotations| annotations.get(FENCING_EPOCH));
+        let annotation = self
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|annotations| annotations.get(FENCING_EPOCH));
         let stored = annotation.and_then(|text| text.parse().ok()).unwrap_or(0);
         let transitions = self.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
         u64::from(transitions.max(0).unsigned_abs()).max(stored)
     }
 
     fn set_epoch(&mut self, epoch: u64) {
-        self.metadata.annotations.get_or_insert_default().insert(FENCING_EPOCH.to_owned(), epoch.to_string());
+        self.metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(FENCING_EPOCH.to_owned(), epoch.to_string());
     }
 }
 

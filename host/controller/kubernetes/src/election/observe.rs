@@ -32,7 +32,13 @@ struct Line {
 
 impl Observer {
     pub(super) fn new(api: &Api, settings: &ElectionSettings) -> Self {
-        Self { api: api.clone(), settings: settings.clone(), lines: None, from: None, opened: None }
+        Self {
+            api: api.clone(),
+            settings: settings.clone(),
+            lines: None,
+            from: None,
+            opened: None,
+        }
     }
 
     /// Drops the watch, so that the next call reads the Lease again.
@@ -117,5 +123,8 @@ pub(super) fn path(settings: &ElectionSettings) -> String {
 }
 
 pub(super) fn leases(settings: &ElectionSettings) -> String {
-    format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", escaped(&settings.namespace))
+    format!(
+        "/apis/coordination.k8s.io/v1/namespaces/{}/leases",
+        escaped(&settings.namespace)
+    )
 }

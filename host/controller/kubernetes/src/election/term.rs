@@ -138,7 +138,12 @@ impl Election {
         match self.read().await {
             Ok(Some(lease)) if lease.holder() == Some(&*self.settings.identity) => {
                 let epoch = lease.epoch();
-                self.release(Term { lease, epoch, renewed: Instant::now() }).await;
+                self.release(Term {
+                    lease,
+                    epoch,
+                    renewed: Instant::now(),
+                })
+                .await;
             }
             Ok(_) => {}
             Err(error) => self.set_lease_error(Some(error)),
@@ -152,7 +157,11 @@ impl Election {
         loop {
             let sent = Instant::now();
             let agent_epoch = *self.agent_epoch.borrow();
-            let epoch = if agent_epoch >= term.epoch { agent_epoch.saturating_add(1) } else { term.epoch };
+            let epoch = if agent_epoch >= term.epoch {
+                agent_epoch.saturating_add(1)
+            } else {
+                term.epoch
+            };
             let claim = Claim::renewed(&term.lease, &self.settings, self.clock.now(), epoch);
             let written = if deleted {
                 self.write(Method::POST, &claim.for_recreation().lease).await
@@ -161,7 +170,11 @@ impl Election {
             };
             match written {
                 Ok(lease) => {
-                    *term = Term { lease, epoch, renewed: sent };
+                    *term = Term {
+                        lease,
+                        epoch,
+                        renewed: sent,
+                    };
                     return Ok(None);
                 }
                 Err(error) if error.is_conflict() => match self.read().await? {
@@ -186,7 +199,11 @@ impl Election {
 
 /// Waits until an agent has seen an epoch equal to or higher than `epoch`.
 async fn epoch_superseded(agent_epoch: &mut tokio::sync::watch::Receiver<u64>, epoch: u64) {
-    if agent_epoch.wait_for(|agent_epoch| *agent_epoch >= epoch && epoch < u64::MAX).await.is_err() {
+    if agent_epoch
+        .wait_for(|agent_epoch| *agent_epoch >= epoch && epoch < u64::MAX)
+        .await
+        .is_err()
+    {
         std::future::pending::<()>().await;
     }
 }

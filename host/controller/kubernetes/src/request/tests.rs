@@ -27,11 +27,18 @@ fn spec() -> api::WatchedResource {
 fn first_list_requests_latest_state_and_relist_requests_not_older() {
     let scope = scopes(spec(), true).remove(0);
     let unknown = ResourceVersion::unknown();
-    assert_eq!(scope.page(&unknown, Some(500), None), "/apis/example.com/v1/things?limit=500");
+    assert_eq!(
+        scope.page(&unknown, Some(500), None),
+        "/apis/example.com/v1/things?limit=500"
+    );
     let later = "/apis/example.com/v1/things?limit=2&resourceVersion=7&resourceVersionMatch=NotOlderThan";
     assert_eq!(scope.page(&"7".into(), Some(2), None), later);
     let next = "/apis/example.com/v1/things?limit=2&continue=a%2Fb%3D%3D";
-    assert_eq!(scope.page(&"7".into(), Some(2), Some("a/b==")), next, "the continue token includes the version");
+    assert_eq!(
+        scope.page(&"7".into(), Some(2), Some("a/b==")),
+        next,
+        "the continue token includes the version"
+    );
     let watch_timeout = Duration::from_secs(9);
     assert_eq!(
         scope.streaming_list(&unknown, watch_timeout),
@@ -58,19 +65,35 @@ fn sends_selectors_to_the_server() {
     let unknown = ResourceVersion::unknown();
     let base_uri = "/apis/example.com/v1/things?labelSelector=app%20in%20%28a%2Cb%29%2C%21old\
                  &fieldSelector=metadata.name%21%3Dx";
-    assert_eq!(scope.page(&unknown, None, None), format!("{base_uri}%2Cspec.class%3Dhaproxy"));
+    assert_eq!(
+        scope.page(&unknown, None, None),
+        format!("{base_uri}%2Cspec.class%3Dhaproxy")
+    );
     assert!(scope.drop_custom_field_selectors());
-    assert_eq!(scope.page(&unknown, None, None), base_uri, "the store evaluates the other fields");
+    assert_eq!(
+        scope.page(&unknown, None, None),
+        base_uri,
+        "the store evaluates the other fields"
+    );
     assert!(!scope.drop_custom_field_selectors());
 }
 
 #[test]
 fn namespaced_kind_gets_one_list_per_namespace() {
-    let narrow = || api::WatchedResource { namespaces: ["b", "a", "b"].map(str::to_owned).to_vec(), ..spec() };
-    let paths = |scopes: Vec<WatchScope>| -> Vec<String> {
-        scopes.iter().map(|scope| scope.page(&ResourceVersion::unknown(), None, None)).collect()
+    let narrow = || api::WatchedResource {
+        namespaces: ["b", "a", "b"].map(str::to_owned).to_vec(),
+        ..spec()
     };
-    let own = ["/apis/example.com/v1/namespaces/a/things", "/apis/example.com/v1/namespaces/b/things"];
+    let paths = |scopes: Vec<WatchScope>| -> Vec<String> {
+        scopes
+            .iter()
+            .map(|scope| scope.page(&ResourceVersion::unknown(), None, None))
+            .collect()
+    };
+    let own = [
+        "/apis/example.com/v1/namespaces/a/things",
+        "/apis/example.com/v1/namespaces/b/things",
+    ];
     assert_eq!(paths(scopes(narrow(), true)), own);
     assert_eq!(paths(scopes(narrow(), false)), ["/apis/example.com/v1/things"]);
     assert_eq!(paths(scopes(spec(), true)), ["/apis/example.com/v1/things"]);

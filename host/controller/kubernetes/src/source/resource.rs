@@ -65,7 +65,14 @@ impl Resource {
             changed,
             resolution: None,
         };
-        Self { api, request, settings, sink, resolver, watches: Vec::new() }
+        Self {
+            api,
+            request,
+            settings,
+            sink,
+            resolver,
+            watches: Vec::new(),
+        }
     }
 
     /// Runs until the receiver is dropped.
@@ -98,14 +105,24 @@ impl Resource {
             Resolution::Present(served) => {
                 // Keep the caches, so that the list in the new version yields only the differences.
                 let cache = std::mem::take(&mut self.watches).into_iter();
-                let mut cache: ByNamespace =
-                    cache.map(|watch| (watch.namespace().map(str::to_owned), watch.into_cache())).collect();
+                let mut cache: ByNamespace = cache
+                    .map(|watch| (watch.namespace().map(str::to_owned), watch.into_cache()))
+                    .collect();
                 let scopes = self.request.scopes(&served);
                 self.drop_unwatched_scopes(&mut cache, &scopes).await?;
-                self.sink.resolved(&served, scopes.iter().map(|scope| scope.namespace.clone()));
+                self.sink
+                    .resolved(&served, scopes.iter().map(|scope| scope.namespace.clone()));
                 let watches = scopes.into_iter().map(|scope| {
-                    let cache = cache.remove(&scope.namespace.as_deref().map(str::to_owned)).unwrap_or_default();
-                    ListWatch::new(self.api.clone(), scope, cache, self.settings.new_backoff(), self.sink.clone())
+                    let cache = cache
+                        .remove(&scope.namespace.as_deref().map(str::to_owned))
+                        .unwrap_or_default();
+                    ListWatch::new(
+                        self.api.clone(),
+                        scope,
+                        cache,
+                        self.settings.new_backoff(),
+                        self.sink.clone(),
+                    )
                 });
                 self.watches = watches.collect();
             }
@@ -121,10 +138,15 @@ impl Resource {
 
     /// Removes the objects of scopes that are no longer watched, for example after a kind became cluster-scoped.
     async fn drop_unwatched_scopes(&self, cache: &mut ByNamespace, scopes: &[WatchScope]) -> Result<(), SourceClosed> {
-        let is_watched =
-            |namespace: &Option<String>| scopes.iter().any(|scope| scope.namespace.as_deref() == namespace.as_deref());
-        let dropped: Vec<WatchCache> =
-            cache.extract_if(|namespace, _| !is_watched(namespace)).map(|(_, cache)| cache).collect();
+        let is_watched = |namespace: &Option<String>| {
+            scopes
+                .iter()
+                .any(|scope| scope.namespace.as_deref() == namespace.as_deref())
+        };
+        let dropped: Vec<WatchCache> = cache
+            .extract_if(|namespace, _| !is_watched(namespace))
+            .map(|(_, cache)| cache)
+            .collect();
         if !dropped.is_empty() {
             let delivery = self.sink.reserve().await?;
             delivery.increment(dropped.into_iter().flat_map(|mut cache| cache.clear()).collect());
@@ -191,9 +213,12 @@ impl Resolver {
     async fn wait_for_trigger(&mut self) {
         let interval = self.settings.jitter.at_least(0.75, self.settings.rediscovery_interval);
         let preferred = match &self.resolution {
-            Some(Resolution::Present(served)) => {
-                self.request.spec.versions.first().is_some_and(|first| **first == *served.api_version)
-            }
+            Some(Resolution::Present(served)) => self
+                .request
+                .spec
+                .versions
+                .first()
+                .is_some_and(|first| **first == *served.api_version),
             Some(Resolution::Absent) | None => false,
         };
         let changed = changed(&mut self.changed);

@@ -128,7 +128,13 @@ impl WatchStates {
     /// Resets the resource's state and assigns it to `task`.
     pub(crate) fn add(&self, name: &Arc<str>, task: u64) {
         self.0.send_modify(|states| {
-            Arc::make_mut(states).insert(Arc::clone(name), ResourceState { task, ..ResourceState::default() });
+            Arc::make_mut(states).insert(
+                Arc::clone(name),
+                ResourceState {
+                    task,
+                    ..ResourceState::default()
+                },
+            );
         });
     }
 
@@ -158,7 +164,12 @@ impl UpdateSink {
         sender: mpsc::Sender<TaggedUpdate>,
         watch_states: Arc<WatchStates>,
     ) -> Self {
-        Self { task, resource, sender, watch_states }
+        Self {
+            task,
+            resource,
+            sender,
+            watch_states,
+        }
     }
 
     pub(crate) fn resource(&self) -> &str {
@@ -173,7 +184,9 @@ impl UpdateSink {
             if states.get(&self.resource).is_none_or(|state| state.task != self.task) {
                 return false;
             }
-            let state = Arc::make_mut(states).get_mut(&self.resource).expect("the entry was just checked");
+            let state = Arc::make_mut(states)
+                .get_mut(&self.resource)
+                .expect("the entry was just checked");
             result = change(state);
             true
         });
@@ -216,7 +229,12 @@ impl UpdateSink {
         let api_error = Arc::new(api_error);
         let error: &(dyn std::error::Error + 'static) = &api_error;
         let namespace_name = namespace.map_or("", |namespace| namespace);
-        let first = self.change(|state| state.errors.insert(namespace.cloned(), Arc::clone(&api_error)).is_none());
+        let first = self.change(|state| {
+            state
+                .errors
+                .insert(namespace.cloned(), Arc::clone(&api_error))
+                .is_none()
+        });
         let resource = &self.resource;
         if first {
             let namespace = namespace_name;
@@ -227,7 +245,12 @@ impl UpdateSink {
     }
 
     pub(crate) fn recovered(&self, namespace: Option<&Arc<str>>) {
-        let had_error = self.watch_states.0.borrow().get(&self.resource).is_some_and(|state| !state.errors.is_empty());
+        let had_error = self
+            .watch_states
+            .0
+            .borrow()
+            .get(&self.resource)
+            .is_some_and(|state| !state.errors.is_empty());
         // Most watches open without a preceding error, so avoid notifying subscribers.
         if had_error && self.change(|state| state.errors.remove(&namespace.cloned()).is_some()) {
             let namespace = namespace.map_or("", |namespace| namespace);
@@ -262,8 +285,16 @@ impl Delivery<'_> {
         let resource = &self.sink.resource;
         tracing::info!(%resource, objects = changes.len(), "the resource is not served");
         let synced = self.sink.change(|state| {
-            let ResourceState { task, synced, retained, .. } = std::mem::take(state);
-            *state = ResourceState { task, absent: true, synced, retained, ..ResourceState::default() };
+            let ResourceState {
+                task, synced, retained, ..
+            } = std::mem::take(state);
+            *state = ResourceState {
+                task,
+                absent: true,
+                synced,
+                retained,
+                ..ResourceState::default()
+            };
             state.mark_synced_if_complete()
         });
         self.send(changes, false, synced);
@@ -271,8 +302,16 @@ impl Delivery<'_> {
 
     fn send(self, changes: Changes, listed: bool, synced: bool) {
         if !changes.is_empty() || synced {
-            let update = Update { resource: Arc::clone(&self.sink.resource), changes, listed, synced };
-            self.permit.send(TaggedUpdate { task: self.sink.task, update });
+            let update = Update {
+                resource: Arc::clone(&self.sink.resource),
+                changes,
+                listed,
+                synced,
+            };
+            self.permit.send(TaggedUpdate {
+                task: self.sink.task,
+                update,
+            });
         }
     }
 }

@@ -57,7 +57,10 @@ fn complete_list_yields_differences_from_cache() {
     let same = list(&mut cache, "20", vec![object("b", "15", "x"), object("a", "1", "x")]);
     assert!(same.unwrap().is_empty(), "a new resource version alone is not a change");
     let other = list(&mut cache, "30", vec![object("b", "25", "y"), object("c", "26", "x")]);
-    assert_eq!(other.unwrap(), [r#"Added c "x""#, r#"Changed b "y""#, "Removed a of `networking.k8s.io`"]);
+    assert_eq!(
+        other.unwrap(),
+        [r#"Added c "x""#, r#"Changed b "y""#, "Removed a of `networking.k8s.io`"]
+    );
     assert_eq!(cache.version().as_str(), "30");
 }
 
@@ -67,7 +70,10 @@ fn accepts_empty_list_and_rejects_older_list() {
     list(&mut cache, "10", vec![object("a", "1", "x")]).unwrap();
     assert!(matches!(list(&mut cache, "9", vec![]), Err(ApiError::StaleList { .. })));
     assert_eq!(cache.version().as_str(), "10");
-    assert_eq!(list(&mut cache, "10", vec![]).unwrap(), ["Removed a of `networking.k8s.io`"]);
+    assert_eq!(
+        list(&mut cache, "10", vec![]).unwrap(),
+        ["Removed a of `networking.k8s.io`"]
+    );
     assert!(cache.clear().is_empty());
 }
 
@@ -76,7 +82,10 @@ fn rejects_list_older_than_last_event() {
     let mut cache = WatchCache::default();
     list(&mut cache, "10", vec![]).unwrap();
     cache.apply_events(vec![upsert("a", "12", "x"), WatchEvent::Advance("15".into())]);
-    assert!(list(&mut cache, "14", vec![]).is_err(), "the list may predate the event");
+    assert!(
+        list(&mut cache, "14", vec![]).is_err(),
+        "the list may predate the event"
+    );
     assert_eq!(list(&mut cache, "15", vec![]).unwrap().len(), 1);
 }
 
@@ -87,8 +96,12 @@ fn list_drops_unchanged_objects() {
     let mut listing = PendingList::default();
     listing.add(object("a", "11", "x"), &cache);
     listing.add(object("b", "11", "x"), &cache);
-    let kept: Vec<_> =
-        listing.0.values().filter_map(|listed| listed.new.as_ref()).map(|object| &*object.name).collect();
+    let kept: Vec<_> = listing
+        .0
+        .values()
+        .filter_map(|listed| listed.new.as_ref())
+        .map(|object| &*object.name)
+        .collect();
     assert_eq!(kept, ["b"], "the store must not parse an unchanged object again");
 }
 
@@ -96,15 +109,32 @@ fn list_drops_unchanged_objects() {
 fn applies_events_in_order_and_skips_old_ones() {
     let mut cache = WatchCache::default();
     list(&mut cache, "10", vec![object("a", "5", "x")]).unwrap();
-    let events = vec![upsert("b", "11", "x"), upsert("b", "12", "y"), deletion("a", "13"), upsert("c", "14", "x")];
+    let events = vec![
+        upsert("b", "11", "x"),
+        upsert("b", "12", "y"),
+        deletion("a", "13"),
+        upsert("c", "14", "x"),
+    ];
     let first_changes = describe(cache.apply_events(events));
     assert_eq!(
         first_changes,
-        [r#"Added b "x""#, r#"Added c "x""#, r#"Changed b "y""#, "Removed a of `networking.k8s.io`"]
+        [
+            r#"Added b "x""#,
+            r#"Added c "x""#,
+            r#"Changed b "y""#,
+            "Removed a of `networking.k8s.io`"
+        ]
     );
-    let replayed =
-        vec![upsert("a", "5", "x"), upsert("b", "11", "x"), deletion("c", "9"), WatchEvent::Advance("8".into())];
-    assert!(cache.apply_events(replayed).is_empty(), "a lagging server replays old events");
+    let replayed = vec![
+        upsert("a", "5", "x"),
+        upsert("b", "11", "x"),
+        deletion("c", "9"),
+        WatchEvent::Advance("8".into()),
+    ];
+    assert!(
+        cache.apply_events(replayed).is_empty(),
+        "a lagging server replays old events"
+    );
     assert_eq!(cache.version().as_str(), "14");
     assert!(
         cache.apply_events(vec![upsert("b", "15", "y")]).is_empty(),
@@ -149,6 +179,10 @@ fn new_version_is_a_change_for_metadata_only_objects() {
     for (extent, changes) in [(Extent::Whole, 0), (Extent::Metadata, 1)] {
         let mut cache = WatchCache::default();
         assert_eq!(cache.apply_events(vec![event("1", extent)]).len(), 1);
-        assert_eq!(cache.apply_events(vec![event("2", extent)]).len(), changes, "{extent:?}");
+        assert_eq!(
+            cache.apply_events(vec![event("2", extent)]).len(),
+            changes,
+            "{extent:?}"
+        );
     }
 }

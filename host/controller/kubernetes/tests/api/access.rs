@@ -19,23 +19,37 @@ async fn allow(env: &TestEnv, name: &str, resources: &[&str]) -> Result<()> {
         "metadata": { "name": name },
         "rules": [{ "apiGroups": [""], "resources": resources, "verbs": ["get", "list", "watch"] }],
     });
-    env.send(Method::POST, &env.path("apis/rbac.authorization.k8s.io/v1", "roles"), &role).await?;
+    env.send(
+        Method::POST,
+        &env.path("apis/rbac.authorization.k8s.io/v1", "roles"),
+        &role,
+    )
+    .await?;
     let binding = json!({
         "metadata": { "name": name },
         "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name },
         "subjects": [{ "kind": "ServiceAccount", "name": "haptic", "namespace": env.namespace }],
     });
-    env.send(Method::POST, &env.path("apis/rbac.authorization.k8s.io/v1", "rolebindings"), &binding).await?;
+    env.send(
+        Method::POST,
+        &env.path("apis/rbac.authorization.k8s.io/v1", "rolebindings"),
+        &binding,
+    )
+    .await?;
     Ok(())
 }
 
 /// Writes the service account files that the kubelet would mount into a pod.
 async fn mount(env: &TestEnv, directory: &Path) -> Result<()> {
     let account = json!({ "metadata": { "name": "haptic" } });
-    env.send(Method::POST, &env.path("api/v1", "serviceaccounts"), &account).await?;
+    env.send(Method::POST, &env.path("api/v1", "serviceaccounts"), &account)
+        .await?;
     let path = format!("{}/haptic/token", env.path("api/v1", "serviceaccounts"));
     let token = env.send(Method::POST, &path, &json!({ "spec": {} })).await?;
-    std::fs::write(directory.join("token"), token["status"]["token"].as_str().context("the response has no token")?)?;
+    std::fs::write(
+        directory.join("token"),
+        token["status"]["token"].as_str().context("the response has no token")?,
+    )?;
     std::fs::write(directory.join("namespace"), &env.namespace)?;
     std::fs::write(directory.join("ca.crt"), env.ca_certificate()?)?;
     Ok(())
@@ -50,22 +64,40 @@ async fn watches_permitted_resources_and_reports_forbidden_ones() -> Result<()> 
     mount(&env, directory.path()).await?;
     allow(&env, "config", &["configmaps"]).await?;
     let address = env.address()?;
-    let pod = InCluster { host: address.0, port: address.1, directory: directory.path().to_owned() };
+    let pod = InCluster {
+        host: address.0,
+        port: address.1,
+        directory: directory.path().to_owned(),
+    };
     let client = connect(&ClusterAccess::InCluster(pod), Duration::from_secs(5)).await?;
     assert_eq!(client.default_namespace(), env.namespace);
 
-    let all = vec![config_maps(&env.namespace), watch_request(&spec("v1", "secrets", &env.namespace))];
+    let all = vec![
+        config_maps(&env.namespace),
+        watch_request(&spec("v1", "secrets", &env.namespace)),
+    ];
     let mut watched = TestSource::start(Api::new(client, Limits::default()), all, settings());
     let update = watched.next().await?;
-    assert_eq!((&*update.resource, update.synced, update.changes.len()), ("configmaps", true, 1));
+    assert_eq!(
+        (&*update.resource, update.synced, update.changes.len()),
+        ("configmaps", true, 1)
+    );
     let state = watched.state("secrets", |state| state.api_error().is_some()).await?;
     let error = state.api_error().context("expected a watch error")?;
-    assert!(error.is_forbidden() && error.to_string().contains("cannot watch resource \"secrets\""), "{error}");
+    assert!(
+        error.is_forbidden() && error.to_string().contains("cannot watch resource \"secrets\""),
+        "{error}"
+    );
 
     allow(&env, "secret", &["secrets"]).await?;
     let update = watched.next().await?;
     assert_eq!((&*update.resource, update.synced), ("secrets", true));
-    assert!(watched.state("secrets", |state| state.api_error().is_none()).await?.is_synced());
+    assert!(
+        watched
+            .state("secrets", |state| state.api_error().is_none())
+            .await?
+            .is_synced()
+    );
     Ok(())
 }
 
@@ -78,9 +110,17 @@ async fn rejects_server_certificate_from_another_ca() -> Result<()> {
     let other = rcgen::generate_simple_self_signed(vec!["other".to_owned()])?;
     std::fs::write(directory.path().join("ca.crt"), other.cert.pem())?;
     let address = env.address()?;
-    let pod = InCluster { host: address.0, port: address.1, directory: directory.path().to_owned() };
+    let pod = InCluster {
+        host: address.0,
+        port: address.1,
+        directory: directory.path().to_owned(),
+    };
     let client = connect(&ClusterAccess::InCluster(pod), Duration::from_secs(5)).await?;
-    let watched = TestSource::start(Api::new(client, Limits::default()), vec![config_maps(&env.namespace)], settings());
+    let watched = TestSource::start(
+        Api::new(client, Limits::default()),
+        vec![config_maps(&env.namespace)],
+        settings(),
+    );
     let state = watched.state("configmaps", |state| state.api_error().is_some()).await?;
     assert!(!state.is_synced() && state.served().is_none());
     Ok(())
@@ -97,7 +137,9 @@ impl TestEnv {
     /// Returns the host and port of the API server.
     pub(crate) fn address(&self) -> Result<(String, u16)> {
         let config = self.kubeconfig()?;
-        let server = config["clusters"][0]["cluster"]["server"].as_str().context("the kubeconfig has no server")?;
+        let server = config["clusters"][0]["cluster"]["server"]
+            .as_str()
+            .context("the kubeconfig has no server")?;
         let uri: http::Uri = server.parse()?;
         Ok((
             uri.host().context("the server URL has no host")?.to_owned(),
@@ -108,6 +150,10 @@ impl TestEnv {
     pub(crate) fn kubeconfig(&self) -> Result<Value> {
         let text = std::fs::read_to_string(&self.kubeconfig)?;
         let documents = haptic_api::yaml::read(&text)?;
-        Ok(documents.into_iter().next().context("the kubeconfig is empty")?.into_value())
+        Ok(documents
+            .into_iter()
+            .next()
+            .context("the kubeconfig is empty")?
+            .into_value())
     }
 }

@@ -69,7 +69,12 @@ impl Cluster {
             let output = fs::read_to_string(directory.with_extension("log")).unwrap_or_default();
             format!("the test cluster did not start; its log:\n{output}")
         })?;
-        Ok(Self { program, directory, kubeconfig, _lifeline: lifeline })
+        Ok(Self {
+            program,
+            directory,
+            kubeconfig,
+            _lifeline: lifeline,
+        })
     }
 
     /// Stops the API server gracefully (`TERM`) or immediately (`KILL`).
@@ -108,8 +113,16 @@ impl Cluster {
     }
 
     fn control(&self, args: &[&str]) -> Result<()> {
-        let output = Command::new(&self.program).args(["ctl", "--dir"]).arg(&self.directory).args(args).output()?;
-        ensure!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new(&self.program)
+            .args(["ctl", "--dir"])
+            .arg(&self.directory)
+            .args(args)
+            .output()?;
+        ensure!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(())
     }
 }
@@ -120,7 +133,10 @@ fn ready(supervisor: &mut Child) -> Result<PathBuf> {
     let output = supervisor.stdout.take().context("the child process has no pipe")?;
     BufReader::new(output).read_line(&mut line)?;
     let message: Value = serde_json::from_str(&line).context("parse the cluster's ready message")?;
-    Ok(message["kubeconfig"].as_str().context("the ready message has no kubeconfig")?.into())
+    Ok(message["kubeconfig"]
+        .as_str()
+        .context("the ready message has no kubeconfig")?
+        .into())
 }
 
 // === impl TestEnv ===
@@ -140,11 +156,23 @@ impl TestEnv {
 
     /// Creates a namespace in the given cluster.
     pub(crate) async fn in_cluster(cluster: &Cluster) -> Result<Self> {
-        let access = ClusterAccess::Kubeconfig { path: cluster.kubeconfig.clone(), context: None };
+        let access = ClusterAccess::Kubeconfig {
+            path: cluster.kubeconfig.clone(),
+            context: None,
+        };
         let client = connect(&access, Duration::from_secs(10)).await?;
         let namespace = format!("room-{}", NEXT_NAMESPACE.fetch_add(1, Ordering::Relaxed));
-        let env = Self { client, namespace, kubeconfig: cluster.kubeconfig.clone() };
-        env.send(Method::POST, "/api/v1/namespaces", &json!({ "metadata": { "name": env.namespace } })).await?;
+        let env = Self {
+            client,
+            namespace,
+            kubeconfig: cluster.kubeconfig.clone(),
+        };
+        env.send(
+            Method::POST,
+            "/api/v1/namespaces",
+            &json!({ "metadata": { "name": env.namespace } }),
+        )
+        .await?;
         Ok(env)
     }
 
@@ -159,21 +187,44 @@ impl TestEnv {
 
     pub(crate) async fn send(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
         let patch = method == Method::PATCH;
-        self.send_as(method, path, if patch { "application/merge-patch+json" } else { "application/json" }, body).await
+        self.send_as(
+            method,
+            path,
+            if patch {
+                "application/merge-patch+json"
+            } else {
+                "application/json"
+            },
+            body,
+        )
+        .await
     }
 
     /// Sends a server-side apply.
     pub(crate) async fn apply(&self, path: &str, body: &Value) -> Result<Value> {
-        self.send_as(Method::PATCH, path, "application/apply-patch+yaml", body).await
+        self.send_as(Method::PATCH, path, "application/apply-patch+yaml", body)
+            .await
     }
 
     async fn send_as(&self, method: Method, path: &str, content_type: &str, body: &Value) -> Result<Value> {
-        let body = if body.is_null() { Body::empty() } else { Body::from(body.to_string().into_bytes()) };
-        let request = Request::builder().method(&method).uri(path).header("content-type", content_type).body(body)?;
+        let body = if body.is_null() {
+            Body::empty()
+        } else {
+            Body::from(body.to_string().into_bytes())
+        };
+        let request = Request::builder()
+            .method(&method)
+            .uri(path)
+            .header("content-type", content_type)
+            .body(body)?;
         let response = self.client.send(request).await?;
         let status = response.status();
         let reply = response.into_body().collect_bytes().await?;
-        ensure!(status.is_success(), "{method} {path}: {status} {}", String::from_utf8_lossy(&reply));
+        ensure!(
+            status.is_success(),
+            "{method} {path}: {status} {}",
+            String::from_utf8_lossy(&reply)
+        );
         Ok(serde_json::from_slice(&reply)?)
     }
 
@@ -184,17 +235,27 @@ impl TestEnv {
             .args(args)
             .env("KUBECONFIG", &self.kubeconfig)
             .output()?;
-        ensure!(output.status.success(), "kubectl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "kubectl {args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(())
     }
 
     pub(crate) async fn create_config_map(&self, name: &str, value: &str) -> Result<Value> {
         let object = json!({ "metadata": { "name": name, "labels": { "test": "yes" } }, "data": { "value": value } });
-        self.send(Method::POST, &self.path("api/v1", "configmaps"), &object).await
+        self.send(Method::POST, &self.path("api/v1", "configmaps"), &object)
+            .await
     }
 
     pub(crate) async fn patch_config_map(&self, name: &str, patch: &Value) -> Result<Value> {
-        self.send(Method::PATCH, &format!("{}/{name}", self.path("api/v1", "configmaps")), patch).await
+        self.send(
+            Method::PATCH,
+            &format!("{}/{name}", self.path("api/v1", "configmaps")),
+            patch,
+        )
+        .await
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Result<()> {
@@ -202,7 +263,8 @@ impl TestEnv {
     }
 
     pub(crate) async fn delete_config_map(&self, name: &str) -> Result<()> {
-        self.delete(&format!("{}/{name}", self.path("api/v1", "configmaps"))).await
+        self.delete(&format!("{}/{name}", self.path("api/v1", "configmaps")))
+            .await
     }
 }
 

@@ -50,7 +50,9 @@ async fn create_widget(env: &TestEnv, group: &str, name: &str) -> Result<()> {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(crate::test_source::TIMEOUT, created).await.context("the server does not accept widgets")
+    tokio::time::timeout(crate::test_source::TIMEOUT, created)
+        .await
+        .context("the server does not accept widgets")
 }
 
 #[tokio::test]
@@ -60,17 +62,33 @@ async fn resolves_first_served_version_and_reports_missing_resource() -> Result<
     let discovery = Discovery::new(env.api());
     let several = api::WatchedResource {
         api_version: None,
-        api_versions: ["gone.example.com/v1", "networking.k8s.io/v9", "networking.k8s.io/v1"].map(str::to_owned).into(),
+        api_versions: ["gone.example.com/v1", "networking.k8s.io/v9", "networking.k8s.io/v1"]
+            .map(str::to_owned)
+            .into(),
         ..spec("", "ingresses", "")
     };
-    let served = discovery.resolve(&watch_request(&several)).await?.context("the resource is not served")?;
-    assert_eq!((&*served.api_version, &*served.kind, served.namespaced), ("networking.k8s.io/v1", "Ingress", true));
-    let cluster_wide =
-        discovery.resolve(&watch_request(&spec("v1", "nodes", ""))).await?.context("the resource is not served")?;
+    let served = discovery
+        .resolve(&watch_request(&several))
+        .await?
+        .context("the resource is not served")?;
+    assert_eq!(
+        (&*served.api_version, &*served.kind, served.namespaced),
+        ("networking.k8s.io/v1", "Ingress", true)
+    );
+    let cluster_wide = discovery
+        .resolve(&watch_request(&spec("v1", "nodes", "")))
+        .await?
+        .context("the resource is not served")?;
     assert!(!cluster_wide.namespaced);
     let subresource = discovery.resolve(&watch_request(&spec("v1", "pods/status", ""))).await;
-    assert!(matches!(subresource, Err(ApiError::Unwatchable { .. })), "{subresource:?}");
-    let missing = discovery.require(&watch_request(&spec("v1", "gateways", ""))).await.unwrap_err();
+    assert!(
+        matches!(subresource, Err(ApiError::Unwatchable { .. })),
+        "{subresource:?}"
+    );
+    let missing = discovery
+        .require(&watch_request(&spec("v1", "gateways", "")))
+        .await
+        .unwrap_err();
     assert_eq!(
         missing.to_string(),
         "no version of `gateways` is served (v1); check the spelling, install its CRD, or set `optional: true`"
@@ -85,29 +103,50 @@ async fn optional_resource_appears_changes_version_and_disappears() -> Result<()
     let group = format!("{}.example.com", env.namespace);
     let mut watched = TestSource::start(env.api(), vec![watch_request(&widgets(&group, true))], settings());
     let first = watched.next().await?;
-    assert!(first.synced && first.changes.is_empty(), "an absent resource syncs immediately: {first:?}");
+    assert!(
+        first.synced && first.changes.is_empty(),
+        "an absent resource syncs immediately: {first:?}"
+    );
     assert!(watched.state("widgets", |_| true).await?.is_absent());
 
-    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"])).await?;
+    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"]))
+        .await?;
     create_widget(&env, &group, "a").await?;
     watched.until(|watched| watched.names("widgets") == ["a"]).await?;
     let state = watched.state("widgets", |state| state.served().is_some()).await?;
-    assert_eq!(*state.served().context("the resource is not served")?.api_version, format!("{group}/v1"));
+    assert_eq!(
+        *state.served().context("the resource is not served")?.api_version,
+        format!("{group}/v1")
+    );
 
     let path = format!("{DEFINITIONS}/widgets.{group}");
-    env.send(Method::PATCH, &path, &json!({ "spec": definition(&group, &["v2", "v1"])["spec"] })).await?;
+    env.send(
+        Method::PATCH,
+        &path,
+        &json!({ "spec": definition(&group, &["v2", "v1"])["spec"] }),
+    )
+    .await?;
     let update = watched.next().await?;
-    let [(_, effect)] = &*update.changes else { panic!("the object changes its version once: {update:?}") };
+    let [(_, effect)] = &*update.changes else {
+        panic!("the object changes its version once: {update:?}")
+    };
     assert_eq!(*effect, Effect::Changed);
     let (_, object) = watched.objects.first_key_value().context("the object is gone")?;
-    assert_eq!((*object.api_version).to_owned(), format!("{group}/v2"), "the preferred version is served now");
+    assert_eq!(
+        (*object.api_version).to_owned(),
+        format!("{group}/v2"),
+        "the preferred version is served now"
+    );
     assert_eq!(object.value()["size"], 3);
 
     env.delete(&path).await?;
     watched.until(|watched| watched.objects.is_empty()).await?;
-    watched.state("widgets", haptic_kubernetes::ResourceState::is_absent).await?;
+    watched
+        .state("widgets", haptic_kubernetes::ResourceState::is_absent)
+        .await?;
 
-    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"])).await?;
+    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"]))
+        .await?;
     create_widget(&env, &group, "b").await?;
     watched.until(|watched| watched.names("widgets") == ["b"]).await?;
     env.delete(&path).await
@@ -118,10 +157,17 @@ async fn optional_resource_appears_changes_version_and_disappears() -> Result<()
 async fn reports_missing_required_resource_until_it_appears() -> Result<()> {
     let env = TestEnv::new().await?;
     let group = format!("{}.example.com", env.namespace);
-    let all = vec![watch_request(&widgets(&group, false)), crate::test_source::config_maps(&env.namespace)];
+    let all = vec![
+        watch_request(&widgets(&group, false)),
+        crate::test_source::config_maps(&env.namespace),
+    ];
     let mut watched = TestSource::start(env.api(), all, settings());
     let update = watched.next().await?;
-    assert_eq!((&*update.resource, update.synced), ("configmaps", true), "other resources must not wait for it");
+    assert_eq!(
+        (&*update.resource, update.synced),
+        ("configmaps", true),
+        "other resources must not wait for it"
+    );
     let state = watched.state("widgets", |state| state.api_error().is_some()).await?;
     assert!(!state.is_synced() && !state.is_absent());
     let error = state.api_error().context("expected a watch error")?.to_string();
@@ -131,10 +177,16 @@ async fn reports_missing_required_resource_until_it_appears() -> Result<()> {
             "no version of `widgets` is served ({group}/v2, {group}/v1); check the spelling, install its CRD, or set `optional: true`"
         )
     );
-    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"])).await?;
+    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"]))
+        .await?;
     let update = watched.next().await?;
     assert_eq!((&*update.resource, update.synced), ("widgets", true));
-    assert!(watched.state("widgets", |state| state.api_error().is_none()).await?.is_synced());
+    assert!(
+        watched
+            .state("widgets", |state| state.api_error().is_none())
+            .await?
+            .is_synced()
+    );
     env.delete(&format!("{DEFINITIONS}/widgets.{group}")).await
 }
 
@@ -144,12 +196,20 @@ async fn resource_recreated_with_another_scope_leaves_no_stale_objects() -> Resu
     let env = TestEnv::new().await?;
     let group = format!("{}.example.com", env.namespace);
     let path = format!("{DEFINITIONS}/widgets.{group}");
-    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"])).await?;
+    env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"]))
+        .await?;
     create_widget(&env, &group, "a").await?;
-    let namespaced = api::WatchedResource { namespaces: vec![env.namespace.clone()], ..widgets(&group, false) };
+    let namespaced = api::WatchedResource {
+        namespaces: vec![env.namespace.clone()],
+        ..widgets(&group, false)
+    };
     let proxy = FaultProxy::start(env.client.clone()).await?;
-    let mut watched =
-        TestSource::synced(proxy.api(Limits::default()).await?, vec![watch_request(&namespaced)], settings()).await?;
+    let mut watched = TestSource::synced(
+        proxy.api(Limits::default()).await?,
+        vec![watch_request(&namespaced)],
+        settings(),
+    )
+    .await?;
     assert_eq!(watched.names("widgets"), ["a"]);
 
     // Break the watch, so that the object's deletion is never reported.
@@ -158,20 +218,33 @@ async fn resource_recreated_with_another_scope_leaves_no_stale_objects() -> Resu
     proxy.cut();
     env.delete(&path).await?;
     let gone = async { while env.send(Method::GET, &path, &Value::Null).await.is_ok() {} };
-    tokio::time::timeout(crate::test_source::TIMEOUT, gone).await.context("the CRD was not deleted")?;
+    tokio::time::timeout(crate::test_source::TIMEOUT, gone)
+        .await
+        .context("the CRD was not deleted")?;
     watched
-        .state("widgets", |state| matches!(state.api_error().map(|error| &**error), Some(ApiError::Missing { .. })))
+        .state("widgets", |state| {
+            matches!(state.api_error().map(|error| &**error), Some(ApiError::Missing { .. }))
+        })
         .await?;
-    assert_eq!(watched.names("widgets"), ["a"], "objects of a required resource are kept");
+    assert_eq!(
+        watched.names("widgets"),
+        ["a"],
+        "objects of a required resource are kept"
+    );
 
     let mut cluster_wide = definition(&group, &["v1"]);
     cluster_wide["spec"]["scope"] = "Cluster".into();
     env.send(Method::POST, DEFINITIONS, &cluster_wide).await?;
-    watched.state("widgets", |state| state.served().is_some_and(|served| !served.namespaced)).await?;
+    watched
+        .state("widgets", |state| {
+            state.served().is_some_and(|served| !served.namespaced)
+        })
+        .await?;
     watched.until(|watched| watched.names("widgets").is_empty()).await?;
     proxy.heal();
     let object = json!({ "apiVersion": format!("{group}/v1"), "kind": "Widget", "metadata": { "name": "b" } });
-    env.send(Method::POST, &format!("/apis/{group}/v1/widgets"), &object).await?;
+    env.send(Method::POST, &format!("/apis/{group}/v1/widgets"), &object)
+        .await?;
     watched.until(|watched| watched.names("widgets") == ["b"]).await?;
     env.delete(&path).await
 }

@@ -43,7 +43,11 @@ fn election(api: Api, env: &TestEnv, identity: &'static str) -> (Election, Candi
 
 fn start_candidate(api: Api, env: &TestEnv, identity: &'static str) -> Running {
     let (election, candidate) = election(api, env, identity);
-    Running { identity, candidate, task: tokio::spawn(election.run()) }
+    Running {
+        identity,
+        candidate,
+        task: tokio::spawn(election.run()),
+    }
 }
 
 impl Running {
@@ -57,7 +61,9 @@ impl Running {
     }
 
     async fn follows(&self, holder: Option<&str>) -> Result<()> {
-        let expected = Leadership::Follower { holder: holder.map(Arc::from) };
+        let expected = Leadership::Follower {
+            holder: holder.map(Arc::from),
+        };
         self.becomes(|leadership| *leadership == expected).await.map(|_| ())
     }
 
@@ -65,7 +71,13 @@ impl Running {
         let mut leadership = self.candidate.leadership();
         // `wait_for` returns a read guard. A second borrow while it is held deadlocks with a waiting sender.
         let found = timeout(TIMEOUT, leadership.wait_for(condition)).await;
-        let still = || format!("`{}` is still {:?}", self.identity, *self.candidate.leadership().borrow());
+        let still = || {
+            format!(
+                "`{}` is still {:?}",
+                self.identity,
+                *self.candidate.leadership().borrow()
+            )
+        };
         Ok(found.with_context(still)??.clone())
     }
 
@@ -79,7 +91,9 @@ impl Running {
     async fn stop(self, stop_mode: StopMode) -> Result<()> {
         self.candidate.end(stop_mode);
         ensure!(
-            timeout(TIMEOUT, self.task).await.context("the election did not stop")??
+            timeout(TIMEOUT, self.task)
+                .await
+                .context("the election did not stop")??
                 == ElectionExit::Stopped(stop_mode)
         );
         Ok(())
@@ -90,7 +104,9 @@ impl Running {
 async fn next_leader(candidates: &[Running], epoch: u64) -> Result<(usize, u64)> {
     let leads = async {
         loop {
-            let leading = candidates.iter().position(|running| running.epoch().is_some_and(|own| own > epoch));
+            let leading = candidates
+                .iter()
+                .position(|running| running.epoch().is_some_and(|own| own > epoch));
             if let Some(index) = leading {
                 return index;
             }
@@ -112,8 +128,12 @@ async fn lease(env: &TestEnv) -> Result<(Option<String>, u64, u64)> {
 
 /// Returns the holder, the epoch and the number of transitions.
 fn read(lease: &Value) -> Result<(Option<String>, u64, u64)> {
-    let epoch = lease["metadata"]["annotations"][FENCING_EPOCH].as_str().context("the Lease has no epoch")?;
-    let holder = lease["spec"]["holderIdentity"].as_str().filter(|holder| !holder.is_empty());
+    let epoch = lease["metadata"]["annotations"][FENCING_EPOCH]
+        .as_str()
+        .context("the Lease has no epoch")?;
+    let holder = lease["spec"]["holderIdentity"]
+        .as_str()
+        .filter(|holder| !holder.is_empty());
     let transitions = lease["spec"]["leaseTransitions"].as_u64().unwrap_or(0);
     Ok((holder.map(str::to_owned), epoch.parse()?, transitions))
 }
@@ -154,7 +174,9 @@ impl History {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(TIMEOUT, wait).await.context("the Lease never reached this epoch")?
+        timeout(TIMEOUT, wait)
+            .await
+            .context("the Lease never reached this epoch")?
     }
 }
 
@@ -168,8 +190,10 @@ impl Drop for History {
 #[ignore = "make test-cluster"]
 async fn next_leader_has_higher_epoch_after_release() -> Result<()> {
     let env = TestEnv::new().await?;
-    let mut candidates: Vec<Running> =
-        ["a", "b", "c", "d"].into_iter().map(|identity| start_candidate(env.api(), &env, identity)).collect();
+    let mut candidates: Vec<Running> = ["a", "b", "c", "d"]
+        .into_iter()
+        .map(|identity| start_candidate(env.api(), &env, identity))
+        .collect();
     let mut epoch = 0;
     let mut transitions = None;
     while !candidates.is_empty() {
@@ -216,8 +240,14 @@ async fn successor_with_same_identity_takes_over_without_a_gap() -> Result<()> {
     let successor = start_candidate(env.api(), &env, "a");
     let epoch = successor.leads_after(epoch).await?;
     let states = history.until(epoch).await?;
-    assert!(states.iter().all(|(holder, ..)| holder.as_deref() == Some("a")), "{states:?}");
-    assert!(states.iter().all(|(.., transitions)| *transitions == 0), "the holder must never change: {states:?}");
+    assert!(
+        states.iter().all(|(holder, ..)| holder.as_deref() == Some("a")),
+        "{states:?}"
+    );
+    assert!(
+        states.iter().all(|(.., transitions)| *transitions == 0),
+        "the holder must never change: {states:?}"
+    );
     assert!(other.epoch().is_none());
     successor.stop(StopMode::Release).await?;
     assert!(other.leads_after(epoch).await? > epoch);
@@ -235,7 +265,10 @@ async fn releases_kept_lease_that_was_never_taken_over() -> Result<()> {
     for (identity, left) in [("b", Some("a")), ("a", None)] {
         let (election, candidate) = election(env.api(), &env, identity);
         candidate.end(StopMode::Release);
-        assert_eq!(timeout(TIMEOUT, election.run()).await?, ElectionExit::Stopped(StopMode::Release));
+        assert_eq!(
+            timeout(TIMEOUT, election.run()).await?,
+            ElectionExit::Stopped(StopMode::Release)
+        );
         let (holder, recorded, _) = lease(&env).await?;
         assert_eq!((holder.as_deref(), recorded), (left, epoch), "stopped by `{identity}`");
     }
@@ -252,7 +285,9 @@ async fn holder_recreates_deleted_lease_with_same_epoch() -> Result<()> {
     other.follows(Some("a")).await?;
     env.delete(&path(&env)).await?;
     let recreated = async { while lease(&env).await.is_err() {} };
-    timeout(TIMEOUT, recreated).await.context("the Lease was not recreated")?;
+    timeout(TIMEOUT, recreated)
+        .await
+        .context("the Lease was not recreated")?;
     let (holder, recorded, _) = lease(&env).await?;
     assert_eq!((holder.as_deref(), recorded), (Some("a"), epoch));
     assert_eq!(leader.epoch(), Some(epoch), "the term continues");
@@ -271,7 +306,8 @@ async fn observed_epoch_is_not_reused_after_lease_deletion() -> Result<()> {
         "metadata": { "name": "haptic", "annotations": { FENCING_EPOCH: "7" } },
         "spec": { "holderIdentity": "a", "leaseDurationSeconds": 3600 },
     });
-    env.send(Method::POST, &env.path("apis/coordination.k8s.io/v1", "leases"), &held).await?;
+    env.send(Method::POST, &env.path("apis/coordination.k8s.io/v1", "leases"), &held)
+        .await?;
     let other = start_candidate(env.api(), &env, "b");
     other.follows(Some("a")).await?;
     env.delete(&path(&env)).await?;
@@ -288,7 +324,9 @@ async fn reports_missing_namespace() -> Result<()> {
     let (election, candidate) = Election::new(env.api(), settings, clock, Jitter::random());
     let running = tokio::spawn(election.run());
     let mut lease_error = candidate.lease_error();
-    timeout(TIMEOUT, lease_error.wait_for(Option::is_some)).await.context("no error was reported")??;
+    timeout(TIMEOUT, lease_error.wait_for(Option::is_some))
+        .await
+        .context("no error was reported")??;
     candidate.end(StopMode::Release);
     ensure!(timeout(TIMEOUT, running).await?? == ElectionExit::Stopped(StopMode::Release));
     Ok(())
@@ -303,7 +341,11 @@ async fn epoch_always_exceeds_the_agents_epoch() -> Result<()> {
     let (election, candidate) = Election::new(env.api(), settings, clock, Jitter::random());
     candidate.observe_agent_epoch(41);
     candidate.observe_agent_epoch(7);
-    let running = Running { identity: "a", candidate, task: tokio::spawn(election.run()) };
+    let running = Running {
+        identity: "a",
+        candidate,
+        task: tokio::spawn(election.run()),
+    };
     assert_eq!(running.leads_after(0).await?, 42);
     // The Lease is new, but the agents remember higher epochs and report them.
     running.candidate.observe_agent_epoch(41);
@@ -314,15 +356,22 @@ async fn epoch_always_exceeds_the_agents_epoch() -> Result<()> {
     assert_eq!(running.leads_after(100).await?, 101);
     running.stop(StopMode::Release).await?;
     let next = start_candidate(env.api(), &env, "b");
-    assert_eq!(next.leads_after(0).await?, 102, "the next leader reads the epoch from the Lease");
+    assert_eq!(
+        next.leads_after(0).await?,
+        102,
+        "the next leader reads the epoch from the Lease"
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster"]
 async fn leader_that_cannot_renew_steps_down_before_failover() -> Result<()> {
-    let faults: [fn() -> Fault; 3] =
-        [|| Fault::Silence, || Fault::Broken, || Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None)];
+    let faults: [fn() -> Fault; 3] = [
+        || Fault::Silence,
+        || Fault::Broken,
+        || Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None),
+    ];
     for fault in faults {
         let env = TestEnv::new().await?;
         let proxy = FaultProxy::start(env.client.clone()).await?;
@@ -376,9 +425,14 @@ async fn reopens_immediately_closed_watch_after_a_delay() -> Result<()> {
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": "haptic" },
         "spec": { "holderIdentity": "a", "leaseDurationSeconds": 3600 },
     });
-    env.send(Method::POST, &env.path("apis/coordination.k8s.io/v1", "leases"), &held).await?;
+    env.send(Method::POST, &env.path("apis/coordination.k8s.io/v1", "leases"), &held)
+        .await?;
     let proxy = FaultProxy::start(env.client.clone()).await?;
-    proxy.rule(|request_line| request_line.contains("watch=true").then(|| Fault::Response(axum::body::Bytes::new())));
+    proxy.rule(|request_line| {
+        request_line
+            .contains("watch=true")
+            .then(|| Fault::Response(axum::body::Bytes::new()))
+    });
     let follower = start_candidate(proxy.api(Limits::default()).await?, &env, "b");
     let watches = async {
         loop {
@@ -475,7 +529,9 @@ async fn epochs_increase_and_have_one_holder_under_faults() -> Result<()> {
             proxies[index].rule(|_| Some(Fault::Broken));
             proxies[index].cut();
         }
-        candidates[index].becomes(|leadership| matches!(leadership, Leadership::Follower { .. })).await?;
+        candidates[index]
+            .becomes(|leadership| matches!(leadership, Leadership::Follower { .. }))
+            .await?;
         next_leader(&candidates, epoch).await?;
         proxies[index].heal();
     }
@@ -485,7 +541,11 @@ async fn epochs_increase_and_have_one_holder_under_faults() -> Result<()> {
         assert!(epoch >= highest, "the epoch must never decrease");
         highest = epoch;
         let holder = holder.context("the Lease has no holder")?;
-        assert_eq!(holders.entry(epoch).or_insert_with(|| holder.clone()), &holder, "an epoch has one holder");
+        assert_eq!(
+            holders.entry(epoch).or_insert_with(|| holder.clone()),
+            &holder,
+            "an epoch has one holder"
+        );
     }
     Ok(())
 }

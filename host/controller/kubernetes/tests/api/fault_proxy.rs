@@ -123,7 +123,10 @@ impl Drop for FaultProxy {
 
 async fn forward(State(shared): State<Arc<ProxyState>>, request: Request) -> Response {
     let request_line = format!("{} {}", request.method(), request.uri());
-    shared.recorded.lock().push(RecordedRequest { at: Instant::now(), request_line: request_line.clone() });
+    shared.recorded.lock().push(RecordedRequest {
+        at: Instant::now(),
+        request_line: request_line.clone(),
+    });
     let mut cut = shared.cut.subscribe();
     let fault = shared.rule.lock().as_mut().and_then(|rule| rule(&request_line));
     let keep = match fault {
@@ -142,9 +145,13 @@ async fn forward(State(shared): State<Arc<ProxyState>>, request: Request) -> Res
         }
     };
     let (parts, body) = request.into_parts();
-    let Ok(body) = body.collect().await else { return broken().into_response() };
+    let Ok(body) = body.collect().await else {
+        return broken().into_response();
+    };
     let request = http::Request::from_parts(parts, kube::client::Body::from(body.to_bytes()));
-    let Ok(upstream_response) = shared.upstream.send(request).await else { return broken().into_response() };
+    let Ok(upstream_response) = shared.upstream.send(request).await else {
+        return broken().into_response();
+    };
     let (parts, body) = upstream_response.into_parts();
     let mut left = keep;
     let data = body.into_data_stream().map(move |data| {
@@ -179,5 +186,7 @@ async fn forward(State(shared): State<Arc<ProxyState>>, request: Request) -> Res
 
 /// Returns a body that fails before its first byte.
 fn broken() -> Body {
-    Body::from_stream(futures_util::stream::once(async { Err::<Bytes, _>(std::io::Error::other("broken")) }))
+    Body::from_stream(futures_util::stream::once(async {
+        Err::<Bytes, _>(std::io::Error::other("broken"))
+    }))
 }

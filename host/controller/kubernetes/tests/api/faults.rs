@@ -69,16 +69,23 @@ impl Fixture {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(TIMEOUT, wait).await.context("the expected requests did not arrive")
+        tokio::time::timeout(TIMEOUT, wait)
+            .await
+            .context("the expected requests did not arrive")
     }
 
     /// Deletes `a`, changes `b` and creates `c`.
     async fn change_everything(&self) -> Result<()> {
         self.env.delete_config_map("a").await?;
-        self.env.patch_config_map("b", &json!({ "data": { "value": "2" } })).await?;
+        self.env
+            .patch_config_map("b", &json!({ "data": { "value": "2" } }))
+            .await?;
         self.env.create_config_map("c", "1").await?;
         // A relist may be served from the API server's cache. This consistent read waits for that cache.
-        let _: Value = self.env.send(Method::GET, &self.env.path("api/v1", "configmaps"), &Value::Null).await?;
+        let _: Value = self
+            .env
+            .send(Method::GET, &self.env.path("api/v1", "configmaps"), &Value::Null)
+            .await?;
         Ok(())
     }
 }
@@ -103,20 +110,35 @@ async fn broken_watch_resumes_without_relist() -> Result<()> {
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn watch_closed_at_its_timeout_resumes_without_relist() -> Result<()> {
-    let mut fixture = fixture(Limits { watch: Duration::from_secs(1), ..Limits::default() }).await?;
+    let mut fixture = fixture(Limits {
+        watch: Duration::from_secs(1),
+        ..Limits::default()
+    })
+    .await?;
     fixture.proxy.clear_recorded();
     fixture.requests(is_watch, 3).await?;
     fixture.env.delete_config_map("a").await?;
     assert_eq!(fixture.watched.summary().await?, ["Removed a"]);
     assert!(fixture.requests(is_list, 0).await?.is_empty());
-    assert!(fixture.watched.state("configmaps", |_| true).await?.api_error().is_none());
+    assert!(
+        fixture
+            .watched
+            .state("configmaps", |_| true)
+            .await?
+            .api_error()
+            .is_none()
+    );
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn idle_watch_is_reopened() -> Result<()> {
-    let mut fixture = fixture(Limits { idle: Duration::from_millis(300), ..Limits::default() }).await?;
+    let mut fixture = fixture(Limits {
+        idle: Duration::from_millis(300),
+        ..Limits::default()
+    })
+    .await?;
     fixture.proxy.clear_recorded();
     fixture.requests(is_watch, 2).await?;
     fixture.env.delete_config_map("a").await?;
@@ -132,10 +154,19 @@ async fn keeps_objects_during_outage_and_catches_up() -> Result<()> {
     fixture.proxy.rule(|_| Some(Fault::Broken));
     fixture.proxy.cut();
     let state = fixture.watched.state("configmaps", has_error).await?;
-    assert!(matches!(**state.api_error().context("expected a watch error")?, ApiError::Unreachable(_)), "{state:?}");
+    assert!(
+        matches!(
+            **state.api_error().context("expected a watch error")?,
+            ApiError::Unreachable(_)
+        ),
+        "{state:?}"
+    );
     fixture.change_everything().await?;
     fixture.proxy.heal();
-    fixture.watched.until(|watched| watched.names("configmaps") == ["b", "c"]).await?;
+    fixture
+        .watched
+        .until(|watched| watched.names("configmaps") == ["b", "c"])
+        .await?;
     fixture.watched.state("configmaps", |state| !has_error(state)).await?;
     Ok(())
 }
@@ -168,7 +199,9 @@ async fn expired_version_triggers_relist_delivered_as_one_update() -> Result<()>
 #[ignore = "make test-cluster"]
 async fn accepts_complete_empty_list() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
-    fixture.proxy.rule(|request_line| is_watch(request_line).then(|| Fault::Event(GONE.to_owned())));
+    fixture
+        .proxy
+        .rule(|request_line| is_watch(request_line).then(|| Fault::Event(GONE.to_owned())));
     fixture.env.delete_config_map("a").await?;
     fixture.env.delete_config_map("b").await?;
     fixture.proxy.cut();
@@ -182,8 +215,10 @@ async fn stale_list_removes_no_objects() -> Result<()> {
     // A list from before the objects were created, as a lagging API server would return.
     let path = format!("{}?limit=500", fixture.env.path("api/v1", "configmaps"));
     let now: Value = fixture.env.send(Method::GET, &path, &Value::Null).await?;
-    let version: u64 =
-        now["metadata"]["resourceVersion"].as_str().context("the list has no resource version")?.parse()?;
+    let version: u64 = now["metadata"]["resourceVersion"]
+        .as_str()
+        .context("the list has no resource version")?
+        .parse()?;
     let stale = |version: u64| {
         let list = json!({ "kind": "ConfigMapList", "apiVersion": "v1", "items": [],
                            "metadata": { "resourceVersion": version.to_string() } });
@@ -198,13 +233,25 @@ async fn stale_list_removes_no_objects() -> Result<()> {
     });
     fixture.proxy.clear_recorded();
     fixture.proxy.cut();
-    let is_stale_list =
-        |state: &ResourceState| state.api_error().is_some_and(|error| matches!(**error, ApiError::StaleList { .. }));
+    let is_stale_list = |state: &ResourceState| {
+        state
+            .api_error()
+            .is_some_and(|error| matches!(**error, ApiError::StaleList { .. }))
+    };
     fixture.watched.state("configmaps", is_stale_list).await?;
-    fixture.requests(|request_line| is_list(request_line) && !request_line.contains("sendInitialEvents"), 3).await?;
+    fixture
+        .requests(
+            |request_line| is_list(request_line) && !request_line.contains("sendInitialEvents"),
+            3,
+        )
+        .await?;
     fixture.proxy.heal();
     fixture.env.delete_config_map("b").await?;
-    assert_eq!(fixture.watched.summary().await?, ["Removed b"], "the first update is the real change");
+    assert_eq!(
+        fixture.watched.summary().await?,
+        ["Removed b"],
+        "the first update is the real change"
+    );
     assert_eq!(fixture.watched.names("configmaps"), ["a"]);
     Ok(())
 }
@@ -213,7 +260,11 @@ async fn stale_list_removes_no_objects() -> Result<()> {
 #[ignore = "make test-cluster"]
 async fn rejects_truncated_list_response() -> Result<()> {
     for streaming in [true, false] {
-        let mut fixture = fixture(Limits { page: 1, ..Limits::default() }).await?;
+        let mut fixture = fixture(Limits {
+            page: 1,
+            ..Limits::default()
+        })
+        .await?;
         fixture.proxy.rule(move |request_line| match () {
             () if request_line.contains("sendInitialEvents") && !streaming => {
                 Some(Fault::Status(StatusCode::UNPROCESSABLE_ENTITY, None))
@@ -232,9 +283,13 @@ async fn rejects_truncated_list_response() -> Result<()> {
             )
             .await?;
         // Between two of the changes, the list is so short that it would arrive complete. Fail every list meanwhile.
-        fixture.proxy.rule(|_| Some(Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None)));
+        fixture
+            .proxy
+            .rule(|_| Some(Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None)));
         let failed = |state: &ResourceState| {
-            let Some(ApiError::Rejected(response)) = state.api_error().map(AsRef::as_ref) else { return false };
+            let Some(ApiError::Rejected(response)) = state.api_error().map(AsRef::as_ref) else {
+                return false;
+            };
             response.to_string().starts_with("500")
         };
         fixture.watched.state("configmaps", failed).await?;
@@ -258,7 +313,12 @@ async fn expired_continue_token_falls_back_to_unpaginated_list() -> Result<()> {
         () if request_line.contains("continue=") => Some(Fault::Status(StatusCode::GONE, None)),
         () => None,
     });
-    let api = proxy.api(Limits { page: 1, ..Limits::default() }).await?;
+    let api = proxy
+        .api(Limits {
+            page: 1,
+            ..Limits::default()
+        })
+        .await?;
     let watched = TestSource::synced(api, vec![config_maps(&env.namespace)], settings()).await?;
     assert_eq!(watched.names("configmaps"), ["a", "b", "c"]);
     assert_eq!(proxy.recorded(&["continue="]).len(), 1);
@@ -280,17 +340,28 @@ async fn honors_retry_after() -> Result<()> {
     }
     fixture.change_everything().await?;
     fixture.proxy.heal();
-    fixture.watched.until(|watched| watched.names("configmaps") == ["b", "c"]).await?;
-    assert!(fixture.requests(is_list, 0).await?.is_empty(), "the cache is still valid");
+    fixture
+        .watched
+        .until(|watched| watched.names("configmaps") == ["b", "c"])
+        .await?;
+    assert!(
+        fixture.requests(is_list, 0).await?.is_empty(),
+        "the cache is still valid"
+    );
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn retries_after_request_timeout() -> Result<()> {
-    let limits = Limits { request: Duration::from_millis(300), ..Limits::default() };
+    let limits = Limits {
+        request: Duration::from_millis(300),
+        ..Limits::default()
+    };
     let mut fixture = fixture(limits).await?;
-    fixture.proxy.rule(|request_line| request_line.contains("configmaps").then_some(Fault::Silence));
+    fixture
+        .proxy
+        .rule(|request_line| request_line.contains("configmaps").then_some(Fault::Silence));
     fixture.proxy.clear_recorded();
     fixture.proxy.cut();
     fixture.requests(is_watch, 2).await?;
@@ -298,29 +369,43 @@ async fn retries_after_request_timeout() -> Result<()> {
     assert!(state.api_error().is_some());
     fixture.change_everything().await?;
     fixture.proxy.heal();
-    fixture.watched.until(|watched| watched.names("configmaps") == ["b", "c"]).await
+    fixture
+        .watched
+        .until(|watched| watched.names("configmaps") == ["b", "c"])
+        .await
 }
 
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn transient_not_found_removes_no_objects() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
-    fixture
-        .proxy
-        .rule(|request_line| request_line.contains("configmaps").then_some(Fault::Status(StatusCode::NOT_FOUND, None)));
+    fixture.proxy.rule(|request_line| {
+        request_line
+            .contains("configmaps")
+            .then_some(Fault::Status(StatusCode::NOT_FOUND, None))
+    });
     fixture.proxy.clear_recorded();
     fixture.proxy.cut();
     fixture.requests(is_watch, 3).await?;
-    assert!(!fixture.watched.state("configmaps", |_| true).await?.is_absent(), "discovery still lists the resource");
+    assert!(
+        !fixture.watched.state("configmaps", |_| true).await?.is_absent(),
+        "discovery still lists the resource"
+    );
     fixture.change_everything().await?;
     fixture.proxy.heal();
-    fixture.watched.until(|watched| watched.names("configmaps") == ["b", "c"]).await
+    fixture
+        .watched
+        .until(|watched| watched.names("configmaps") == ["b", "c"])
+        .await
 }
 
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn hanging_streaming_list_falls_back_to_pages_and_is_tried_again() -> Result<()> {
-    let limits = Limits { request: Duration::from_secs(1), ..Limits::default() };
+    let limits = Limits {
+        request: Duration::from_secs(1),
+        ..Limits::default()
+    };
     let mut fixture = fixture(limits).await?;
     let streams = |request_line: &str| request_line.contains("sendInitialEvents");
     for round in 1..=3 {
@@ -332,7 +417,9 @@ async fn hanging_streaming_list_falls_back_to_pages_and_is_tried_again() -> Resu
         fixture.proxy.clear_recorded();
         fixture.proxy.cut();
         fixture.requests(streams, 1).await?;
-        fixture.requests(|request_line| is_list(request_line) && !streams(request_line), 1).await?;
+        fixture
+            .requests(|request_line| is_list(request_line) && !streams(request_line), 1)
+            .await?;
         fixture.proxy.heal();
         fixture.env.create_config_map(&format!("new-{round}"), "1").await?;
         assert_eq!(fixture.watched.summary().await?, [format!("Added new-{round}")]);
@@ -344,7 +431,13 @@ async fn hanging_streaming_list_falls_back_to_pages_and_is_tried_again() -> Resu
 #[ignore = "make test-cluster"]
 async fn stalled_receiver_does_not_block_other_lists() -> Result<()> {
     let fixture = fixture(Limits::default()).await?;
-    let api = fixture.proxy.api(Limits { lists: 1, ..Limits::default() }).await?;
+    let api = fixture
+        .proxy
+        .api(Limits {
+            lists: 1,
+            ..Limits::default()
+        })
+        .await?;
     // One more than the capacity of the update channel.
     let unread = (0..65).map(|number| {
         let mut request = config_maps(&fixture.env.namespace);
@@ -372,11 +465,16 @@ async fn any_failure_of_a_streaming_list_falls_back_to_pages() -> Result<()> {
     ];
     let fixture = fixture(Limits::default()).await?;
     for (number, fault) in faults.into_iter().enumerate() {
-        fixture.proxy.rule(move |request_line| request_line.contains("sendInitialEvents").then(fault));
+        fixture
+            .proxy
+            .rule(move |request_line| request_line.contains("sendInitialEvents").then(fault));
         let api = fixture.proxy.api(Limits::default()).await?;
         let mut watched = TestSource::synced(api, vec![config_maps(&fixture.env.namespace)], settings()).await?;
         assert_eq!(watched.names("configmaps"), ["a", "b"], "fault {number}");
-        fixture.env.patch_config_map("b", &json!({ "data": { "value": format!("new-{number}") } })).await?;
+        fixture
+            .env
+            .patch_config_map("b", &json!({ "data": { "value": format!("new-{number}") } }))
+            .await?;
         assert_eq!(watched.summary().await?, ["Changed b"], "fault {number}");
     }
     Ok(())
@@ -392,22 +490,36 @@ async fn oversized_pages_shrink_down_to_one_object() -> Result<()> {
     }
     let proxy = FaultProxy::start(env.client.clone()).await?;
     let without_streaming = |request_line: &str| {
-        request_line.contains("sendInitialEvents").then_some(Fault::Status(StatusCode::UNPROCESSABLE_ENTITY, None))
+        request_line
+            .contains("sendInitialEvents")
+            .then_some(Fault::Status(StatusCode::UNPROCESSABLE_ENTITY, None))
     };
     proxy.rule(without_streaming);
-    let api = proxy.api(Limits { bytes: 50_000, ..Limits::default() }).await?;
+    let api = proxy
+        .api(Limits {
+            bytes: 50_000,
+            ..Limits::default()
+        })
+        .await?;
     let mut watched = TestSource::synced(api.clone(), vec![config_maps(&env.namespace)], settings()).await?;
     assert_eq!(watched.names("configmaps"), names);
     let objects = Objects::in_namespace(&api, "v1", "configmaps", &env.namespace);
     let listed = objects.list("", ListContent::Whole).await?;
-    let listed = listed.iter().map(|object| &object["metadata"]["name"]).filter(|name| *name != "kube-root-ca.crt");
+    let listed = listed
+        .iter()
+        .map(|object| &object["metadata"]["name"])
+        .filter(|name| *name != "kube-root-ca.crt");
     assert_eq!(listed.collect::<Vec<_>>(), names);
 
     env.create_config_map("huge", &"x".repeat(900_000)).await?;
     let error = objects.list("", ListContent::Whole).await.unwrap_err();
     assert!(matches!(error, ApiError::ObjectTooLarge { limit: 50_000 }), "{error}");
     let is_too_large = |error: &ApiError| matches!(error, ApiError::ObjectTooLarge { .. });
-    watched.state("configmaps", |state| state.api_error().is_some_and(|error| is_too_large(error))).await?;
+    watched
+        .state("configmaps", |state| {
+            state.api_error().is_some_and(|error| is_too_large(error))
+        })
+        .await?;
 
     // The relist starts from a known version, which the server handles differently from the first list.
     env.delete_config_map("huge").await?;

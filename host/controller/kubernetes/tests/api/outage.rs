@@ -21,9 +21,19 @@ async fn api_server_restart_loses_nothing() -> Result<()> {
     for name in ["a", "b"] {
         env.create_config_map(name, "1").await?;
     }
-    let optional = api::WatchedResource { optional: true, ..spec("example.com/v1", "widgets", "") };
-    let all = vec![config_maps(&env.namespace), watch_request(&spec("v1", "services", "")), watch_request(&optional)];
-    let limits = Limits { request: Duration::from_secs(5), ..Limits::default() };
+    let optional = api::WatchedResource {
+        optional: true,
+        ..spec("example.com/v1", "widgets", "")
+    };
+    let all = vec![
+        config_maps(&env.namespace),
+        watch_request(&spec("v1", "services", "")),
+        watch_request(&optional),
+    ];
+    let limits = Limits {
+        request: Duration::from_secs(5),
+        ..Limits::default()
+    };
     let mut watched =
         TestSource::synced(haptic_kubernetes::Api::new(env.client.clone(), limits), all, settings()).await?;
     let services = watched.names("services").len();
@@ -33,11 +43,25 @@ async fn api_server_restart_loses_nothing() -> Result<()> {
         watched.state("configmaps", |state| state.api_error().is_some()).await?;
         watched.state("services", |state| state.api_error().is_some()).await?;
         cluster.start_api_server()?;
-        let ready = async { while env.patch_config_map("b", &json!({ "data": { "value": kind } })).await.is_err() {} };
-        timeout(TIMEOUT, ready).await.context("the API server did not come back")?;
-        assert_eq!(watched.summary().await?, ["Changed b"], "the first update is the real change");
+        let ready = async {
+            while env
+                .patch_config_map("b", &json!({ "data": { "value": kind } }))
+                .await
+                .is_err()
+            {}
+        };
+        timeout(TIMEOUT, ready)
+            .await
+            .context("the API server did not come back")?;
+        assert_eq!(
+            watched.summary().await?,
+            ["Changed b"],
+            "the first update is the real change"
+        );
         for resource in ["configmaps", "services", "widgets"] {
-            watched.state(resource, |state: &ResourceState| state.api_error().is_none()).await?;
+            watched
+                .state(resource, |state: &ResourceState| state.api_error().is_none())
+                .await?;
         }
         assert_eq!(watched.names("configmaps"), ["a", "b"]);
         assert_eq!(watched.names("services").len(), services);
@@ -55,18 +79,25 @@ async fn relists_after_cluster_is_restored_from_backup() -> Result<()> {
     }
     cluster.back_up()?;
     // Shorter than the interval between bookmarks, which is about a minute.
-    let limits = Limits { idle: Duration::from_secs(1), ..Limits::default() };
+    let limits = Limits {
+        idle: Duration::from_secs(1),
+        ..Limits::default()
+    };
     let api = haptic_kubernetes::Api::new(env.client.clone(), limits);
     let mut watched = TestSource::synced(api, vec![config_maps(&env.namespace)], settings()).await?;
     env.delete_config_map("a").await?;
     env.create_config_map("c", "1").await?;
     // Advance the version far enough that the restored server cannot catch up before it is checked.
     for value in 0..500 {
-        env.patch_config_map("c", &json!({ "data": { "value": value.to_string() } })).await?;
+        env.patch_config_map("c", &json!({ "data": { "value": value.to_string() } }))
+            .await?;
     }
     let last = |watched: &TestSource| {
         let key = ("configmaps".to_owned(), "c".to_owned());
-        watched.objects.get(&key).is_some_and(|object| object.value()["data"]["value"] == "499")
+        watched
+            .objects
+            .get(&key)
+            .is_some_and(|object| object.value()["data"]["value"] == "499")
     };
     watched.until(last).await?;
     cluster.restore()?;

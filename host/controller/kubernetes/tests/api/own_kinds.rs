@@ -19,7 +19,9 @@ const KINDS: [&str; 3] = ["haproxytemplateconfigs", "haproxytemplatelibraries", 
 fn decoded(object: &RawObject) -> Result<(Option<String>, Option<i64>, Option<String>)> {
     let metadata = match &*object.kind {
         "HAProxyTemplateConfig" => object.decode::<HAProxyTemplateConfig>().map(|decoded| decoded.metadata),
-        "HAProxyTemplateLibrary" => object.decode::<HAProxyTemplateLibrary>().map(|decoded| decoded.metadata),
+        "HAProxyTemplateLibrary" => object
+            .decode::<HAProxyTemplateLibrary>()
+            .map(|decoded| decoded.metadata),
         "HAProxyPlugin" => object.decode::<HAProxyPlugin>().map(|decoded| decoded.metadata),
         other => bail!("{other} is not a haptic kind"),
     };
@@ -37,9 +39,18 @@ async fn applied_objects_decode_strictly_with_server_added_fields() -> Result<()
     let path = |relative: &str| root.join(relative).to_string_lossy().into_owned();
     env.kubectl(&["apply", "-f", &path("crds")])?;
     env.kubectl(&["wait", "--for=condition=Established", "-f", &path("crds")])?;
-    env.send(Method::POST, "/api/v1/namespaces", &json!({ "metadata": { "name": "haptic" } })).await?;
+    env.send(
+        Method::POST,
+        "/api/v1/namespaces",
+        &json!({ "metadata": { "name": "haptic" } }),
+    )
+    .await?;
     let shop = "tests/examples/shop/common";
-    for part in ["charts/libraries", &format!("{shop}/config.yaml"), &format!("{shop}/plugins.yaml")] {
+    for part in [
+        "charts/libraries",
+        &format!("{shop}/config.yaml"),
+        &format!("{shop}/plugins.yaml"),
+    ] {
         env.kubectl(&["apply", "-n", "haptic", "-f", &path(part)])?;
     }
     let config = "/apis/haptic.rs/v1alpha1/namespaces/haptic/haproxytemplateconfigs/shop";
@@ -55,16 +66,31 @@ async fn applied_objects_decode_strictly_with_server_added_fields() -> Result<()
         assert!(!watched.names(kind).is_empty(), "no {kind} were delivered");
     }
     for ((resource, name), object) in &watched.objects {
-        let served: Value =
-            env.send(Method::GET, &format!("/apis/{OWN}/namespaces/haptic/{resource}/{name}"), &Value::Null).await?;
+        let served: Value = env
+            .send(
+                Method::GET,
+                &format!("/apis/{OWN}/namespaces/haptic/{resource}/{name}"),
+                &Value::Null,
+            )
+            .await?;
         let uid = served["metadata"]["uid"].as_str().context("the object has no UID")?;
-        let generation = served["metadata"]["generation"].as_i64().context("the object has no generation")?;
-        assert_eq!((object.uid().as_str(), object.generation()), (uid, generation), "{object:?}");
+        let generation = served["metadata"]["generation"]
+            .as_i64()
+            .context("the object has no generation")?;
+        assert_eq!(
+            (object.uid().as_str(), object.generation()),
+            (uid, generation),
+            "{object:?}"
+        );
         let expected = (Some(name.clone()), Some(generation), Some(uid.to_owned()));
         assert_eq!(decoded(object)?, expected);
     }
     let shop = &watched.objects[&(KINDS[0].to_owned(), "shop".to_owned())];
     assert_eq!(shop.value()["status"]["conditions"][0]["type"], "Accepted");
-    assert!(shop.value().pointer("/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration").is_none());
+    assert!(
+        shop.value()
+            .pointer("/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration")
+            .is_none()
+    );
     Ok(())
 }

@@ -46,7 +46,13 @@ impl Fixture {
                 connections.spawn(tunnel(BufReader::new(client), upstream.clone(), Arc::clone(&recorded)));
             }
         });
-        Ok(Self { env, proxy, tunnels, directory: tempfile::tempdir()?, _server: server })
+        Ok(Self {
+            env,
+            proxy,
+            tunnels,
+            directory: tempfile::tempdir()?,
+            _server: server,
+        })
     }
 
     fn kubeconfig(&self, server: &str, proxy_url: Option<String>) -> Result<PathBuf> {
@@ -78,24 +84,37 @@ async fn tunnel(
         let mut host = vec![0; client.read_u8().await?.into()];
         client.read_exact(&mut host).await?;
         let port = client.read_u16().await?;
-        tunnels.lock().push(format!("{}:{port}", String::from_utf8_lossy(&host)));
+        tunnels
+            .lock()
+            .push(format!("{}:{port}", String::from_utf8_lossy(&host)));
         client.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
     } else {
         let mut head = String::new();
         while client.read_line(&mut head).await? > "\r\n".len() {}
         if !head.starts_with("CONNECT ") || !head.contains("Proxy-Authorization: Basic dXNlcjpwQHNz\r\n") {
-            return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
+            return client
+                .write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n")
+                .await;
         }
         tunnels.lock().extend(head.split(' ').nth(1).map(str::to_owned));
         client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
     }
-    tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(upstream).await?).await.map(drop)
+    tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(upstream).await?)
+        .await
+        .map(drop)
 }
 
 /// Sends a request that needs the kubeconfig's credentials.
 async fn request(path: PathBuf) -> Result<()> {
-    let client = connect(&ClusterAccess::Kubeconfig { path, context: None }, Duration::from_secs(30)).await?;
-    let listed = client.list_core_api_versions().await.map_err(|error| anyhow::anyhow!("{}", ErrorChain(&error)))?;
+    let client = connect(
+        &ClusterAccess::Kubeconfig { path, context: None },
+        Duration::from_secs(30),
+    )
+    .await?;
+    let listed = client
+        .list_core_api_versions()
+        .await
+        .map_err(|error| anyhow::anyhow!("{}", ErrorChain(&error)))?;
     ensure!(listed.versions == ["v1"], "{listed:?}");
     Ok(())
 }
@@ -110,7 +129,10 @@ async fn connects_through_the_proxy_url_of_the_kubeconfig() -> Result<()> {
     }
     let rejected = fixture.kubeconfig(SERVER, Some(format!("http://user:hunter2@{}", fixture.proxy)))?;
     let error = request(rejected).await.unwrap_err().to_string();
-    assert!(error.contains("proxy-url") && error.contains("authorization") && !error.contains("hunter2"), "{error}");
+    assert!(
+        error.contains("proxy-url") && error.contains("authorization") && !error.contains("hunter2"),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -124,7 +146,11 @@ async fn honors_https_proxy_and_no_proxy() -> Result<()> {
     let fixture = Fixture::start().await?;
     // `127.1` resolves to 127.0.0.1 without DNS, but as a name it is not exempt from the proxy.
     let local = format!("127.1:{}", fixture.env.address()?.1);
-    for (server, no_proxy, proxied) in [(SERVER, "127.0.0.1", true), (&local, "", true), (&local, "a,127.1", false)] {
+    for (server, no_proxy, proxied) in [
+        (SERVER, "127.0.0.1", true),
+        (&local, "", true),
+        (&local, "a,127.1", false),
+    ] {
         let output = Command::new(env::current_exe()?)
             .args(["--include-ignored", "--exact", "proxy::honors_https_proxy_and_no_proxy"])
             .env(CHILD_KUBECONFIG, fixture.kubeconfig(server, None)?)
@@ -135,7 +161,11 @@ async fn honors_https_proxy_and_no_proxy() -> Result<()> {
             .await?;
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(printed.contains("ok. 1 passed"), "{printed}");
-        assert_eq!(fixture.take_tunnels(), proxied.then_some(server).as_slice(), "{server} with `{no_proxy}`");
+        assert_eq!(
+            fixture.take_tunnels(),
+            proxied.then_some(server).as_slice(),
+            "{server} with `{no_proxy}`"
+        );
     }
     Ok(())
 }

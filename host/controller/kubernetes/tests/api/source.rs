@@ -22,18 +22,29 @@ async fn delivers_a_complete_list_and_then_each_change() -> Result<()> {
     }
     let mut watched = TestSource::start(env.api(), vec![config_maps(&env.namespace)], settings());
     let first = watched.next().await?;
-    assert_eq!((summary(&first), first.synced), (vec!["Added a".to_owned(), "Added b".to_owned()], true));
+    assert_eq!(
+        (summary(&first), first.synced),
+        (vec!["Added a".to_owned(), "Added b".to_owned()], true)
+    );
     env.create_config_map("c", "1").await?;
     assert_eq!(watched.summary().await?, ["Added c"]);
     env.patch_config_map("a", &json!({ "data": { "value": "2" } })).await?;
     assert_eq!(watched.summary().await?, ["Changed a"]);
-    env.patch_config_map("b", &json!({ "metadata": { "labels": { "test": "no" } } })).await?;
-    assert_eq!(watched.summary().await?, ["Removed b"], "the object no longer matches the selector");
+    env.patch_config_map("b", &json!({ "metadata": { "labels": { "test": "no" } } }))
+        .await?;
+    assert_eq!(
+        watched.summary().await?,
+        ["Removed b"],
+        "the object no longer matches the selector"
+    );
     env.delete_config_map("c").await?;
     assert_eq!(watched.summary().await?, ["Removed c"]);
     let object = &watched.objects[&("configmaps".to_owned(), "a".to_owned())];
     let value = object.value();
-    assert_eq!((value["apiVersion"].as_str(), value["kind"].as_str()), (Some("v1"), Some("ConfigMap")));
+    assert_eq!(
+        (value["apiVersion"].as_str(), value["kind"].as_str()),
+        (Some("v1"), Some("ConfigMap"))
+    );
     assert_eq!(value["data"]["value"], "2");
     assert!(value.pointer("/metadata/managedFields").is_none() && value.pointer("/metadata/uid").is_some());
     Ok(())
@@ -58,16 +69,27 @@ async fn paginates_when_streaming_lists_are_unsupported() -> Result<()> {
     }
     let proxy = FaultProxy::start(env.client.clone()).await?;
     proxy.rule(|request_line| {
-        request_line.contains("sendInitialEvents").then_some(Fault::Status(StatusCode::UNPROCESSABLE_ENTITY, None))
+        request_line
+            .contains("sendInitialEvents")
+            .then_some(Fault::Status(StatusCode::UNPROCESSABLE_ENTITY, None))
     });
-    let api = proxy.api(Limits { page: 2, ..Limits::default() }).await?;
+    let api = proxy
+        .api(Limits {
+            page: 2,
+            ..Limits::default()
+        })
+        .await?;
     let mut watched = TestSource::start(api, vec![config_maps(&env.namespace)], settings());
     let first = watched.next().await?;
     assert_eq!((first.changes.len(), first.synced), (5, true));
     assert_eq!(proxy.recorded(&["limit=2"]).len(), 3);
     env.create_config_map("f", "1").await?;
     assert_eq!(watched.summary().await?, ["Added f"]);
-    assert_eq!(proxy.recorded(&["sendInitialEvents"]).len(), 1, "streaming is not tried again");
+    assert_eq!(
+        proxy.recorded(&["sendInitialEvents"]).len(),
+        1,
+        "streaming is not tried again"
+    );
     Ok(())
 }
 
@@ -79,10 +101,16 @@ async fn store_evaluates_field_selectors_that_the_server_rejects() -> Result<()>
     env.create_config_map("b", "2").await?;
     env.create_config_map("c", "1").await?;
     let selection = Some("data.value=1,metadata.name!=c,metadata.name!=kube-root-ca.crt".to_owned());
-    let spec = api::WatchedResource { field_selector: selection, ..spec("v1", "configmaps", &env.namespace) };
+    let spec = api::WatchedResource {
+        field_selector: selection,
+        ..spec("v1", "configmaps", &env.namespace)
+    };
     let mut watched = TestSource::synced(env.api(), vec![watch_request(&spec)], settings()).await?;
     let names = watched.names("configmaps");
-    assert!(names.contains(&"b") && !names.contains(&"c"), "the server filters by name but not by data: {names:?}");
+    assert!(
+        names.contains(&"b") && !names.contains(&"c"),
+        "the server filters by name but not by data: {names:?}"
+    );
     env.create_config_map("d", "1").await?;
     assert_eq!(watched.summary().await?, ["Added d"]);
     let mut store = Store::new(vec![WatchedResource::new("configmaps", &spec, &[]).unwrap()]);
@@ -132,12 +160,16 @@ async fn metadata_watch_omits_the_body() -> Result<()> {
     assert_eq!(watched.summary().await?, ["Added b"]);
     for object in watched.objects.values() {
         let value = object.value();
-        assert_eq!((&*object.kind, value["kind"].as_str()), ("ConfigMap", Some("ConfigMap")));
+        assert_eq!(
+            (&*object.kind, value["kind"].as_str()),
+            ("ConfigMap", Some("ConfigMap"))
+        );
         assert_eq!(value["metadata"]["labels"]["test"], "yes");
         assert!(value.get("data").is_none());
     }
     // A change outside of the metadata produces no update.
-    env.patch_config_map("a", &json!({ "data": { "value": "other" } })).await?;
+    env.patch_config_map("a", &json!({ "data": { "value": "other" } }))
+        .await?;
     env.create_config_map("c", "1").await?;
     assert_eq!(watched.summary().await?, ["Added c"]);
     Ok(())
@@ -187,7 +219,11 @@ async fn managed_fields_change_is_not_delivered() -> Result<()> {
     let before: Value = env.send(Method::GET, &path, &Value::Null).await?;
     let after = env.apply(&path, &object).await?;
     let version = |object: &Value| object["metadata"]["resourceVersion"].clone();
-    assert_ne!(version(&before), version(&after), "the apply must have written the object");
+    assert_ne!(
+        version(&before),
+        version(&after),
+        "the apply must have written the object"
+    );
     env.create_config_map("b", "1").await?;
     assert_eq!(watched.summary().await?, ["Added b"]);
     Ok(())
@@ -199,14 +235,18 @@ async fn adds_and_removes_resources_while_running() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "1").await?;
     let mut watched = TestSource::synced(env.api(), vec![config_maps(&env.namespace)], settings()).await?;
-    watched.source.watch(watch_request(&spec("v1", "services", &env.namespace)));
+    watched
+        .source
+        .watch(watch_request(&spec("v1", "services", &env.namespace)));
     let update = watched.next().await?;
     assert_eq!((&*update.resource, update.synced), ("services", true));
     watched.source.unwatch("configmaps");
     assert!(!watched.source.states().borrow().contains_key("configmaps"));
     env.create_config_map("b", "1").await?;
     let service = json!({ "metadata": { "name": "s" }, "spec": { "clusterIP": "None", "ports": [{ "port": 80 }] } });
-    env.send(Method::POST, &env.path("api/v1", "services"), &service).await.context("create a Service")?;
+    env.send(Method::POST, &env.path("api/v1", "services"), &service)
+        .await
+        .context("create a Service")?;
     assert_eq!(watched.summary().await?, ["Added s"]);
     Ok(())
 }

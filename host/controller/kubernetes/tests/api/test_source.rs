@@ -21,7 +21,10 @@ pub(crate) struct TestSource {
 
 impl TestSource {
     pub(crate) fn start(api: Api, watch_request: Vec<WatchRequest>, settings: SourceSettings) -> Self {
-        Self { source: Source::start(api, watch_request, settings), objects: BTreeMap::new() }
+        Self {
+            source: Source::start(api, watch_request, settings),
+            objects: BTreeMap::new(),
+        }
     }
 
     /// Starts watching and waits for the initial sync of every resource.
@@ -36,7 +39,9 @@ impl TestSource {
     }
 
     pub(crate) async fn next(&mut self) -> Result<Update> {
-        let update = timeout(TIMEOUT, self.source.next()).await.context("timed out waiting for an update")??;
+        let update = timeout(TIMEOUT, self.source.next())
+            .await
+            .context("timed out waiting for an update")??;
         for (change, effect) in &update.changes {
             match change {
                 RawChange::Upsert(object) => {
@@ -45,7 +50,9 @@ impl TestSource {
                     ensure!(before.is_none() == (*effect == Effect::Added), "{effect:?} {object:?}");
                 }
                 RawChange::Delete(key) => {
-                    let before = self.objects.remove(&(update.resource.to_string(), key.name.to_string()));
+                    let before = self
+                        .objects
+                        .remove(&(update.resource.to_string(), key.name.to_string()));
                     ensure!(before.is_some() && *effect == Effect::Removed, "{effect:?} {key:?}");
                 }
             }
@@ -78,7 +85,11 @@ impl TestSource {
         condition: impl Fn(&ResourceState) -> bool,
     ) -> Result<ResourceState> {
         let mut states = self.source.states();
-        let found = timeout(TIMEOUT, states.wait_for(|states| states.get(resource).is_some_and(&condition))).await;
+        let found = timeout(
+            TIMEOUT,
+            states.wait_for(|states| states.get(resource).is_some_and(&condition)),
+        )
+        .await;
         let states = found.context("timed out waiting for the state")??;
         Ok(states[resource].clone())
     }
@@ -102,7 +113,11 @@ pub(crate) fn spec(api_version: &str, resources: &str, namespace: &str) -> api::
     api::WatchedResource {
         api_version: Some(api_version.to_owned()),
         resources: resources.to_owned(),
-        namespaces: if namespace.is_empty() { Vec::new() } else { vec![namespace.to_owned()] },
+        namespaces: if namespace.is_empty() {
+            Vec::new()
+        } else {
+            vec![namespace.to_owned()]
+        },
         ..api::WatchedResource::default()
     }
 }
@@ -113,12 +128,17 @@ pub(crate) fn watch_request(spec: &api::WatchedResource) -> WatchRequest {
 }
 
 pub(crate) fn metadata(spec: &api::WatchedResource) -> WatchRequest {
-    WatchRequest { content: Content::Metadata, ..watch_request(spec) }
+    WatchRequest {
+        content: Content::Metadata,
+        ..watch_request(spec)
+    }
 }
 
 /// Requests the labelled ConfigMaps of a namespace, which excludes the ones that Kubernetes creates.
 pub(crate) fn config_maps(namespace: &str) -> WatchRequest {
-    let spec =
-        api::WatchedResource { label_selector: Some("test=yes".to_owned()), ..spec("v1", "configmaps", namespace) };
+    let spec = api::WatchedResource {
+        label_selector: Some("test=yes".to_owned()),
+        ..spec("v1", "configmaps", namespace)
+    };
     watch_request(&spec)
 }

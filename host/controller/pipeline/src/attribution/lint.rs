@@ -16,7 +16,15 @@ use haptic_render::Renderer;
 use super::{LineSource, causes::remove_repeats};
 
 /// The actions after which HAProxy runs no further rule of the same kind.
-const FINAL_ACTIONS: [&str; 7] = ["allow", "deny", "reject", "return", "silent-drop", "tarpit", "use-service"];
+const FINAL_ACTIONS: [&str; 7] = [
+    "allow",
+    "deny",
+    "reject",
+    "return",
+    "silent-drop",
+    "tarpit",
+    "use-service",
+];
 
 struct Linter<'a> {
     rendered: &'a Rendered,
@@ -33,7 +41,9 @@ struct Linter<'a> {
 }
 
 pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
-    let Some(config) = rendered.files.get(CONFIG_PATH) else { return Vec::new() };
+    let Some(config) = rendered.files.get(CONFIG_PATH) else {
+        return Vec::new();
+    };
     let config = String::from_utf8_lossy(&config.content);
     let mut linter = Linter {
         rendered,
@@ -79,7 +89,11 @@ impl<'a> Linter<'a> {
     fn default_backend(&mut self, number: u32) {
         if let Some(earlier) = self.default_backend.replace(number) {
             let hint = "remove one of them; with the bundled frontends, use the hook `default-backend`";
-            self.warn(earlier, "this line has no effect, because a later `default_backend` replaces it", hint);
+            self.warn(
+                earlier,
+                "this line has no effect, because a later `default_backend` replaces it",
+                hint,
+            );
         }
     }
 
@@ -102,7 +116,11 @@ impl<'a> Linter<'a> {
                 "this rule never applies to a request that has a route, because routing selects a backend first";
             self.warn(number, message, "move it into a snippet `routed/99-own`");
         }
-        let has_condition = || syntax::words(line).iter().any(|word| matches!(&*word.text, "if" | "unless"));
+        let has_condition = || {
+            syntax::words(line)
+                .iter()
+                .any(|word| matches!(&*word.text, "if" | "unless"))
+        };
         if (kind == "use_backend" || FINAL_ACTIONS.contains(&argument)) && !has_condition() {
             self.final_rules.insert(kind, number);
         }
@@ -111,22 +129,34 @@ impl<'a> Linter<'a> {
     fn decision(&mut self) {
         for number in std::mem::take(&mut self.allows) {
             let message = "this rule skips routing or access control, so the requests that it matches fail on routes with options";
-            self.warn(number, message, "remove it, and add its negated condition to the rules that it should skip");
+            self.warn(
+                number,
+                message,
+                "remove it, and add its negated condition to the rules that it should skip",
+            );
         }
     }
 
     /// `txn:done(reply)` runs the rules for responses, whose Lua actions crash HAProxy if they share its Lua state.
     fn sends_reply_beside_engine(&self, script: &str) -> bool {
         let files = &self.rendered.files;
-        let script = files.get(script).filter(|_| files.contains_key("general/request-engine.lua"));
-        let text = script.map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
-        text.split(":done(").skip(1).any(|arguments| !arguments.starts_with(')'))
+        let script = files
+            .get(script)
+            .filter(|_| files.contains_key("general/request-engine.lua"));
+        let text = script
+            .map(|file| String::from_utf8_lossy(&file.content))
+            .unwrap_or_default();
+        text.split(":done(")
+            .skip(1)
+            .any(|arguments| !arguments.starts_with(')'))
     }
 
     fn process_setting(&mut self, number: u32, line: &str) {
         let is_read_only = |path: &str| {
             let path = path.trim_start_matches("unix@");
-            ["/etc/", "/run/", "/usr/", "/var/"].iter().any(|directory| path.starts_with(directory))
+            ["/etc/", "/run/", "/usr/", "/var/"]
+                .iter()
+                .any(|directory| path.starts_with(directory))
                 && !path.contains("/run/haptic/")
         };
         match syntax::texts(&syntax::words(line))[..] {
@@ -139,7 +169,11 @@ impl<'a> Linter<'a> {
                 let message = format!(
                     "{script} sends a reply with `txn:done`, which crashes HAProxy on a route that edits responses"
                 );
-                self.warn(number, &message, "load it with `lua-load`, which gives it a Lua state of its own");
+                self.warn(
+                    number,
+                    &message,
+                    "load it with `lua-load`, which gives it a Lua state of its own",
+                );
             }
             ["pidfile" | "bind", path, ..] | ["stats", "socket", path, ..] if is_read_only(path) => {
                 let message =
@@ -156,7 +190,10 @@ impl<'a> Linter<'a> {
 
     /// HAProxy treats a missing `opt@` file as empty, which opens a block list.
     fn optional_files(&mut self, number: u32, line: &str) {
-        for used in file_uses(line, &syntax::words(line)).into_iter().filter(|used| used.is_optional) {
+        for used in file_uses(line, &syntax::words(line))
+            .into_iter()
+            .filter(|used| used.is_optional)
+        {
             let path = used.path.text.as_str();
             if !self.rendered.files.contains_key(path) && self.pod.declaration(Path::new(path)).is_none() {
                 let message = format!("no template renders the optional file {path}, so it counts as empty");
@@ -169,12 +206,17 @@ impl<'a> Linter<'a> {
     fn bound_ports(&mut self, number: u32, line: &str) {
         let Some(declared) = &self.pod.ports else { return };
         let words = loaded_words(line, &|name| self.pod.variables.get(name).cloned());
-        let [keyword, addresses, ..] = syntax::texts(&words)[..] else { return };
+        let [keyword, addresses, ..] = syntax::texts(&words)[..] else {
+            return;
+        };
         let unreachable = addresses.split(',').find_map(|address| {
             let ListenAddress { is_tcp, ip, mut ports } = ListenAddress::parse(address)?;
             let is_local = ip.is_some_and(|ip| ip.is_loopback()) || address.starts_with("localhost:");
-            let (protocol, open) =
-                if is_tcp && keyword == "bind" { ("TCP", &declared.tcp) } else { ("UDP", &declared.udp) };
+            let (protocol, open) = if is_tcp && keyword == "bind" {
+                ("TCP", &declared.tcp)
+            } else {
+                ("UDP", &declared.udp)
+            };
             Some((ports.find(|port| !is_local && !open.contains(port))?, protocol))
         });
         if let Some((port, protocol)) = unreachable {
@@ -190,12 +232,21 @@ impl<'a> Linter<'a> {
 
     fn warn(&mut self, number: u32, message: &str, hint: &str) {
         // Locating a line reads every template, so the lines of objects, whose number has no limit, are skipped.
-        if self.rendered.sources.origin(CONFIG_PATH, number).is_some_and(|origin| origin.unit.is_some()) {
+        if self
+            .rendered
+            .sources
+            .origin(CONFIG_PATH, number)
+            .is_some_and(|origin| origin.unit.is_some())
+        {
             return;
         }
         let source = self.source(number);
         if source.is_users() {
-            self.findings.push(source.annotate(Finding::warning(FindingCode::TemplateWarning, message), 0).hint(hint));
+            self.findings.push(
+                source
+                    .annotate(Finding::warning(FindingCode::TemplateWarning, message), 0)
+                    .hint(hint),
+            );
         }
     }
 }

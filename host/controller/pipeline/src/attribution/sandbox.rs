@@ -14,7 +14,10 @@ use crate::config_check::ConfigCheckMessage;
 
 /// Returns the next step for an error, if the sandbox is its likely cause.
 pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<String> {
-    let config = rendered.files.get(CONFIG_PATH).filter(|_| message.file == CONFIG_PATH)?;
+    let config = rendered
+        .files
+        .get(CONFIG_PATH)
+        .filter(|_| message.file == CONFIG_PATH)?;
     let line = text_at(config, message.line)?;
     let pod = PodContents::from_files(&rendered.files);
     if let Some(hint) = missing_input(&line, &message.text, &pod, rendered) {
@@ -25,7 +28,9 @@ pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<
     } else if message.text.contains("is not a valid IPv4 or IPv6 address") && !line.contains(" -f ") {
         "write an IP address or a network; the check runs in a sandbox without DNS"
     } else if message.text.contains("Lua")
-        && ["Permission denied", "' not found"].iter().any(|symptom| message.text.contains(symptom))
+        && ["Permission denied", "' not found"]
+            .iter()
+            .any(|symptom| message.text.contains(symptom))
     {
         "the check runs in a sandbox that has only rendered files; add what the script loads to spec.files"
     } else {
@@ -36,18 +41,31 @@ pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<
 
 /// HAProxy stops at some errors. Returns a warning for each later line that needs something that the sandbox lacks.
 pub(super) fn unread_lines(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
-    let Some(config) = rendered.files.get(CONFIG_PATH) else { return Vec::new() };
+    let Some(config) = rendered.files.get(CONFIG_PATH) else {
+        return Vec::new();
+    };
     let config = String::from_utf8_lossy(&config.content);
     let pod = PodContents::from_files(&rendered.files);
-    let last = messages.iter().filter(|message| message.file == CONFIG_PATH).map(|message| message.line).max();
+    let last = messages
+        .iter()
+        .filter(|message| message.file == CONFIG_PATH)
+        .map(|message| message.line)
+        .max();
     let warning = |(number, line): (u32, &str)| {
         // The line stands for the error that would name its files.
         let hint = missing_input(line, line, &pod, rendered)?;
         let source = LineSource::locate(CONFIG_PATH, number, rendered, renderer);
-        let finding = Finding::warning(FindingCode::TemplateWarning, "this line needs something that the check lacks");
+        let finding = Finding::warning(
+            FindingCode::TemplateWarning,
+            "this line needs something that the check lacks",
+        );
         source.is_users().then(|| source.annotate(finding, 0).hint(hint))
     };
-    (1..).zip(config.lines()).filter(|(number, _)| Some(*number) > last).filter_map(warning).collect()
+    (1..)
+        .zip(config.lines())
+        .filter(|(number, _)| Some(*number) > last)
+        .filter_map(warning)
+        .collect()
 }
 
 /// Returns the hint for a variable of `line`, or for a file of it that `error` names.

@@ -14,14 +14,22 @@ use crate::testing::{compile, rendered, rendered_with_note};
 fn rejected_line_is_located_without_leaking_password() {
     let text = "userlist people\n  user ann insecure-password \"hunter2 groups a\n";
     let output = "unmatched quote at position 31:\n  user ann insecure-password \"hunter2 groups a\n        ^";
-    let message =
-        ConfigCheckMessage { file: CONFIG_PATH.to_owned(), line: 2, text: output.to_owned(), named: Vec::new() };
+    let message = ConfigCheckMessage {
+        file: CONFIG_PATH.to_owned(),
+        line: 2,
+        text: output.to_owned(),
+        named: Vec::new(),
+    };
     let render = rendered(text);
     let compiled = compile(text);
     let rejection = rejection(&[message], &render, &compiled.pipeline.renderer);
     let reported = rejection.findings[0].to_string();
     assert!(!reported.contains("hunter2"), "{reported}");
-    for expected in ["haproxyConfig:2", "position 31", "writes `user ann insecure-password ***`"] {
+    for expected in [
+        "haproxyConfig:2",
+        "position 31",
+        "writes `user ann insecure-password ***`",
+    ] {
         assert!(reported.contains(expected), "{expected} is not in: {reported}");
     }
 }
@@ -36,7 +44,10 @@ fn normalized_message_is_independent_of_rendered_line_number() {
             text: "unknown keyword".to_owned(),
             named: Vec::new(),
         };
-        rejection(&[message], &rendered(text), &compiled.pipeline.renderer).findings.remove(0).message
+        rejection(&[message], &rendered(text), &compiled.pipeline.renderer)
+            .findings
+            .remove(0)
+            .message
     };
     let before = message_for("global\n  bogus\n", 2);
     let after = message_for("global\n  daemon\n  bogus\n", 3);
@@ -52,7 +63,12 @@ fn normalized_message_is_independent_of_rendered_line_number() {
 fn does_not_quote_lines_of_general_files() {
     let render = rendered_with_note("global\n", "token hunter2\n");
     let compiled = compile("global\n");
-    let diagnostic = Diagnostic { path: "general/note".to_owned(), line: 1, column: 0, message: "no".to_owned() };
+    let diagnostic = Diagnostic {
+        path: "general/note".to_owned(),
+        line: 1,
+        column: 0,
+        message: "no".to_owned(),
+    };
     let report = PluginReport {
         plugin: "policy".into(),
         contract: Contract::AuxiliaryFile,
@@ -63,11 +79,17 @@ fn does_not_quote_lines_of_general_files() {
         failure_policy: FailurePolicy::Fail,
         elapsed: Duration::ZERO,
     };
-    let findings =
-        validators::ValidatedOutput { rendered: &render, renderer: &compiled.pipeline.renderer, routes: None }
-            .findings(&report);
+    let findings = validators::ValidatedOutput {
+        rendered: &render,
+        renderer: &compiled.pipeline.renderer,
+        routes: None,
+    }
+    .findings(&report);
     let reported = findings[0].to_string();
-    assert!(reported.contains("general/note") && !reported.contains("hunter2"), "{reported}");
+    assert!(
+        reported.contains("general/note") && !reported.contains("hunter2"),
+        "{reported}"
+    );
 }
 
 #[test]

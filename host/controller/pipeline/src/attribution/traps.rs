@@ -63,22 +63,46 @@ pub fn causes_of_failure(
     suspects: &mut Suspects,
     validate: &dyn Fn(&FileSet) -> Vec<PluginReport>,
 ) -> Vec<RejectedUnit> {
-    let Some(report) = reports.iter().find(|report| may_fail_on_content(report)) else { return Vec::new() };
+    let Some(report) = reports.iter().find(|report| may_fail_on_content(report)) else {
+        return Vec::new();
+    };
     let (common, units) = split(files, output);
-    let search = Search { common, units, plugin: &report.plugin, validate, timed_out: Cell::default() };
-    let message = format!("the output of this object cannot be checked: {}", haptic_util::join(&report.failure, ""));
+    let search = Search {
+        common,
+        units,
+        plugin: &report.plugin,
+        validate,
+        timed_out: Cell::default(),
+    };
+    let message = format!(
+        "the output of this object cannot be checked: {}",
+        haptic_util::join(&report.failure, "")
+    );
     let mut errors = Vec::new();
     for index in search.culprits(&suspects.earlier) {
         let unit = &search.units[index];
         let piece = search.first_failing_piece(&unit.pieces);
         let path = piece.file.path.to_string();
-        errors.push(Diagnostic { path, line: piece.line, column: 0, message: message.clone() });
-        suspects.found.entry(unit.key.clone()).or_default().insert(unit.digest());
+        errors.push(Diagnostic {
+            path,
+            line: piece.line,
+            column: 0,
+            message: message.clone(),
+        });
+        suspects
+            .found
+            .entry(unit.key.clone())
+            .or_default()
+            .insert(unit.digest());
     }
     if search.is_over_budget() {
         return Vec::new();
     }
-    output.rejected(&[PluginReport { errors, failure: None, ..report.clone() }])
+    output.rejected(&[PluginReport {
+        errors,
+        failure: None,
+        ..report.clone()
+    }])
 }
 
 fn may_fail_on_content(report: &PluginReport) -> bool {
@@ -98,14 +122,26 @@ fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>
     let mut units = BTreeMap::<&Arc<str>, Vec<Piece>>::new();
     for (path, file) in files {
         let has_lines = [CONFIG_PATH, ROUTES_PATH].contains(&path.as_str())
-            || rendered.plan.files.get(path).is_some_and(|record| !matches!(record.entries, Entries::Opaque));
+            || rendered
+                .plan
+                .files
+                .get(path)
+                .is_some_and(|record| !matches!(record.entries, Entries::Opaque));
         // The file exists even if none of its lines is selected.
         if has_lines || file.content.is_empty() {
-            common.push(Piece { file, line: 0, bytes: 0..0 });
+            common.push(Piece {
+                file,
+                line: 0,
+                bytes: 0..0,
+            });
         }
         let mut start = 0;
         for (line, text) in (1..).zip(file.content.split_inclusive(|byte| has_lines && *byte == b'\n')) {
-            let piece = Piece { file, line, bytes: start..start + text.len() };
+            let piece = Piece {
+                file,
+                line,
+                bytes: start..start + text.len(),
+            };
             start += text.len();
             let route_unit = output.route_at(path.as_str(), line).and_then(|route| route.unit());
             match route_unit.or_else(|| rendered.sources.origin(path.as_str(), line)?.unit.as_ref()) {
@@ -114,14 +150,26 @@ fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>
             }
         }
     }
-    (common, units.into_iter().map(|(key, pieces)| UnitPieces { key: Arc::clone(key), pieces }).collect())
+    (
+        common,
+        units
+            .into_iter()
+            .map(|(key, pieces)| UnitPieces {
+                key: Arc::clone(key),
+                pieces,
+            })
+            .collect(),
+    )
 }
 
 // === impl Suspects ===
 
 impl Suspects {
     pub fn new(earlier: OutputsByUnit) -> Self {
-        Self { earlier, found: OutputsByUnit::new() }
+        Self {
+            earlier,
+            found: OutputsByUnit::new(),
+        }
     }
 }
 
@@ -131,7 +179,9 @@ impl UnitPieces<'_> {
     fn digest(&self) -> Digest {
         let mut framer = Framer::default();
         for piece in &self.pieces {
-            framer.field(piece.file.path.as_str()).field(&piece.file.content[piece.bytes.clone()]);
+            framer
+                .field(piece.file.path.as_str())
+                .field(&piece.file.content[piece.bytes.clone()]);
         }
         framer.finish()
     }
@@ -163,7 +213,9 @@ impl<'a> Search<'a> {
         // the whole output, so it is done once for each output of a unit.
         suspects.retain(|index| {
             let unit = &self.units[*index];
-            earlier.get(&unit.key).is_some_and(|outputs| outputs.contains(&unit.digest()))
+            earlier
+                .get(&unit.key)
+                .is_some_and(|outputs| outputs.contains(&unit.digest()))
                 || self.fails_on(&[others.as_slice(), &[*index]].concat())
         });
         suspects
@@ -209,7 +261,13 @@ impl<'a> Search<'a> {
             pieces.sort_by_key(|piece| piece.line);
             let file = pieces[0].file;
             let content: Vec<&[u8]> = pieces.iter().map(|piece| &file.content[piece.bytes.clone()]).collect();
-            (path.clone(), File { sensitive: file.sensitive, ..File::new(path.clone(), file.kind, content.concat()) })
+            (
+                path.clone(),
+                File {
+                    sensitive: file.sensitive,
+                    ..File::new(path.clone(), file.kind, content.concat())
+                },
+            )
         });
         let reports = (self.validate)(&files.collect());
         let failures = reports.iter().filter_map(|report| report.failure.as_ref());
@@ -217,8 +275,11 @@ impl<'a> Search<'a> {
             PluginFailureKind::Timeout { limit_ms } => Some(Duration::from_millis(limit_ms)),
             _ => None,
         });
-        self.timed_out.set(self.timed_out.get() + timeouts.max().unwrap_or_default());
-        reports.iter().any(|report| *report.plugin == *self.plugin && may_fail_on_content(report))
+        self.timed_out
+            .set(self.timed_out.get() + timeouts.max().unwrap_or_default());
+        reports
+            .iter()
+            .any(|report| *report.plugin == *self.plugin && may_fail_on_content(report))
     }
 }
 

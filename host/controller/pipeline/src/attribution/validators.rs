@@ -32,7 +32,11 @@ pub struct ValidatedOutput<'a> {
 
 /// Returns the file that a diagnostic refers to.
 pub fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic) -> &'a str {
-    if diagnostic.path.is_empty() { &report.path } else { &diagnostic.path }
+    if diagnostic.path.is_empty() {
+        &report.path
+    } else {
+        &diagnostic.path
+    }
 }
 
 impl<'a> ValidatedOutput<'a> {
@@ -52,7 +56,11 @@ impl<'a> ValidatedOutput<'a> {
     /// Returns the warnings in `reports` if the output may be published, and otherwise all findings.
     pub(crate) fn verdict(self, reports: &[PluginReport]) -> Result<Vec<Finding>, Vec<Finding>> {
         let findings: Vec<_> = reports.iter().flat_map(|report| self.findings(report)).collect();
-        if reports.iter().any(PluginReport::is_blocking) { Err(findings) } else { Ok(findings) }
+        if reports.iter().any(PluginReport::is_blocking) {
+            Err(findings)
+        } else {
+            Ok(findings)
+        }
     }
 
     /// Converts a report into findings: errors first, then warnings, then the plugin failure.
@@ -62,11 +70,10 @@ impl<'a> ValidatedOutput<'a> {
             let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
             let sensitive: FileSet = sensitive.map(|(path, file)| (path.clone(), file.clone())).collect();
             for (diagnostics, severity) in [(&report.errors, Severity::Error), (&report.warnings, Severity::Warning)] {
-                findings.extend(
-                    diagnostics
-                        .iter()
-                        .map(|diagnostic| Finding { severity, ..self.finding(report, diagnostic, &sensitive) }),
-                );
+                findings.extend(diagnostics.iter().map(|diagnostic| Finding {
+                    severity,
+                    ..self.finding(report, diagnostic, &sensitive)
+                }));
             }
         }
         if let Some(failure) = &report.failure {
@@ -94,8 +101,10 @@ impl<'a> ValidatedOutput<'a> {
             for (error, finding) in report.errors.iter().zip(&findings) {
                 rejected.extend(self.rejection(diagnostic_path(report, error), error, finding));
             }
-            let too_large =
-                report.failure.iter().any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
+            let too_large = report
+                .failure
+                .iter()
+                .any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
             if let Some(finding) = findings.last().filter(|_| too_large) {
                 rejected.extend(attribute(self.rendered, &report.path, 0, finding));
             }
@@ -108,7 +117,9 @@ impl<'a> ValidatedOutput<'a> {
         let mut rejected = Vec::new();
         for report in reports {
             for (error, finding) in report.errors.iter().zip(&self.findings(report)) {
-                let Some(route) = self.route_at(diagnostic_path(report, error), error.line) else { continue };
+                let Some(route) = self.route_at(diagnostic_path(report, error), error.line) else {
+                    continue;
+                };
                 rejected.extend(route.rejection(finding).map(|rejection| (rejection, Arc::clone(route))));
             }
         }
@@ -118,18 +129,24 @@ impl<'a> ValidatedOutput<'a> {
     /// Returns the key and the part of a joined map entry at the column of a diagnostic.
     pub fn part_at(self, path: &str, diagnostic: &Diagnostic) -> Option<(&'a str, EntryPart)> {
         let offset = usize::try_from(diagnostic.column).ok()?.checked_sub(1)?;
-        let Entries::Map { entries, .. } = &self.rendered.plan.files.get(path)?.entries else { return None };
+        let Entries::Map { entries, .. } = &self.rendered.plan.files.get(path)?.entries else {
+            return None;
+        };
         let entry = entries.get((diagnostic.line as usize).checked_sub(1)?)?;
         let owners = self.rendered.owners.as_ref()?;
         let line = text_at(self.rendered.files.get(path)?, diagnostic.line)?;
         let offset = offset.checked_sub(line.rfind(&*entry.value)?)?;
         // The parts of a long line are on pages. Each is an entry of its own, to which the line refers by key.
         let is_page = haptic_model::MapEntry::is_fragment(&entry.key);
-        let referring = entries.iter().filter(|other| is_page && other.value.contains(&*entry.key));
+        let referring = entries
+            .iter()
+            .filter(|other| is_page && other.value.contains(&*entry.key));
         [entry].into_iter().chain(referring).find_map(|joined| {
             let mut end = 0;
             let part = owners.entry_parts(path, &joined.key).into_iter().find(|part| {
-                let Some(start) = entry.value[end..].find(&*part.value) else { return false };
+                let Some(start) = entry.value[end..].find(&*part.value) else {
+                    return false;
+                };
                 end += start + part.value.len();
                 offset < end
             })?;
@@ -141,7 +158,10 @@ impl<'a> ValidatedOutput<'a> {
         let path = diagnostic_path(report, diagnostic);
         let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
         let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
-        let finding = Finding::error(FindingCode::RefusedByValidator, format!("plugin `{}`: {text}", report.plugin));
+        let finding = Finding::error(
+            FindingCode::RefusedByValidator,
+            format!("plugin `{}`: {text}", report.plugin),
+        );
         if let Some(route) = self.route_at(path, diagnostic.line) {
             return about_route(finding, route);
         }
@@ -171,8 +191,16 @@ impl<'a> ValidatedOutput<'a> {
 fn about_route(mut finding: Finding, route: &RouteLine) -> Finding {
     let description = route.description();
     if !finding.message.contains(&description) {
-        finding.message = format!("{} (route {})", finding.message, truncate(&description, MAX_QUOTED_BYTES));
+        finding.message = format!(
+            "{} (route {})",
+            finding.message,
+            truncate(&description, MAX_QUOTED_BYTES)
+        );
     }
-    let owner = route.object().map_or_else(|| "the configuration".to_owned(), ToString::to_string);
-    finding.about(route.object().cloned()).hint(format!("fix the route in {owner}, or the policies that apply to it"))
+    let owner = route
+        .object()
+        .map_or_else(|| "the configuration".to_owned(), ToString::to_string);
+    finding
+        .about(route.object().cloned())
+        .hint(format!("fix the route in {owner}, or the policies that apply to it"))
 }

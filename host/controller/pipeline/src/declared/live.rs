@@ -34,7 +34,11 @@ pub fn with_declared(kind: &StatusKind, declared: &Fields, live: &Fields, now: T
             status.insert(name.clone(), replacer.value(value, live.get(name)));
         }
     }
-    set_list(&mut status, CONDITIONS, replacer.conditions(list(declared, CONDITIONS), list(live, CONDITIONS)));
+    set_list(
+        &mut status,
+        CONDITIONS,
+        replacer.conditions(list(declared, CONDITIONS), list(live, CONDITIONS)),
+    );
     for shared in &kind.shared_lists {
         let entries = replacer.shared(shared, list(declared, &shared.list), list(live, &shared.list));
         set_list(&mut status, &shared.list, entries);
@@ -55,8 +59,12 @@ pub fn without_own(
     let is_merged = |name: &str| name == CONDITIONS || kind.shared_lists.iter().any(|shared| shared.list == name);
     status.retain(|name, _| is_merged(name) || !written_fields.contains(name));
     if let Some(Value::Array(conditions)) = status.get_mut(CONDITIONS) {
-        conditions
-            .retain(|condition| !kind.own_conditions.iter().any(|own| condition["type"] == **own && was_written(own)));
+        conditions.retain(|condition| {
+            !kind
+                .own_conditions
+                .iter()
+                .any(|own| condition["type"] == **own && was_written(own))
+        });
     }
     for shared in &kind.shared_lists {
         if let Some(Value::Array(entries)) = status.get_mut(&shared.list) {
@@ -118,7 +126,14 @@ impl Replacer<'_> {
 
     fn entry(&self, entry: &Value, live: &[Value]) -> Value {
         let is_identifiable = has_conditions(entry) || entry.get("name").is_some();
-        self.value(entry, if is_identifiable { counterpart(entry, live) } else { None })
+        self.value(
+            entry,
+            if is_identifiable {
+                counterpart(entry, live)
+            } else {
+                None
+            },
+        )
     }
 
     fn fields(&self, declared: &Fields, live: &Fields) -> Fields {
@@ -127,7 +142,11 @@ impl Replacer<'_> {
             *value = self.value(value, live.get(name));
         }
         if declared.get(CONDITIONS).is_none_or(Value::is_array) {
-            set_list(&mut fields, CONDITIONS, self.conditions(list(declared, CONDITIONS), list(live, CONDITIONS)));
+            set_list(
+                &mut fields,
+                CONDITIONS,
+                self.conditions(list(declared, CONDITIONS), list(live, CONDITIONS)),
+            );
         }
         fields
     }
@@ -149,7 +168,9 @@ impl Replacer<'_> {
                 None => conditions.push(live.clone()),
             }
         }
-        let added = declared.iter().filter(|condition| live.iter().all(|live| live["type"] != condition["type"]));
+        let added = declared
+            .iter()
+            .filter(|condition| live.iter().all(|live| live["type"] != condition["type"]));
         conditions.extend(added.map(|condition| stamped(condition, None)));
         conditions
     }
@@ -157,7 +178,13 @@ impl Replacer<'_> {
     /// Puts the declared entries in the positions of haptic's live entries, and the rest at the end.
     fn shared(&self, shared: &SharedList, declared: &[Value], live: &[Value]) -> Vec<Value> {
         let mut declared = declared.iter().map(|entry| self.entry(entry, live));
-        let kept = |entry: &Value| if shared.is_own(entry) { declared.next() } else { Some(entry.clone()) };
+        let kept = |entry: &Value| {
+            if shared.is_own(entry) {
+                declared.next()
+            } else {
+                Some(entry.clone())
+            }
+        };
         let mut entries: Vec<Value> = live.iter().filter_map(kept).collect();
         entries.extend(declared);
         entries

@@ -9,8 +9,12 @@ use crate::declared::layers::CONDITIONS;
 /// A map such as a Service's selector is replaced as a whole. A client that adds a key to it takes it over, although
 /// the live object still has every applied value.
 pub fn is_applied_by(manager: &str, manifest: &Value, live: &Value) -> bool {
-    let Some(entries) = live["metadata"]["managedFields"].as_array() else { return true };
-    let own = entries.iter().find(|entry| entry["manager"] == manager && entry["operation"] == "Apply");
+    let Some(entries) = live["metadata"]["managedFields"].as_array() else {
+        return true;
+    };
+    let own = entries
+        .iter()
+        .find(|entry| entry["manager"] == manager && entry["operation"] == "Apply");
     // The object's identity has no owner, and labels and annotations are owned by key.
     let content = manifest.as_object().into_iter().flatten();
     let mut content = content.filter(|(name, _)| !matches!(name.as_str(), "apiVersion" | "kind" | "metadata"));
@@ -28,8 +32,11 @@ pub fn is_only_writer(metadata: &Value, manager: &str, condition: &str) -> bool 
     let list = format!("f:{CONDITIONS}");
     let key = format!("k:{}", json!({ "type": condition }));
     // A list that is not keyed by type has one owner, who is recorded without any entries.
-    let has_condition =
-        |status: &Value| status[&list].as_object().is_some_and(|fields| fields.is_empty() || fields.contains_key(&key));
+    let has_condition = |status: &Value| {
+        status[&list]
+            .as_object()
+            .is_some_and(|fields| fields.is_empty() || fields.contains_key(&key))
+    };
     let mut writers = writers(metadata, has_condition).peekable();
     writers.peek().is_some() && writers.all(|writer| writer == manager)
 }

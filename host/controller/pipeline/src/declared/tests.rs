@@ -18,8 +18,10 @@ fn fields(value: Value) -> Fields {
 
 fn declared(generation: i64, layers: &[(StatusPhase, Value)]) -> DeclaredStatus {
     let object = ObjectRef::new("Thing", "n", "a");
-    let layer =
-        |(phase, value): &(StatusPhase, Value)| StatusLayer { phase: *phase, fields: Arc::new(fields(value.clone())) };
+    let layer = |(phase, value): &(StatusPhase, Value)| StatusLayer {
+        phase: *phase,
+        fields: Arc::new(fields(value.clone())),
+    };
     DeclaredStatus {
         subject: StatusSubject {
             object,
@@ -69,7 +71,10 @@ fn layers_merge_maps_conditions_and_entries_and_replace_other_lists() {
         "named": [{ "name": "x", "count": 2 }],
         "parents": [{ "ref": 2, "conditions": [] }, { "ref": 1, "conditions": [condition("B", "True")] }],
     });
-    let status = declared(1, &[(StatusPhase::Rendered, first.clone()), (StatusPhase::Deployed, second)]);
+    let status = declared(
+        1,
+        &[(StatusPhase::Rendered, first.clone()), (StatusPhase::Deployed, second)],
+    );
     let both = [condition("A", "True"), condition("B", "True")];
     let expected = json!({
         "map": { "a": 1, "b": 2 }, "plain": [3], "conditions": both,
@@ -105,7 +110,10 @@ fn foreign_entries_conditions_and_fields_survive_and_times_follow_transitions() 
     });
     assert_eq!(status, fields(expected));
     let patch = merge_patch(&live, &status);
-    assert_eq!((&patch["replaced"], &patch["removed"]), (&json!({ "old": null, "new": 1 }), &Value::Null));
+    assert_eq!(
+        (&patch["replaced"], &patch["removed"]),
+        (&json!({ "old": null, "new": 1 }), &Value::Null)
+    );
     assert!(!patch.contains_key("other"));
     assert!(merge_patch(&status, &with_declared(&kind(), &declared, &status, Timestamp(120))).is_empty());
 }
@@ -123,16 +131,26 @@ fn undeclared_object_loses_only_what_haptic_wrote() {
 #[test]
 fn deployed_layer_applies_when_acknowledged_or_inherited_from_an_earlier_leader() {
     let key = ObjectKey::new(&"things".into(), &ObjectRef::new("Thing", "n", "a"));
-    let ready = (StatusPhase::Deployed, json!({ "conditions": [condition("Ready", "True")] }));
+    let ready = (
+        StatusPhase::Deployed,
+        json!({ "conditions": [condition("Ready", "True")] }),
+    );
     let status = |generation, count: u32| {
-        declared(generation, &[(StatusPhase::Rendered, json!({ "count": count })), ready.clone()])
+        declared(
+            generation,
+            &[(StatusPhase::Rendered, json!({ "count": count })), ready.clone()],
+        )
     };
     let mut progress = Progress::default();
     let live = fields(json!({ "conditions": [since("Ready", "True", EARLIER)] }));
     assert_eq!(progress.applying(&key, &status(1, 1), &Fields::new()), [true, false]);
     assert_eq!(progress.applying(&key, &status(1, 1), &live), [true, true]);
 
-    progress.deployed.get_or_insert_default().statuses.insert(key.clone(), Arc::new(status(1, 1)));
+    progress
+        .deployed
+        .get_or_insert_default()
+        .statuses
+        .insert(key.clone(), Arc::new(status(1, 1)));
     assert_eq!(progress.applying(&key, &status(1, 2), &Fields::new()), [true, true]);
     assert_eq!(progress.applying(&key, &status(2, 1), &live), [true, false]);
 }

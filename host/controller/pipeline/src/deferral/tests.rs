@@ -23,10 +23,15 @@ impl Fixture {
     /// Returns a fixture in which the namespace `heavy` is deferred.
     fn new() -> Self {
         let mut candidate = candidate("global\n{{ render_each('line', resources.services.list()) }}");
-        let line = Template { name: "line".into(), source: "# {{ item.spec.version }}\n".into() };
+        let line = Template {
+            name: "line".into(),
+            source: "# {{ item.spec.version }}\n".into(),
+        };
         candidate.templates.snippets.insert("line".to_owned(), line);
-        let mut fixture =
-            Self { compiled: Arc::new(compile_candidate(&candidate)), deferrals: Deferrals::new(Duration::ZERO) };
+        let mut fixture = Self {
+            compiled: Arc::new(compile_candidate(&candidate)),
+            deferrals: Deferrals::new(Duration::ZERO),
+        };
         fixture.render(&[("light", "a")], 1);
         fixture.render(&[("heavy", "a"), ("heavy", "b"), ("light", "a")], 2);
         assert_eq!(fixture.deferrals.namespaces().join(" "), "heavy");
@@ -44,14 +49,23 @@ impl Fixture {
         let pipeline = &self.compiled.pipeline;
         let mut memo = self.compiled.memo.lock();
         let (_, result) = self.deferrals.render(&self.compiled, &mut memo, |snapshot, memo| {
-            pipeline.execute(snapshot, HAPROXY, Exclusions::default(), memo, WallClock::fixed(0).now())
+            pipeline.execute(
+                snapshot,
+                HAPROXY,
+                Exclusions::default(),
+                memo,
+                WallClock::fixed(0).now(),
+            )
         });
         result.unwrap();
         memo.hits_and_misses().1
     }
 
     fn prepare(&mut self) -> Preparation {
-        self.deferrals.next_preparation().unwrap().run(&Quarantine::default(), HAPROXY, || false)
+        self.deferrals
+            .next_preparation()
+            .unwrap()
+            .run(&Quarantine::default(), HAPROXY, || false)
     }
 }
 

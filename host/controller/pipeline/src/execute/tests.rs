@@ -35,7 +35,13 @@ fn reconcile_path_does_not_run_haproxy() {
     let snapshot = compiled.store.lock().snapshot();
     let output = compiled
         .pipeline
-        .execute(&snapshot, MinorVersion::new(3, 2), Exclusions::default(), &mut Memo::default(), Now(0))
+        .execute(
+            &snapshot,
+            MinorVersion::new(3, 2),
+            Exclusions::default(),
+            &mut Memo::default(),
+            Now(0),
+        )
         .unwrap();
     assert!(output.timing.semantic.is_zero());
 }
@@ -43,8 +49,12 @@ fn reconcile_path_does_not_run_haproxy() {
 #[test]
 #[ignore = "make test"]
 fn template_error_fails_render_phase() {
-    let error =
-        strict("{{ nothing.at.all }}\n", &*ScriptedChecker::new([passed()]), MinorVersion::new(3, 2)).unwrap_err();
+    let error = strict(
+        "{{ nothing.at.all }}\n",
+        &*ScriptedChecker::new([passed()]),
+        MinorVersion::new(3, 2),
+    )
+    .unwrap_err();
     assert_eq!(error.phase, Phase::Render);
     assert!(error.findings[0].location.is_some(), "{error}");
 }
@@ -60,7 +70,14 @@ fn strict(text: &str, checker: &dyn ConfigCheck, version: MinorVersion) -> Resul
     let snapshot = compiled.store.lock().snapshot();
     compiled
         .pipeline
-        .execute_strict(&snapshot, version, checker, Now(0), &mut Memo::default(), &Cancellation::new())
+        .execute_strict(
+            &snapshot,
+            version,
+            checker,
+            Now(0),
+            &mut Memo::default(),
+            &Cancellation::new(),
+        )
         .map(|_| ())
 }
 

@@ -32,7 +32,10 @@ impl LoadContext {
         self.plugins.send_if_modified(|known| {
             let mut states = (**known).clone();
             arrived = self.loader.refresh_states(&mut states);
-            let changed = !known.iter().map(PluginState::conditions).eq(states.iter().map(PluginState::conditions));
+            let changed = !known
+                .iter()
+                .map(PluginState::conditions)
+                .eq(states.iter().map(PluginState::conditions));
             if changed {
                 *known = Arc::new(states);
             }

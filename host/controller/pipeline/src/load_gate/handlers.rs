@@ -34,7 +34,11 @@ pub(super) fn broken_handlers(
         if is_kept || failing_users.contains(&user) {
             continue;
         }
-        let test = |spec: &CheckSpec| checks.test_takeover(&plugin, &spec.settings.to_string(), &spec.secrets).err();
+        let test = |spec: &CheckSpec| {
+            checks
+                .test_takeover(&plugin, &spec.settings.to_string(), &spec.secrets)
+                .err()
+        };
         if let Some(error) = specs.iter().find_map(test) {
             let message = format!(
                 "the new version of the plugin `{plugin}` fails for {owner} in the namespace {tenant}: {error}"
@@ -49,7 +53,9 @@ pub(super) fn broken_handlers(
     let findings = candidate.plugins.iter().filter_map(|named| {
         let finding = Finding::error(FindingCode::PluginFailed, errors.remove(&*named.raw.name)?);
         let source = &named.raw.source;
-        let finding = finding.about(Some(named.raw.reference())).at(source.file.clone(), source.line, 0);
+        let finding = finding
+            .about(Some(named.raw.reference()))
+            .at(source.file.clone(), source.line, 0);
         Some(finding.hint("fix the HAProxyPlugin, or change that object; the previous version stays active until then"))
     });
     findings.collect()
@@ -58,9 +64,14 @@ pub(super) fn broken_handlers(
 fn plugin_checks(files: &FileSet) -> BTreeMap<Selection, Vec<CheckSpec>> {
     let mut checks: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for spec in declared_checks(files) {
-        let CheckKind::Plugin(plugin) = &spec.kind else { continue };
-        let selection =
-            Selection { plugin: plugin.name.clone(), tenant: spec.tenant.clone(), owner: spec.owner.clone() };
+        let CheckKind::Plugin(plugin) = &spec.kind else {
+            continue;
+        };
+        let selection = Selection {
+            plugin: plugin.name.clone(),
+            tenant: spec.tenant.clone(),
+            owner: spec.owner.clone(),
+        };
         checks.entry(selection).or_default().push(spec);
     }
     checks

@@ -79,23 +79,40 @@ pub(super) fn check(
     active: Option<&ActiveState>,
     request: &ConfigValidationRequest,
 ) -> Vec<Finding> {
-    let Some(active) = active else { return check_first(candidate.output) };
+    let Some(active) = active else {
+        return check_first(candidate.output);
+    };
     let renderer = &active.compiled.pipeline.renderer;
     let served = request.last_served.0.lock().clone();
     let lister = RouteLister::new(&request.loader, RouteListOptions::default());
 
     // A route that closes without a new finding does so because the operator denies every client.
     let known_findings = served.as_ref().map_or(&[][..], |served| &served.output.findings);
-    let new_findings: Vec<_> =
-        candidate.output.findings.iter().filter(|finding| known_findings.binary_search(finding).is_err()).collect();
-    let mut losses = Losses { output: candidate.output, skipped: skipped(candidate.output), closed: BTreeMap::new() };
+    let new_findings: Vec<_> = candidate
+        .output
+        .findings
+        .iter()
+        .filter(|finding| known_findings.binary_search(finding).is_err())
+        .collect();
+    let mut losses = Losses {
+        output: candidate.output,
+        skipped: skipped(candidate.output),
+        closed: BTreeMap::new(),
+    };
     if !new_findings.is_empty() {
         losses.closed = count_routes(&lister, candidate);
         losses.closed.retain(|_, counts| counts.closed > 0);
     }
 
     if let Some(served) = &served {
-        losses.remove_known(&lister, RenderView { output: &served.output, snapshot: &served.snapshot, renderer });
+        losses.remove_known(
+            &lister,
+            RenderView {
+                output: &served.output,
+                snapshot: &served.snapshot,
+                renderer,
+            },
+        );
     }
     if losses.skipped.is_empty() && losses.closed.is_empty() {
         return Vec::new();
@@ -104,14 +121,31 @@ pub(super) fn check(
     // The objects may have changed since that render. A copy of the memo does not hold up deployments.
     let snapshot = active.compiled.store.lock().snapshot();
     let mut memo = active.compiled.memo.lock().clone();
-    let ConfigValidationRequest { checker, now, cancelled, .. } = request;
+    let ConfigValidationRequest {
+        checker,
+        now,
+        cancelled,
+        ..
+    } = request;
     let current =
-        active.compiled.pipeline.execute_strict(&snapshot, active.haproxy, &**checker, *now, &mut memo, cancelled);
+        active
+            .compiled
+            .pipeline
+            .execute_strict(&snapshot, active.haproxy, &**checker, *now, &mut memo, cancelled);
     match (current, served) {
         (Ok(output), served) => {
-            losses.remove_known(&lister, RenderView { output: &output, snapshot: &snapshot, renderer });
+            losses.remove_known(
+                &lister,
+                RenderView {
+                    output: &output,
+                    snapshot: &snapshot,
+                    renderer,
+                },
+            );
             let existed = |object: &ObjectRef| {
-                served.as_ref().is_none_or(|served| fingerprint(&served.snapshot, object).is_some())
+                served
+                    .as_ref()
+                    .is_none_or(|served| fingerprint(&served.snapshot, object).is_some())
             };
             losses.report(existed, &new_findings)
         }
@@ -149,7 +183,10 @@ fn skipped(output: &Output) -> Vec<&Finding> {
 }
 
 fn errors(output: &Output) -> impl Iterator<Item = &Finding> {
-    output.findings.iter().filter(|finding| finding.severity == Severity::Error)
+    output
+        .findings
+        .iter()
+        .filter(|finding| finding.severity == Severity::Error)
 }
 
 fn count_routes(lister: &RouteLister, render: RenderView<'_>) -> BTreeMap<Owner, RouteCounts> {
@@ -178,7 +215,11 @@ fn count_routes(lister: &RouteLister, render: RenderView<'_>) -> BTreeMap<Owner,
 
 impl LastServed {
     pub fn record(&self, snapshot: &Arc<Snapshot>, output: &Output, evidence: Evidence) {
-        let render = ServedRender { snapshot: snapshot.clone(), output: output.clone(), evidence };
+        let render = ServedRender {
+            snapshot: snapshot.clone(),
+            output: output.clone(),
+            evidence,
+        };
         *self.0.lock() = Some(Arc::new(render));
     }
 }
@@ -190,21 +231,35 @@ impl Losses<'_> {
     /// error.
     fn remove_known(&mut self, lister: &RouteLister, other: RenderView<'_>) {
         // Without a further failed unit, an error such as a conflict shows no skipped object.
-        if self.output.rendered.failed_units.is_subset(&other.output.rendered.failed_units) {
+        if self
+            .output
+            .rendered
+            .failed_units
+            .is_subset(&other.output.rendered.failed_units)
+        {
             let rejected: BTreeSet<_> = self.output.rejected.iter().map(|rejected| &rejected.finding).collect();
             self.skipped.retain(|finding| rejected.contains(finding));
         }
 
         let rejections = other.output.rejected.iter().map(|rejected| &rejected.finding);
-        let unprotected = other.output.findings.iter().filter(|finding| finding.reason() == ROUTE_UNPROTECTED);
+        let unprotected = other
+            .output
+            .findings
+            .iter()
+            .filter(|finding| finding.reason() == ROUTE_UNPROTECTED);
         let unprotected: BTreeSet<_> = unprotected.map(|finding| &finding.object).collect();
-        let failed: BTreeSet<_> = errors(other.output).chain(rejections).map(|finding| &finding.object).collect();
-        self.skipped.retain(|finding| !failed.contains(&finding.object) && !unprotected.contains(&finding.object));
+        let failed: BTreeSet<_> = errors(other.output)
+            .chain(rejections)
+            .map(|finding| &finding.object)
+            .collect();
+        self.skipped
+            .retain(|finding| !failed.contains(&finding.object) && !unprotected.contains(&finding.object));
 
         self.closed.retain(|owner, _| !unprotected.contains(owner));
         if !self.closed.is_empty() {
             let before = count_routes(lister, other);
-            self.closed.retain(|owner, counts| before.get(owner).is_some_and(|before| before.open > counts.open));
+            self.closed
+                .retain(|owner, counts| before.get(owner).is_some_and(|before| before.open > counts.open));
         }
     }
 
@@ -214,14 +269,26 @@ impl Losses<'_> {
         let skipped = self.skipped.into_iter().filter(|finding| is_protected(&finding.object));
         let mut findings: Vec<_> = skipped.take(MAX_REPORTED).cloned().collect();
 
-        for (owner, counts) in self.closed.into_iter().filter(|(owner, _)| is_protected(owner)).take(MAX_REPORTED) {
+        for (owner, counts) in self
+            .closed
+            .into_iter()
+            .filter(|(owner, _)| is_protected(owner))
+            .take(MAX_REPORTED)
+        {
             // The cause is a finding of the route's object, or else of a policy or a default.
             let own_cause = new_findings.iter().find(|finding| finding.object == owner);
-            let cause = own_cause.or(new_findings.first()).map(|finding| finding.message.as_str()).unwrap_or_default();
+            let cause = own_cause
+                .or(new_findings.first())
+                .map(|finding| finding.message.as_str())
+                .unwrap_or_default();
             let route = counts.example.unwrap_or_default();
             let message = format!("the configuration would close the route {route}, which is served now: {cause}");
             let hint = "correct the configuration, or first change or delete this object";
-            findings.push(Finding::error(FindingCode::ConfigInvalid, message).about(owner).hint(hint));
+            findings.push(
+                Finding::error(FindingCode::ConfigInvalid, message)
+                    .about(owner)
+                    .hint(hint),
+            );
         }
         findings
     }

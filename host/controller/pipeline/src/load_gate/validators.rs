@@ -33,8 +33,11 @@ impl ConfigValidator {
 
     /// Returns the finding for a validator that panicked or was shut down.
     pub fn stopped(self) -> Finding {
-        Finding::error(FindingCode::ConfigInvalid, format!("the validator {} stopped without a result", self.name()))
-            .hint("report this as a bug, and include the configuration that causes it")
+        Finding::error(
+            FindingCode::ConfigInvalid,
+            format!("the validator {} stopped without a result", self.name()),
+        )
+        .hint("report this as a bug, and include the configuration that causes it")
     }
 
     /// Returns the errors that this validator finds in the request. Blocks.
@@ -50,7 +53,9 @@ impl ConfigValidator {
 
 /// Skips the tests of a candidate that another validator rejects, because they would only repeat its findings.
 fn run_tests(request: &ConfigValidationRequest) -> Vec<Finding> {
-    let (Ok(renderer), Ok(resources)) = (request.renderer(), request.resources()) else { return Vec::new() };
+    let (Ok(renderer), Ok(resources)) = (request.renderer(), request.resources()) else {
+        return Vec::new();
+    };
     if !request.candidate.check_basics().is_empty() {
         return Vec::new();
     }

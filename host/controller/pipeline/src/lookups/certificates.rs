@@ -34,29 +34,46 @@ pub struct Selection<'a> {
 
 impl<'a> Certificates<'a> {
     pub fn new(rendered: &'a Rendered) -> Self {
-        Self { rendered, lists: HashMap::new(), leaves: HashMap::new() }
+        Self {
+            rendered,
+            lists: HashMap::new(),
+            leaves: HashMap::new(),
+        }
     }
 
     /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
     pub fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
         let Selection { files, is_default } = self.select(files, host)?;
         let (expires, file) = files.into_iter().map(|file| (self.expiry(file), file)).min()?;
-        Some(RouteCertificate { file: file.clone(), expires, is_default })
+        Some(RouteCertificate {
+            file: file.clone(),
+            expires,
+            is_default,
+        })
     }
 
     /// Searches like [`Self::find`], without parsing what it finds.
     pub fn select(&mut self, files: &[String], host: &str) -> Option<Selection<'a>> {
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-        [host].into_iter().chain(wildcard.as_deref()).chain(["*"]).find_map(|name| {
-            let files: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
-            (!files.is_empty()).then_some(Selection { files, is_default: name == "*" })
-        })
+        [host]
+            .into_iter()
+            .chain(wildcard.as_deref())
+            .chain(["*"])
+            .find_map(|name| {
+                let files: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
+                (!files.is_empty()).then_some(Selection {
+                    files,
+                    is_default: name == "*",
+                })
+            })
     }
 
     /// Returns the certificates that a file has under `name`, unless their entry excludes `host`.
     fn serving(&mut self, file: &str, name: &str, host: &str) -> Vec<&'a FilePath> {
         let rendered = self.rendered;
-        let Some((path, record)) = rendered.plan.files.get_key_value(file) else { return Vec::new() };
+        let Some((path, record)) = rendered.plan.files.get_key_value(file) else {
+            return Vec::new();
+        };
         let Entries::CrtList(entries) = &record.entries else {
             return Vec::from_iter((record.kind == FileKind::Cert && name == "*").then_some(path));
         };
@@ -65,7 +82,9 @@ impl<'a> Certificates<'a> {
             for entry in entries {
                 let mut names: Vec<_> = entry.sni.iter().map(|name| name.to_ascii_lowercase()).collect();
                 if names.is_empty() {
-                    names = leaf(rendered, &entry.certificate).map(|leaf| leaf.names).unwrap_or_default();
+                    names = leaf(rendered, &entry.certificate)
+                        .map(|leaf| leaf.names)
+                        .unwrap_or_default();
                 }
                 for name in names {
                     by_name.entry(name).or_default().push(entry);
@@ -77,18 +96,29 @@ impl<'a> Certificates<'a> {
             name != host && entry.sni.iter().any(|filter| filter.strip_prefix('!') == Some(host))
         };
         let entries = by_name.get(name).into_iter().flatten().copied();
-        entries.filter(|entry| !excludes(entry)).map(|entry| &entry.certificate).collect()
+        entries
+            .filter(|entry| !excludes(entry))
+            .map(|entry| &entry.certificate)
+            .collect()
     }
 
     pub fn digests(&self, selection: &Selection<'a>) -> Vec<Digest> {
-        selection.files.iter().filter_map(|file| self.rendered.files.get(*file)).map(|file| file.digest).collect()
+        selection
+            .files
+            .iter()
+            .filter_map(|file| self.rendered.files.get(*file))
+            .map(|file| file.digest)
+            .collect()
     }
 
     /// Returns whether a client would accept the names in each of the certificates for this host.
     pub fn all_name(&mut self, selection: &Selection<'a>, host: &str) -> bool {
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
         let is_match = |name: &String| name == host || Some(name) == wildcard.as_ref();
-        selection.files.iter().all(|file| self.summary(file).is_some_and(|leaf| leaf.names.iter().any(is_match)))
+        selection
+            .files
+            .iter()
+            .all(|file| self.summary(file).is_some_and(|leaf| leaf.names.iter().any(is_match)))
     }
 
     fn expiry(&mut self, file: &'a FilePath) -> Option<Timestamp> {
@@ -96,7 +126,10 @@ impl<'a> Certificates<'a> {
     }
 
     fn summary(&mut self, file: &'a FilePath) -> Option<&LeafSummary> {
-        self.leaves.entry(file).or_insert_with(|| leaf(self.rendered, file)).as_ref()
+        self.leaves
+            .entry(file)
+            .or_insert_with(|| leaf(self.rendered, file))
+            .as_ref()
     }
 }
 

@@ -52,7 +52,10 @@ pub(super) fn mask_passwords(text: &str) -> Cow<'_, str> {
         ];
         compile_words(&format!("(?i){}", patterns.join("|")))
     });
-    PASSWORDS.replace_all(text, format!("${{user}}${{quoted}}${{auth}}${{piece}}{MASK}${{groups}}"))
+    PASSWORDS.replace_all(
+        text,
+        format!("${{user}}${{quoted}}${{auth}}${{piece}}{MASK}${{groups}}"),
+    )
 }
 
 pub(super) fn mask_set_headers(text: &str) -> Cow<'_, str> {

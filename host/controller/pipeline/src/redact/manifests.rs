@@ -35,8 +35,13 @@ pub fn public_lines(text: &str) -> Vec<Option<String>> {
 /// Returns whether a line shows that its document is a Secret, or has a private key.
 fn marks_secret(line: &str) -> bool {
     let compact = line.replace([' ', '\t', '"', '\''], "").to_lowercase();
-    let has_data = compact.split(['{', ',']).any(|field| field.trim_start_matches('-').starts_with("data:"));
-    has_data || ["kind:secret", "stringdata:", "privatekey-"].iter().any(|sign| compact.contains(sign))
+    let has_data = compact
+        .split(['{', ','])
+        .any(|field| field.trim_start_matches('-').starts_with("data:"));
+    has_data
+        || ["kind:secret", "stringdata:", "privatekey-"]
+            .iter()
+            .any(|sign| compact.contains(sign))
 }
 
 fn has_header_field(line: &str) -> bool {
@@ -49,7 +54,9 @@ fn has_credentials(line: &str) -> bool {
     // A quoted `Name: value` may be under a misspelled key, and a path may have a query.
     static VALUE: LazyLock<Regex> = LazyLock::new(|| compile(r#": *["'][A-Za-z0-9_-]+: |\?[A-Za-z0-9_.-]+="#));
     let lower = line.to_lowercase();
-    ["passw", "token", "authorization", "auth "].iter().any(|word| lower.contains(word))
+    ["passw", "token", "authorization", "auth "]
+        .iter()
+        .any(|word| lower.contains(word))
         || lower.split_once("://").is_some_and(|(_, url)| url.contains(['@', '?']))
         || VALUE.is_match(line)
         || redacted(line) != line

@@ -74,19 +74,31 @@ fn mask_field(field: &str) -> String {
     if value.starts_with('@') {
         return field.to_owned();
     }
-    let shown = if name.ends_with("_add") { header_names(value) } else { public_policy(value) };
+    let shown = if name.ends_with("_add") {
+        header_names(value)
+    } else {
+        public_policy(value)
+    };
     format!("{name}={}", shown.as_deref().unwrap_or(MASK))
 }
 
 fn is_address_page(fragment: &str) -> bool {
-    let items = fragment.strip_prefix("networks:").or_else(|| fragment.strip_prefix("index:"));
+    let items = fragment
+        .strip_prefix("networks:")
+        .or_else(|| fragment.strip_prefix("index:"));
     items.is_some_and(|items| items.chars().all(|c| c.is_ascii_hexdigit() || ".:/,=".contains(c)))
 }
 
 /// Returns an encoded list of headers as `NAME:***,NAME:***`.
 fn header_names(encoded: &str) -> Option<String> {
-    let headers = Target::decode_parameters(&format!("request_add={encoded}"))?.filters.request_add?;
-    let masked: Vec<_> = headers.0.iter().map(|[name, _]| format!("{}:{MASK}", text::encode(name, ""))).collect();
+    let headers = Target::decode_parameters(&format!("request_add={encoded}"))?
+        .filters
+        .request_add?;
+    let masked: Vec<_> = headers
+        .0
+        .iter()
+        .map(|[name, _]| format!("{}:{MASK}", text::encode(name, "")))
+        .collect();
     Some(masked.join(","))
 }
 
@@ -125,7 +137,11 @@ fn mask_texts(name: &str, value: &mut Value) {
 /// Masks the arguments of a rule, except the URLs of rewrites and redirects.
 fn mask_rule(rule: &mut Value) {
     let is_redirect = rule[0] == "return" && rule[1].as_u64().is_some_and(|status| (300..400).contains(&status));
-    let field = if is_redirect || rule[0] == "rewrite" { "path" } else { "" };
+    let field = if is_redirect || rule[0] == "rewrite" {
+        "path"
+    } else {
+        ""
+    };
     for argument in rule.as_array_mut().into_iter().flatten().skip(1) {
         mask_texts(field, argument);
     }

@@ -43,9 +43,15 @@ fn redacts_passwords_quoted_in_messages() {
             "unmatched quote at position 108:\n  ...nter2 and more groups \"aaaa...\n       ^",
             "unmatched quote at position 108:\n  ...***\n       ^",
         ),
-        ("`user ann password hunter2 groups a` is weak", "`user ann password *** groups a` is weak"),
+        (
+            "`user ann password hunter2 groups a` is weak",
+            "`user ann password *** groups a` is weak",
+        ),
         ("  user ann pasword hunter2 groups a", "  user ann pasword *** groups a"),
-        ("  user ann insecure-password my hunter2 groups a", "  user ann insecure-password *** groups a"),
+        (
+            "  user ann insecure-password my hunter2 groups a",
+            "  user ann insecure-password *** groups a",
+        ),
     ] {
         assert_eq!(redacted(message), expected);
     }
@@ -61,8 +67,14 @@ fn redacts_passwords_quoted_in_messages() {
 #[test]
 fn masks_hashes_in_any_text() {
     let tail = "abcdefghijklmnopqrstu./0123456789";
-    for start in ["$2b$04$", "$6$rounds=5000$salt$", "$apr1$salt$", r"\x24y\x24j9T\x24salt\x24", "%245%24s%24", "{SHA}"]
-    {
+    for start in [
+        "$2b$04$",
+        "$6$rounds=5000$salt$",
+        "$apr1$salt$",
+        r"\x24y\x24j9T\x24salt\x24",
+        "%245%24s%24",
+        "{SHA}",
+    ] {
         assert_eq!(redacted(&format!("ann {start}{tail} rest")), "ann *** rest");
     }
     let rewrite = format!("/a/(.*) /b/$1/{tail}");
@@ -79,7 +91,11 @@ fn masks_the_constant_values_of_any_header_in_rules() {
         ("http-request replace-value X-A ", "^hunter2$ hunter3", " if a"),
         ("http-request add-headers-bin ", "bin(68756e74657232)", ""),
         ("http-response add-header Set-Cookie ", "a=hunter2", ""),
-        ("http-request deny unless { req.hdr(x-a),lower -i -m str ", "hunter2 'a }' a{2}b", " } { path /a }"),
+        (
+            "http-request deny unless { req.hdr(x-a),lower -i -m str ",
+            "hunter2 'a }' a{2}b",
+            " } { path /a }",
+        ),
         ("acl known req.cook(a) ", "hunter2", " # why"),
         ("acl known http_auth_bearer -m str ", "hunter2", ""),
         ("http-request redirect location https://", "me:hunter2", "@example.com/"),
@@ -100,7 +116,10 @@ fn masks_the_constant_values_of_any_header_in_rules() {
 #[test]
 fn keeps_the_structure_of_a_route() {
     for (value, expected) in [
-        ("b|a/r|body=1&request_add=BXgta2V5B2h1bnRlcjIAAA==&guard=1", "b|a/r|body=1&request_add=x-key:***&guard=1"),
+        (
+            "b|a/r|body=1&request_add=BXgta2V5B2h1bnRlcjIAAA==&guard=1",
+            "b|a/r|body=1&request_add=x-key:***&guard=1",
+        ),
         (
             "?1&header:a:equals:hunter2&method::equals:GET>1*b|r^?1&query:a:matches:hunter2>1*b|r",
             "?1&header:a:equals:***&method::equals:GET>1*b|r^?1&query:a:matches:***>1*b|r",
@@ -127,8 +146,14 @@ fn keeps_the_structure_of_a_route() {
 fn masks_every_fragment_except_address_pages() {
     let key = format!("@{}", "a".repeat(32));
     let public = format!("{key} networks:10.0.0.0/8,::1\nl|h|/ ??1>1*b|r|policy={key}\n");
-    assert_eq!(redacted(&format!("{public}{key} ter2\n")), format!("{public}{key} ***\n"));
-    assert_eq!(redacted(&format!("add map routes.map {key} ter2")), format!("add map routes.map {key} ***"));
+    assert_eq!(
+        redacted(&format!("{public}{key} ter2\n")),
+        format!("{public}{key} ***\n")
+    );
+    assert_eq!(
+        redacted(&format!("add map routes.map {key} ter2")),
+        format!("add map routes.map {key} ***")
+    );
 
     let mut op = serde_json::json!([{ "key": key, "value": "networks:hunter2" }]);
     redact_json(&mut op);
@@ -150,19 +175,31 @@ fn withholds_the_confidential_lines_of_a_manifest_even_if_it_is_broken() {
         "- headers:\n  - name: a\n    value: hunter2",
         "{\"requestHeaderModifier\":{\"set\":[{\"value\":\"hunter2\"}]}}",
     ] {
-        let lines = public_lines(&format!("metadata: before\n---\n{confidential}\n---\nsecretName: after\n"));
+        let lines = public_lines(&format!(
+            "metadata: before\n---\n{confidential}\n---\nsecretName: after\n"
+        ));
         let shown = lines.into_iter().flatten().collect::<String>();
-        assert!(!shown.contains("hunter2") && shown.contains("before") && shown.contains("after"), "{shown}");
+        assert!(
+            !shown.contains("hunter2") && shown.contains("before") && shown.contains("after"),
+            "{shown}"
+        );
     }
 
     let lines = public_lines("frontend/40-headers:\n  template: |\n    {{ a }}\nheaders: []\nhost: a\n");
-    assert_eq!(lines.iter().map(Option::is_some).collect::<Vec<_>>(), [false, true, true, false, true]);
+    assert_eq!(
+        lines.iter().map(Option::is_some).collect::<Vec<_>>(),
+        [false, true, true, false, true]
+    );
 }
 
 #[test]
 fn detects_every_kind_of_pem_private_key() {
     for kind in ["", "RSA ", "EC ", "ENCRYPTED ", "OPENSSH "] {
-        assert!(has_private_key(&format!("some text\n-----BEGIN {kind}PRIVATE KEY-----\nAAAA\n")));
+        assert!(has_private_key(&format!(
+            "some text\n-----BEGIN {kind}PRIVATE KEY-----\nAAAA\n"
+        )));
     }
-    assert!(!has_private_key("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"));
+    assert!(!has_private_key(
+        "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+    ));
 }

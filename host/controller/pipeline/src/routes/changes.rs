@@ -59,11 +59,16 @@ impl ValidatedList {
     /// Returns `None` if a finding in the list names no route.
     fn new(list: &RouteFile, reports: &[PluginReport]) -> Option<Self> {
         let mut hosts_with_findings = BTreeSet::new();
-        let diagnostics = reports.iter().flat_map(|report| report.errors.iter().chain(&report.warnings));
+        let diagnostics = reports
+            .iter()
+            .flat_map(|report| report.errors.iter().chain(&report.warnings));
         for diagnostic in diagnostics.filter(|diagnostic| diagnostic.path == ROUTES_PATH) {
             hosts_with_findings.insert(list.line(diagnostic.line)?.host().to_owned());
         }
-        Some(Self { lines: Arc::clone(&list.lines), hosts_with_findings })
+        Some(Self {
+            lines: Arc::clone(&list.lines),
+            hosts_with_findings,
+        })
     }
 
     fn changes_in(&self, list: &RouteFile) -> Option<File> {
@@ -85,6 +90,10 @@ impl ValidatedList {
                 return None;
             }
         }
-        Some(File::new(FilePath::new(CHANGED_ROUTES_PATH).expect("the path is valid"), FileKind::General, text))
+        Some(File::new(
+            FilePath::new(CHANGED_ROUTES_PATH).expect("the path is valid"),
+            FileKind::General,
+            text,
+        ))
     }
 }

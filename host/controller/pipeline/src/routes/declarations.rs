@@ -43,7 +43,9 @@ type Line<'a> = (&'a MapEntry, Option<&'a Arc<Origin>>);
 
 /// Returns all declarations of a map, in the order in which HAProxy tries them.
 pub(super) fn read_entries(path: &FilePath, rendered: &Rendered) -> Vec<OwnedDeclaration> {
-    let Some(map) = RenderedMap::find(rendered, path) else { return Vec::new() };
+    let Some(map) = RenderedMap::find(rendered, path) else {
+        return Vec::new();
+    };
     map.declarations(map.lines(0..map.entries.len()))
 }
 
@@ -60,8 +62,10 @@ pub(super) fn read_changed_entries(
     };
 
     let (start, end) = before.common_ends(after);
-    let mut removed: HashMap<&str, Line<'_>> =
-        before.lines(start..before.entries.len() - end).map(|line| (&*line.0.key, line)).collect();
+    let mut removed: HashMap<&str, Line<'_>> = before
+        .lines(start..before.entries.len() - end)
+        .map(|line| (&*line.0.key, line))
+        .collect();
     let mut added = Vec::new();
     for line in after.lines(start..after.entries.len() - end) {
         if removed.get(&*line.0.key) == Some(&line) {
@@ -80,9 +84,21 @@ pub(super) fn read_changed_entries(
 pub(super) fn read_lost_entries(maps: &[FilePath], rendered: &Rendered) -> Declarations {
     let mut declarations = Declarations::new();
     for map in maps {
-        for (key, part) in rendered.owners.iter().flat_map(|owners| owners.lost_entries(map.as_str())) {
-            let owner = Owner { object: part.origin.object.clone(), unit: part.origin.unit.clone() };
-            let declaration = Declaration { key, map: map.clone(), value: part.value, is_lost: true };
+        for (key, part) in rendered
+            .owners
+            .iter()
+            .flat_map(|owners| owners.lost_entries(map.as_str()))
+        {
+            let owner = Owner {
+                object: part.origin.object.clone(),
+                unit: part.origin.unit.clone(),
+            };
+            let declaration = Declaration {
+                key,
+                map: map.clone(),
+                value: part.value,
+                is_lost: true,
+            };
             declarations.insert((Arc::new(owner), Arc::new(declaration)));
         }
     }
@@ -104,12 +120,18 @@ impl Declaration {
 
 impl<'a> RenderedMap<'a> {
     fn find(rendered: &'a Rendered, path: &'a FilePath) -> Option<Self> {
-        Some(Self { path, rendered, entries: Map::find(rendered, path.as_str())?.entries })
+        Some(Self {
+            path,
+            rendered,
+            entries: Map::find(rendered, path.as_str())?.entries,
+        })
     }
 
     /// Returns the numbers of the first and of the last lines that have the same entries and origins in both maps.
     fn common_ends(self, other: Self) -> (usize, usize) {
-        let (Some(own_origins), Some(other_origins)) = (self.origins(), other.origins()) else { return (0, 0) };
+        let (Some(own_origins), Some(other_origins)) = (self.origins(), other.origins()) else {
+            return (0, 0);
+        };
         let common_entries = self.entries.common_ends(other.entries);
         let common_origins = own_origins.common_ends(other_origins);
         let start = common_entries.0.min(common_origins.0);
@@ -128,26 +150,42 @@ impl<'a> RenderedMap<'a> {
     }
 
     fn lines(self, range: Range<usize>) -> impl Iterator<Item = Line<'a>> {
-        let origin =
-            move |index: usize| self.rendered.sources.origin(self.path.as_str(), u32::try_from(index + 1).ok()?);
+        let origin = move |index: usize| {
+            self.rendered
+                .sources
+                .origin(self.path.as_str(), u32::try_from(index + 1).ok()?)
+        };
         self.entries.range(range.clone()).zip(range.map(origin))
     }
 
     fn declarations(self, lines: impl IntoIterator<Item = Line<'a>>) -> Vec<OwnedDeclaration> {
         let mut declarations = Vec::new();
-        for (entry, origin) in lines.into_iter().filter(|(entry, _)| !MapEntry::is_fragment(&entry.key)) {
+        for (entry, origin) in lines
+            .into_iter()
+            .filter(|(entry, _)| !MapEntry::is_fragment(&entry.key))
+        {
             let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
-                let owner = origin.map(|origin| Owner { object: origin.object.clone(), unit: origin.unit.clone() });
+                let owner = origin.map(|origin| Owner {
+                    object: origin.object.clone(),
+                    unit: origin.unit.clone(),
+                });
                 let key = Arc::clone(&entry.key);
                 let map = self.path.clone();
                 let value = Arc::clone(value);
                 declarations.push((
                     Arc::new(owner.unwrap_or_default()),
-                    Arc::new(Declaration { key, map, value, is_lost: false }),
+                    Arc::new(Declaration {
+                        key,
+                        map,
+                        value,
+                        is_lost: false,
+                    }),
                 ));
             };
             let owners = self.rendered.owners.as_ref();
-            let parts = owners.map(|owners| owners.entry_parts(self.path.as_str(), &entry.key)).unwrap_or_default();
+            let parts = owners
+                .map(|owners| owners.entry_parts(self.path.as_str(), &entry.key))
+                .unwrap_or_default();
             if parts.is_empty() {
                 add(origin, &entry.value);
             }

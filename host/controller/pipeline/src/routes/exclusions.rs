@@ -47,7 +47,10 @@ impl ExcludedRoutes {
     }
 
     pub(crate) fn contains(&self, rejection: &RejectedUnit) -> bool {
-        rejection.file.as_ref().is_some_and(|file| self.entries.contains_key(file))
+        rejection
+            .file
+            .as_ref()
+            .is_some_and(|file| self.entries.contains_key(file))
     }
 
     pub(crate) fn rejections(&self) -> impl Iterator<Item = &RejectedUnit> {
@@ -64,7 +67,9 @@ impl ExcludedRoutes {
     /// Returns whether both exclude the same entries for the same reasons.
     pub(crate) fn has_same_effect(&self, other: &Self) -> bool {
         let own = self.rejections().map(|rejection| (&rejection.file, &rejection.finding));
-        own.eq(other.rejections().map(|rejection| (&rejection.file, &rejection.finding)))
+        own.eq(other
+            .rejections()
+            .map(|rejection| (&rejection.file, &rejection.finding)))
     }
 
     /// Adds rejected lines. Returns whether the entry of any is new.
@@ -84,8 +89,10 @@ impl ExcludedRoutes {
         let known = self.entries.len();
         for oversized in &list.oversized {
             let finding = oversized.finding();
-            for rejection in
-                oversized.declarations.iter().filter_map(|entry| entry.rejection(&oversized.owner, &finding))
+            for rejection in oversized
+                .declarations
+                .iter()
+                .filter_map(|entry| entry.rejection(&oversized.owner, &finding))
             {
                 self.insert(rejection);
             }
@@ -95,7 +102,14 @@ impl ExcludedRoutes {
 
     fn insert(&mut self, rejection: RejectedUnit) -> Option<&mut Vec<Arc<RouteLine>>> {
         let entry = self.entries.entry(rejection.file.clone()?);
-        Some(&mut entry.or_insert(ExcludedEntry { rejection, lines: Vec::new() }).lines)
+        Some(
+            &mut entry
+                .or_insert(ExcludedEntry {
+                    rejection,
+                    lines: Vec::new(),
+                })
+                .lines,
+        )
     }
 
     /// Returns `list` with the excluded lines that are still current, and the exclusions that need no validator.
@@ -107,8 +121,10 @@ impl ExcludedRoutes {
     ) -> (RouteFile, Self) {
         let mut without_lines = Self::default();
         let mut lines = Vec::new();
-        if let Some((earlier, earlier_list)) =
-            self.basis.as_ref().filter(|(_, earlier)| earlier.context == list.context)
+        if let Some((earlier, earlier_list)) = self
+            .basis
+            .as_ref()
+            .filter(|(_, earlier)| earlier.context == list.context)
         {
             // Another route for the same host and path can win or lose against an excluded one.
             let mut changed_places = BTreeSet::new();
@@ -122,7 +138,13 @@ impl ExcludedRoutes {
             let mut certificates = Certificates::new(rendered);
             for (file, entry) in &self.entries {
                 let is_declared = errors.has_rejected_object(&entry.rejection);
-                if !is_declared || entry.rejection.object.as_ref().is_some_and(|object| changed.affect(object)) {
+                if !is_declared
+                    || entry
+                        .rejection
+                        .object
+                        .as_ref()
+                        .is_some_and(|object| changed.affect(object))
+                {
                     continue;
                 }
                 if entry.lines.is_empty() {
@@ -153,18 +175,25 @@ impl ExcludedRoutes {
             reasons.entry(&rejection.object).or_default().insert(&rejection.finding);
         }
         let is_replaced = |finding: &Finding| {
-            reasons.get(&finding.object).is_some_and(|reasons| reasons.iter().any(|reason| repeats(finding, reason)))
+            reasons
+                .get(&finding.object)
+                .is_some_and(|reasons| reasons.iter().any(|reason| repeats(finding, reason)))
         };
         let is_consequence = |finding: &Finding| {
             finding.reason() == CLOSED_REASON
                 && reasons.contains_key(&finding.object)
                 && errors.about(finding.object.as_ref()).all(is_replaced)
         };
-        let others = findings.iter().filter(|finding| !is_replaced(finding) && !is_consequence(finding)).cloned();
+        let others = findings
+            .iter()
+            .filter(|finding| !is_replaced(finding) && !is_consequence(finding))
+            .cloned();
 
         // A library may replace a rejected route with a closed one, which the same rule then rejects too.
         let is_closed = |line: &&Arc<RouteLine>| line.action() == Action::Closed;
-        let originals = reported().flat_map(|entry| &entry.lines).filter(|line| !is_closed(line));
+        let originals = reported()
+            .flat_map(|entry| &entry.lines)
+            .filter(|line| !is_closed(line));
         let places: BTreeSet<_> = originals.map(|line| (line.object(), line.host_and_path())).collect();
         let is_replacement = |entry: &ExcludedEntry| {
             entry
@@ -173,20 +202,28 @@ impl ExcludedRoutes {
                 .filter(is_closed)
                 .is_some_and(|line| places.contains(&(line.object(), line.host_and_path())))
         };
-        let shown: BTreeSet<_> =
-            reported().filter(|entry| !is_replacement(entry)).map(|entry| &entry.rejection.finding).collect();
+        let shown: BTreeSet<_> = reported()
+            .filter(|entry| !is_replacement(entry))
+            .map(|entry| &entry.rejection.finding)
+            .collect();
         others.chain(shown.into_iter().map(skipped_route)).collect()
     }
 }
 
 fn skipped_route(reason: &Finding) -> Finding {
     let message = format!("a route is skipped: {}", reason.message);
-    Finding { message, detail: Some(detail::ROUTE_SKIPPED.into()), ..reason.clone() }
+    Finding {
+        message,
+        detail: Some(detail::ROUTE_SKIPPED.into()),
+        ..reason.clone()
+    }
 }
 
 /// Returns whether `findings` report a skipped route of the object that `reason` is about.
 pub(crate) fn is_skipped(reason: &Finding, findings: &[Finding]) -> bool {
-    findings.iter().any(|finding| finding.object == reason.object && finding.has_detail(detail::ROUTE_SKIPPED))
+    findings
+        .iter()
+        .any(|finding| finding.object == reason.object && finding.has_detail(detail::ROUTE_SKIPPED))
 }
 
 /// Returns whether a finding of the render reports an exclusion for this reason.
@@ -216,7 +253,8 @@ impl<'a> ErrorIndex<'a> {
 
     /// Returns whether the render has tried to declare the rejected entry.
     fn reports(&self, rejection: &'a RejectedUnit) -> bool {
-        self.about(rejection.object.as_ref()).any(|finding| repeats(finding, &rejection.finding))
+        self.about(rejection.object.as_ref())
+            .any(|finding| repeats(finding, &rejection.finding))
     }
 }
 
@@ -230,11 +268,18 @@ impl ChangedObjects {
     fn between(earlier: &Snapshot, snapshot: &Snapshot) -> Self {
         // Both directions, so that deleted objects count.
         let changed = snapshot.resources().flat_map(|name| {
-            [snapshot.changed_objects(earlier, name), earlier.changed_objects(snapshot, name)].concat()
+            [
+                snapshot.changed_objects(earlier, name),
+                earlier.changed_objects(snapshot, name),
+            ]
+            .concat()
         });
         let objects: BTreeSet<_> = changed.map(|object| object.reference().clone()).collect();
         let namespaces = objects.iter().filter(|object| &*object.kind == NAMESPACE_KIND);
-        Self { namespaces: namespaces.map(|namespace| Arc::clone(&namespace.name)).collect(), objects }
+        Self {
+            namespaces: namespaces.map(|namespace| Arc::clone(&namespace.name)).collect(),
+            objects,
+        }
     }
 
     fn affect(&self, object: &ObjectRef) -> bool {

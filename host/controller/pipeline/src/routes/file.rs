@@ -85,9 +85,17 @@ impl RouteFile {
                 _ => {}
             }
         });
-        let splices: Vec<_> = edits.into_iter().map(|(range, text)| Splice { range, text: text.into() }).collect();
+        let splices: Vec<_> = edits
+            .into_iter()
+            .map(|(range, text)| Splice {
+                range,
+                text: text.into(),
+            })
+            .collect();
         let content = earlier.map(|earlier| earlier.file.content.clone()).unwrap_or_default();
-        let content = content.spliced(&splices).expect("the ranges are in order, and within the earlier lines");
+        let content = content
+            .spliced(&splices)
+            .expect("the ranges are in order, and within the earlier lines");
         let path = FilePath::new(ROUTES_PATH).expect("the path is valid");
         Self {
             file: File::from_content(path, FileKind::General, content),

@@ -30,7 +30,13 @@ impl InputEntry {
         for (owner, declaration) in maps.iter().flat_map(|map| declarations::read_entries(map, rendered)) {
             let unused_number = owner_numbers.len();
             let owner_number = *owner_numbers.entry(owner.object.clone()).or_insert(unused_number);
-            entries.push(Self { number: entries.len(), owner_number, owner, declaration, facts: None });
+            entries.push(Self {
+                number: entries.len(),
+                owner_number,
+                owner,
+                declaration,
+                facts: None,
+            });
         }
 
         entries.sort_by_key(|entry| (entry.owner_number, Arc::clone(&entry.declaration.key)));
@@ -60,7 +66,12 @@ impl BatchItem for InputEntry {
     }
 
     fn to_json(&self) -> Value {
-        let Declaration { key, map, value, is_lost } = &*self.declaration;
+        let Declaration {
+            key,
+            map,
+            value,
+            is_lost,
+        } = &*self.declaration;
         let fields = self.facts.as_ref().map(|facts| &facts.fields);
         json!([self.owner_number, map, &**key, &**value, self.number, is_lost, fields])
     }

@@ -48,12 +48,25 @@ impl RouteLine {
         text.push('\n');
         text.shrink_to_fit();
         let presented = presented_certificates(&declared, certificates);
-        Self { text, owner: Arc::clone(owner), facts, declared, declaration, presented }
+        Self {
+            text,
+            owner: Arc::clone(owner),
+            facts,
+            declared,
+            declaration,
+            presented,
+        }
     }
 
     /// Returns the line of the same route in a render with other certificates.
     pub(super) fn with_certificates(&self, certificates: &mut Certificates<'_>) -> Self {
-        Self::new(&self.owner, self.facts.clone(), Arc::clone(&self.declared), self.declaration.clone(), certificates)
+        Self::new(
+            &self.owner,
+            self.facts.clone(),
+            Arc::clone(&self.declared),
+            self.declaration.clone(),
+            certificates,
+        )
     }
 
     pub(super) fn has_other_certificates(&self, certificates: &mut Certificates<'_>) -> bool {
@@ -117,5 +130,10 @@ fn tls(declared: &DeclaredRoute, certificates: &mut Certificates<'_>) -> Tls {
     };
     let passthrough = declared.https == HttpsUse::Passthrough;
     let pending = declared.names_secret && !passthrough && matches!(certificate, None | Some(Certificate::Default));
-    Tls { certificate, pending, required, passthrough }
+    Tls {
+        certificate,
+        pending,
+        required,
+        passthrough,
+    }
 }

@@ -83,7 +83,10 @@ impl Listing {
         snapshot: &Arc<Snapshot>,
         lookups: &mut Lookups<'_>,
     ) -> Self {
-        let mut index = previous.as_mut().map(|previous| std::mem::take(&mut previous.index)).unwrap_or_default();
+        let mut index = previous
+            .as_mut()
+            .map(|previous| std::mem::take(&mut previous.index))
+            .unwrap_or_default();
         let earlier_render = previous.as_ref().map(|previous| &previous.rendered);
         let earlier_snapshot = previous.as_ref().map(|previous| &*previous.snapshot);
 
@@ -116,10 +119,21 @@ impl Listing {
                     }
                 }
                 let has_maps = sources.maps.iter().any(|map| rendered.files.contains_key(map));
-                Arc::new(RouteFile { oversized, context, has_maps, ..RouteFile::new(lines, earlier.as_deref()) })
+                Arc::new(RouteFile {
+                    oversized,
+                    context,
+                    has_maps,
+                    ..RouteFile::new(lines, earlier.as_deref())
+                })
             }
         };
-        Self { sources, file, rendered: rendered.clone(), snapshot: Arc::clone(snapshot), index }
+        Self {
+            sources,
+            file,
+            rendered: rendered.clone(),
+            snapshot: Arc::clone(snapshot),
+            index,
+        }
     }
 }
 
@@ -139,7 +153,11 @@ impl Sources {
     fn context_digest(&self, rendered: &Rendered) -> Digest {
         let mut framer = Framer::default();
         framer.field(self.settings.to_string());
-        for file in self.context.iter().filter_map(|[searched, _]| rendered.files.get(searched)) {
+        for file in self
+            .context
+            .iter()
+            .filter_map(|[searched, _]| rendered.files.get(searched))
+        {
             framer.field(file.digest.as_bytes());
         }
         framer.finish()
@@ -162,7 +180,11 @@ impl OwnerIndex {
         self.lost = lost;
 
         for owner in &changed {
-            if self.owners.get(owner).is_some_and(|routes| routes.declarations.is_empty()) {
+            if self
+                .owners
+                .get(owner)
+                .is_some_and(|routes| routes.declarations.is_empty())
+            {
                 self.owners.remove(owner);
             }
         }
@@ -179,11 +201,17 @@ impl OwnerIndex {
 
     fn replace_declarations(&mut self, before: &Declarations, after: &Declarations, changed: &mut OwnerSet) {
         for (owner, declaration) in before.difference(after) {
-            self.owners.get_mut(owner).map(|routes| routes.declarations.remove(declaration));
+            self.owners
+                .get_mut(owner)
+                .map(|routes| routes.declarations.remove(declaration));
             changed.insert(Arc::clone(owner));
         }
         for (owner, declaration) in after.difference(before) {
-            self.owners.entry(Arc::clone(owner)).or_default().declarations.insert(Arc::clone(declaration));
+            self.owners
+                .entry(Arc::clone(owner))
+                .or_default()
+                .declarations
+                .insert(Arc::clone(declaration));
             changed.insert(Arc::clone(owner));
         }
     }
@@ -192,7 +220,10 @@ impl OwnerIndex {
     fn update_objects(&mut self, changed: &OwnerSet, earlier: Option<&Snapshot>, snapshot: &Snapshot) -> OwnerSet {
         let mut updated = OwnerSet::new();
         let objects: Vec<_> = match earlier {
-            Some(earlier) => snapshot.resources().flat_map(|name| snapshot.changed_objects(earlier, name)).collect(),
+            Some(earlier) => snapshot
+                .resources()
+                .flat_map(|name| snapshot.changed_objects(earlier, name))
+                .collect(),
             None => snapshot.objects_by_kind(NAMESPACE_KIND).cloned().collect(),
         };
         let mut namespaces = BTreeSet::new();
@@ -200,7 +231,8 @@ impl OwnerIndex {
             self.set_object(object, &mut updated);
             if &*object.reference().kind == NAMESPACE_KIND {
                 namespaces.insert(&object.reference().name);
-                self.namespaces.insert(Arc::clone(&object.reference().name), Arc::clone(object));
+                self.namespaces
+                    .insert(Arc::clone(&object.reference().name), Arc::clone(object));
             }
         }
         // The changed objects do not include the deleted ones.
@@ -208,13 +240,21 @@ impl OwnerIndex {
         namespaces.extend(&deleted);
         if !namespaces.is_empty() {
             let is_inside = |object: &ObjectRef| namespaces.contains(&object.namespace);
-            updated.extend(self.owners.keys().filter(|owner| owner.object.as_ref().is_some_and(is_inside)).cloned());
+            updated.extend(
+                self.owners
+                    .keys()
+                    .filter(|owner| owner.object.as_ref().is_some_and(is_inside))
+                    .cloned(),
+            );
         }
 
         // A snapshot has no index by name, so the owners that have not changed themselves cost a scan of their kind.
         let is_unread = |owner: &&Arc<Owner>| self.owners.get(*owner).is_some_and(|routes| routes.object.is_none());
-        let unread: BTreeSet<&ObjectRef> =
-            changed.iter().filter(is_unread).filter_map(|owner| owner.object.as_ref()).collect();
+        let unread: BTreeSet<&ObjectRef> = changed
+            .iter()
+            .filter(is_unread)
+            .filter_map(|owner| owner.object.as_ref())
+            .collect();
         let kinds: BTreeSet<_> = unread.iter().map(|object| &object.kind).collect();
         for object in kinds.into_iter().flat_map(|kind| snapshot.objects_by_kind(kind)) {
             if unread.contains(object.reference()) {
@@ -228,14 +268,25 @@ impl OwnerIndex {
         if snapshot.objects_by_kind(NAMESPACE_KIND).count() == self.namespaces.len() {
             return Vec::new();
         }
-        let existing: BTreeSet<_> =
-            snapshot.objects_by_kind(NAMESPACE_KIND).map(|object| &object.reference().name).collect();
-        self.namespaces.extract_if(|name, _| !existing.contains(name)).map(|(name, _)| name).collect()
+        let existing: BTreeSet<_> = snapshot
+            .objects_by_kind(NAMESPACE_KIND)
+            .map(|object| &object.reference().name)
+            .collect();
+        self.namespaces
+            .extract_if(|name, _| !existing.contains(name))
+            .map(|(name, _)| name)
+            .collect()
     }
 
     fn set_object(&mut self, object: &Arc<Object>, updated: &mut OwnerSet) {
-        let first = Owner { object: Some(object.reference().clone()), unit: None };
-        let units = self.owners.range_mut::<Owner, _>(&first..).take_while(|(owner, _)| owner.object == first.object);
+        let first = Owner {
+            object: Some(object.reference().clone()),
+            unit: None,
+        };
+        let units = self
+            .owners
+            .range_mut::<Owner, _>(&first..)
+            .take_while(|(owner, _)| owner.object == first.object);
         for (owner, routes) in units {
             routes.object = Some(Arc::clone(object));
             updated.insert(Arc::clone(owner));
@@ -252,7 +303,12 @@ impl OwnerIndex {
     ) -> OwnerSet {
         let watches_namespaces = snapshot.arity(NAMESPACE_RESOURCE).is_some();
         owners.retain(|owner| {
-            let Some(OwnerRoutes { object: Some(object), facts, .. }) = self.owners.get_mut(owner) else {
+            let Some(OwnerRoutes {
+                object: Some(object),
+                facts,
+                ..
+            }) = self.owners.get_mut(owner)
+            else {
                 return false;
             };
             let namespace = if watches_namespaces {
@@ -281,7 +337,9 @@ impl OwnerIndex {
     ) {
         let mut entries = Vec::new();
         for (owner_number, owner) in changed.iter().enumerate() {
-            let Some(routes) = self.owners.get_mut(owner) else { continue };
+            let Some(routes) = self.owners.get_mut(owner) else {
+                continue;
+            };
             routes.lines.clear();
             routes.bytes = 0;
             let mut facts = routes.facts.clone();
@@ -300,16 +358,31 @@ impl OwnerIndex {
         let mut unreadable = |entry: &InputEntry, error: BuiltinError| {
             let object = entry.owner.object.as_ref().map(ToString::to_string);
             tracing::warn!(%error, object, "a route cannot be read, so the route list has it as unprotected");
-            vec![DeclaredRoute { entry: Some(entry.number), ..DeclaredRoute::default() }]
+            vec![DeclaredRoute {
+                entry: Some(entry.number),
+                ..DeclaredRoute::default()
+            }]
         };
         let owner_limit = options.max_bytes / OWNER_SHARE;
         for route in call_in_batches(&entries, &mut call, &mut unreadable) {
-            let Some(entry) = route.entry.and_then(|number| entries.get(number)) else { continue };
-            let Some(routes) = self.owners.get_mut(&entry.owner).filter(|routes| routes.bytes <= owner_limit) else {
+            let Some(entry) = route.entry.and_then(|number| entries.get(number)) else {
+                continue;
+            };
+            let Some(routes) = self
+                .owners
+                .get_mut(&entry.owner)
+                .filter(|routes| routes.bytes <= owner_limit)
+            else {
                 continue;
             };
             let declaration = Some(Arc::clone(&entry.declaration));
-            let line = RouteLine::new(&entry.owner, routes.facts.clone(), Arc::new(route), declaration, certificates);
+            let line = RouteLine::new(
+                &entry.owner,
+                routes.facts.clone(),
+                Arc::new(route),
+                declaration,
+                certificates,
+            );
             routes.bytes += line.text.len() as u64;
             routes.lines.push(Arc::new(line));
             if routes.bytes > owner_limit {
@@ -321,11 +394,17 @@ impl OwnerIndex {
     /// Returns the owners without which the list fits into its limit.
     fn oversized(&self, max_bytes: u64) -> Vec<OversizedOwner> {
         let mut total: u64 = self.owners.values().map(|routes| routes.bytes).sum();
-        let mut large: Vec<_> =
-            self.owners.iter().filter(|(_, routes)| routes.bytes > max_bytes / LARGE_OWNER_SHARE).collect();
+        let mut large: Vec<_> = self
+            .owners
+            .iter()
+            .filter(|(_, routes)| routes.bytes > max_bytes / LARGE_OWNER_SHARE)
+            .collect();
         // What remains of an owner that is already skipped goes first, so that it displaces no other.
         let is_served = |routes: &OwnerRoutes| {
-            routes.lines.iter().any(|line| matches!(line.action(), Action::Forward | Action::Redirect))
+            routes
+                .lines
+                .iter()
+                .any(|line| matches!(line.action(), Action::Forward | Action::Redirect))
         };
         large.sort_by_key(|(_, routes)| (is_served(routes), std::cmp::Reverse(routes.bytes)));
         let mut oversized = Vec::new();

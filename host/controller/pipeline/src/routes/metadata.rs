@@ -47,14 +47,20 @@ impl ObjectFacts {
             kind: reference.kind.to_string(),
             namespace: reference.namespace.to_string(),
             name: reference.name.to_string(),
-            created: field(object, &["metadata", "creationTimestamp"]).as_str().unwrap_or_default().to_owned(),
+            created: field(object, &["metadata", "creationTimestamp"])
+                .as_str()
+                .unwrap_or_default()
+                .to_owned(),
             labels: labels(Some(object)),
             annotations: annotations(Some(object)),
             namespace_labels: namespace.map(labels),
             namespace_annotations: namespace.and_then(annotations),
         };
         let read_field = |path: &Vec<String>| field(object, &path.iter().map(String::as_str).collect::<Vec<_>>());
-        Self { owner, fields: plugin_fields.iter().map(read_field).collect() }
+        Self {
+            owner,
+            fields: plugin_fields.iter().map(read_field).collect(),
+        }
     }
 }
 
@@ -63,9 +69,15 @@ fn select(object: Option<&Arc<Object>>, part: &str, names: &[String]) -> Metadat
     let Some(Value::Object(all)) = object.map(|object| field(object, &["metadata", part])) else {
         return Metadata::new();
     };
-    let is_named =
-        |key: &str| names.iter().any(|name| name.strip_suffix('*').map_or(key == name, |start| key.starts_with(start)));
+    let is_named = |key: &str| {
+        names.iter().any(|name| {
+            name.strip_suffix('*')
+                .map_or(key == name, |start| key.starts_with(start))
+        })
+    };
     let selected = all.into_iter().filter(|(key, _)| key != LAST_APPLIED && is_named(key));
     // A manifest in standalone mode may have an unquoted number or Boolean.
-    selected.map(|(key, value)| (key, value.as_str().map_or_else(|| value.to_string(), str::to_owned))).collect()
+    selected
+        .map(|(key, value)| (key, value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+        .collect()
 }

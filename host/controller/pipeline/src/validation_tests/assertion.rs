@@ -66,7 +66,10 @@ impl<'a> Subject<'a> {
             }
         }
         let (snapshot, findings) = Store::fixture(resources, &test.fixtures);
-        let urls = test.http_resources.iter().map(|fixture| (fixture.url.clone(), fixture.content.as_str().into()));
+        let urls = test
+            .http_resources
+            .iter()
+            .map(|fixture| (fixture.url.clone(), fixture.content.as_str().into()));
         let snapshot = Arc::new(snapshot.with_http(HttpContents::new(HttpAccess::Fixtures(Arc::new(urls.collect())))));
         let mut templates = run.candidate.templates.clone();
         let mut subject = Self {
@@ -114,9 +117,20 @@ impl<'a> Subject<'a> {
 
     /// Returns the rendered files by path, except those that may contain private keys.
     pub(super) fn texts(&self) -> BTreeMap<String, String> {
-        let Ok(Rendered { files, .. }) = &self.outcome else { return BTreeMap::new() };
-        let shown = files.values().filter(|file| Quoting::for_file(file) == Quoting::Allowed);
-        shown.map(|file| (file.path.to_string(), String::from_utf8_lossy(&file.content).into_owned())).collect()
+        let Ok(Rendered { files, .. }) = &self.outcome else {
+            return BTreeMap::new();
+        };
+        let shown = files
+            .values()
+            .filter(|file| Quoting::for_file(file) == Quoting::Allowed);
+        shown
+            .map(|file| {
+                (
+                    file.path.to_string(),
+                    String::from_utf8_lossy(&file.content).into_owned(),
+                )
+            })
+            .collect()
     }
 
     pub(super) fn evaluate(&self, assertion: &Assertion) -> AssertionResult {
@@ -141,8 +155,10 @@ impl<'a> Subject<'a> {
             (None, AssertionType::Deterministic) => self.deterministic(),
             (None, _) => self.jsonpath(assertion),
         };
-        let shown =
-            text.and_then(Result::ok).filter(|target| target.quoting == Quoting::Allowed).map(|target| target.text);
+        let shown = text
+            .and_then(Result::ok)
+            .filter(|target| target.quoting == Quoting::Allowed)
+            .map(|target| target.text);
         AssertionResult {
             target,
             target_size: shown.as_ref().map(String::len),
@@ -155,12 +171,19 @@ impl<'a> Subject<'a> {
     /// a typo.
     fn text(&self, target: &str) -> Result<AssertedText, String> {
         if target == RENDERING_ERROR {
-            let error = self.render_error().map(|text| AssertedText { text, quoting: Quoting::Allowed });
+            let error = self.render_error().map(|text| AssertedText {
+                text,
+                quoting: Quoting::Allowed,
+            });
             return error.ok_or_else(|| "the render did not fail, so there is no rendering_error".to_owned());
         }
         if declared::is_target(target) {
             let text = declared::text(self.declarations()?, target)?;
-            let quoting = if has_private_key(&text) { Quoting::Withheld } else { Quoting::Allowed };
+            let quoting = if has_private_key(&text) {
+                Quoting::Withheld
+            } else {
+                Quoting::Allowed
+            };
             return Ok(AssertedText { text, quoting });
         }
         let path = match target.split_once(':') {
@@ -187,7 +210,10 @@ impl<'a> Subject<'a> {
     }
 
     fn declarations(&self) -> Result<&Declarations, String> {
-        self.outcome.as_ref().map(|rendered| &rendered.declarations).map_err(String::clone)
+        self.outcome
+            .as_ref()
+            .map(|rendered| &rendered.declarations)
+            .map_err(String::clone)
     }
 
     fn haproxy_valid(&self) -> Result<(), String> {
@@ -195,7 +221,14 @@ impl<'a> Subject<'a> {
         let check_budget = run.candidate.settings.check_budget;
         let pipeline = Pipeline::new(self.renderer.clone(), run.plugins.clone(), check_budget);
         let output = pipeline
-            .execute_strict(&self.snapshot, run.haproxy, run.checker, run.now, &mut Memo::default(), run.cancelled)
+            .execute_strict(
+                &self.snapshot,
+                run.haproxy,
+                run.checker,
+                run.now,
+                &mut Memo::default(),
+                run.cancelled,
+            )
             .map_err(|error| error.to_string())?;
         match output.rejected.first() {
             // In production the object would be skipped, but a test's fixtures are expected to be valid.
@@ -206,7 +239,9 @@ impl<'a> Subject<'a> {
 
     fn deterministic(&self) -> Result<(), String> {
         let first = self.outcome.as_ref().map_err(String::clone)?;
-        let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?;
+        let second = self
+            .render_once()
+            .map_err(|error| format!("the second render failed: {error}"))?;
         if second.declarations != first.declarations {
             return Err("the statuses or owned objects differ between two renders of the same input".to_owned());
         }
@@ -257,9 +292,14 @@ impl<'a> Subject<'a> {
         let mut resources = Map::new();
         for name in self.snapshot.resources() {
             let objects = self.snapshot.list(name).map_err(|error| error.to_string())?;
-            let objects: Result<Vec<_>, _> =
-                objects.iter().map(|object| serde_json::to_value(object.as_value())).collect();
-            resources.insert(name.to_string(), Value::Array(objects.map_err(|error| error.to_string())?));
+            let objects: Result<Vec<_>, _> = objects
+                .iter()
+                .map(|object| serde_json::to_value(object.as_value()))
+                .collect();
+            resources.insert(
+                name.to_string(),
+                Value::Array(objects.map_err(|error| error.to_string())?),
+            );
         }
         context.insert("resources".to_owned(), Value::Object(resources));
         context.insert("haproxy".to_owned(), json!({ "version": self.run.haproxy.to_string() }));
@@ -267,8 +307,11 @@ impl<'a> Subject<'a> {
     }
 
     fn render_once(&self) -> Result<Rendered, String> {
-        let inputs =
-            Inputs { snapshot: self.snapshot.clone(), quarantined: Quarantined::default(), haproxy: self.run.haproxy };
+        let inputs = Inputs {
+            snapshot: self.snapshot.clone(),
+            quarantined: Quarantined::default(),
+            haproxy: self.run.haproxy,
+        };
         let rendered = self.renderer.render(&inputs, &mut Memo::default());
         rendered.map_err(|error| error.to_string())
     }
@@ -279,13 +322,19 @@ fn evaluate_text(assertion: &Assertion, AssertedText { text, quoting }: &Asserte
     match assertion.kind {
         AssertionType::Contains => {
             let pattern = pattern()?;
-            pattern.is_match(text).then_some(()).ok_or_else(|| format!("`{pattern}` was not found"))
+            pattern
+                .is_match(text)
+                .then_some(())
+                .ok_or_else(|| format!("`{pattern}` was not found"))
         }
         AssertionType::NotContains => {
             let pattern = pattern()?;
             match pattern.find(text) {
                 None => Ok(()),
-                Some(found) => Err(format!("`{pattern}` was found on line {}", line_at_offset(text, found.start()))),
+                Some(found) => Err(format!(
+                    "`{pattern}` was found on line {}",
+                    line_at_offset(text, found.start())
+                )),
             }
         }
         AssertionType::MatchCount => {
@@ -357,7 +406,9 @@ fn line_at_offset(text: &str, offset: usize) -> usize {
 }
 
 fn first_difference(left: Option<&[u8]>, right: Option<&[u8]>, quoting: Quoting) -> String {
-    let (Some(left), Some(right)) = (left, right) else { return ": it is missing in one of them".to_owned() };
+    let (Some(left), Some(right)) = (left, right) else {
+        return ": it is missing in one of them".to_owned();
+    };
     let left = String::from_utf8_lossy(left);
     let right = String::from_utf8_lossy(right);
     let mut left = left.lines();
@@ -368,7 +419,11 @@ fn first_difference(left: Option<&[u8]>, right: Option<&[u8]>, quoting: Quoting)
             (a, b) if a == b => {}
             _ if quoting == Quoting::Withheld => return format!(" on line {line}"),
             (a, b) => {
-                return format!(": line {line} is `{}` instead of `{}`", a.unwrap_or_default(), b.unwrap_or_default());
+                return format!(
+                    ": line {line} is `{}` instead of `{}`",
+                    a.unwrap_or_default(),
+                    b.unwrap_or_default()
+                );
             }
         }
     }

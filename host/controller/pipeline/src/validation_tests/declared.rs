@@ -12,11 +12,20 @@ pub(super) fn is_target(target: &str) -> bool {
 
 /// Returns the value of such a target. Statuses are those after a deployment.
 pub(super) fn value(declarations: &Declarations, target: &str) -> Result<Value, String> {
-    let mut all =
-        if target.starts_with("status") { deployed_statuses(declarations) } else { printable_objects(declarations) };
-    let Some((_, key)) = target.split_once(':') else { return Ok(Value::Object(all.into_iter().collect())) };
+    let mut all = if target.starts_with("status") {
+        deployed_statuses(declarations)
+    } else {
+        printable_objects(declarations)
+    };
+    let Some((_, key)) = target.split_once(':') else {
+        return Ok(Value::Object(all.into_iter().collect()));
+    };
     all.remove(key).ok_or_else(|| {
-        let known = if all.is_empty() { "none".to_owned() } else { haptic_util::join(all.keys(), ", ") };
+        let known = if all.is_empty() {
+            "none".to_owned()
+        } else {
+            haptic_util::join(all.keys(), ", ")
+        };
         format!("the render has no `{target}`; it has {known}")
     })
 }

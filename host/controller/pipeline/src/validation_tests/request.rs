@@ -126,7 +126,9 @@ pub(super) fn evaluate(
             Err(error) => drop(results.insert(index, AssertionResult::from_outcome(assertion, Err(error)))),
         }
     }
-    let Some(rendered) = rendered.ok().filter(|_| !requests.is_empty()) else { return results };
+    let Some(rendered) = rendered.ok().filter(|_| !requests.is_empty()) else {
+        return results;
+    };
     let outcomes = match run.requests {
         Requests::Skip(reason) => Err(RunError::Unsupported(reason.to_owned())),
         Requests::IfPossible(runner) | Requests::Required(runner) => {
@@ -138,9 +140,10 @@ pub(super) fn evaluate(
         let assertion = &assertions[index];
         let result = match outcomes.as_ref().map(|outcomes| &outcomes[position]) {
             Ok(Ok(exchange)) => AssertionResult::from_outcome(assertion, compare(assertion, exchange)),
-            Err(RunError::Unsupported(reason)) if !matches!(run.requests, Requests::Required(_)) => {
-                AssertionResult { skipped: Some(reason.clone()), ..AssertionResult::from_outcome(assertion, Ok(())) }
-            }
+            Err(RunError::Unsupported(reason)) if !matches!(run.requests, Requests::Required(_)) => AssertionResult {
+                skipped: Some(reason.clone()),
+                ..AssertionResult::from_outcome(assertion, Ok(()))
+            },
             Ok(Err(error)) | Err(RunError::Unsupported(error) | RunError::Failed(error)) => {
                 AssertionResult::from_outcome(assertion, Err(error.clone()))
             }
@@ -157,7 +160,9 @@ impl Scenario {
     fn new(plan: &Plan, requests: Vec<PreparedRequest>) -> Self {
         let is_listener = |server: &SocketAddr| {
             let on_port = plan.binds.iter().filter(|bind| bind.port == server.port());
-            on_port.map(specific_address).any(|bound| bound.map_or(server.ip().is_loopback(), |ip| ip == server.ip()))
+            on_port
+                .map(specific_address)
+                .any(|bound| bound.map_or(server.ip().is_loopback(), |ip| ip == server.ip()))
         };
         let records = plan.backends.values().flat_map(|backend| &backend.servers);
         let servers = records.filter_map(|server| match server.address {
@@ -168,7 +173,12 @@ impl Scenario {
         let listeners = plan.binds.iter().filter_map(specific_address);
         let clients = requests.iter().map(|request| request.source);
         Self {
-            addresses: servers.iter().map(SocketAddr::ip).chain(listeners).chain(clients).collect(),
+            addresses: servers
+                .iter()
+                .map(SocketAddr::ip)
+                .chain(listeners)
+                .chain(clients)
+                .collect(),
             servers,
             requests,
         }
@@ -181,18 +191,42 @@ fn specific_address(bind: &BindRecord) -> Option<IpAddr> {
 
 /// Validates an assertion, so that its errors are reported even where requests are skipped.
 fn prepare(assertion: &Assertion, plan: &Plan) -> Result<PreparedRequest, String> {
-    let Assertion { target, pattern, expected, jsonpath, patterns, .. } = assertion;
+    let Assertion {
+        target,
+        pattern,
+        expected,
+        jsonpath,
+        patterns,
+        ..
+    } = assertion;
     if target.is_some() || pattern.is_some() || !expected.is_null() || jsonpath.is_some() || !patterns.is_empty() {
         return Err("a request assertion takes only `request`, `backendResponse` and `expect`".to_owned());
     }
     let request = assertion.request.clone().unwrap_or_default();
-    let expect = assertion.expect.as_ref().filter(|expect| **expect != ExpectedOutcome::default());
-    expect.ok_or("`expect` is missing or empty")?.body.as_deref().map(regex).transpose()?;
+    let expect = assertion
+        .expect
+        .as_ref()
+        .filter(|expect| **expect != ExpectedOutcome::default());
+    expect
+        .ok_or("`expect` is missing or empty")?
+        .body
+        .as_deref()
+        .map(regex)
+        .transpose()?;
     let source = request.source.as_deref().map(str::parse::<IpAddr>).transpose();
     let source = source.map_err(|_| "`request.source` is not an IP address")?;
     let destination = destination(&request, plan, source)?;
 
-    let TestRequest { method, host, path, headers, body, tls, sni, .. } = request;
+    let TestRequest {
+        method,
+        host,
+        path,
+        headers,
+        body,
+        tls,
+        sni,
+        ..
+    } = request;
     if sni.is_some() && !tls {
         return Err("`request.sni` needs `tls: true`".to_owned());
     }
@@ -202,31 +236,65 @@ fn prepare(assertion: &Assertion, plan: &Plan) -> Result<PreparedRequest, String
     let method = method.unwrap_or_else(|| "GET".to_owned());
     Method::from_bytes(method.as_bytes()).map_err(|_| format!("`{method}` is not a valid method"))?;
     let host = host.unwrap_or_else(|| "localhost".to_owned());
-    let host_name = || if host.starts_with('[') { "" } else { host.split(':').next().unwrap_or_default() }.to_owned();
+    let host_name = || {
+        if host.starts_with('[') {
+            ""
+        } else {
+            host.split(':').next().unwrap_or_default()
+        }
+        .to_owned()
+    };
     let sni = tls.then(|| sni.unwrap_or_else(host_name));
     let headers: Vec<_> = [("host".to_owned(), host)].into_iter().chain(headers).collect();
     let backend_response = assertion.backend_response.clone().unwrap_or_default();
-    if backend_response.status.is_some_and(|status| status < 200 || StatusCode::from_u16(status).is_err()) {
+    if backend_response
+        .status
+        .is_some_and(|status| status < 200 || StatusCode::from_u16(status).is_err())
+    {
         return Err("`backendResponse.status` must be from 200 to 999".to_owned());
     }
-    for (name, value) in headers.iter().map(|(name, value)| (name, value)).chain(&backend_response.headers) {
+    for (name, value) in headers
+        .iter()
+        .map(|(name, value)| (name, value))
+        .chain(&backend_response.headers)
+    {
         if HeaderName::from_bytes(name.as_bytes()).is_err() || HeaderValue::from_str(value).is_err() {
             return Err(format!("the header {name:?} has an invalid name or value"));
         }
     }
-    let source = source.unwrap_or(if destination.is_ipv6() { DEFAULT_SOURCE_V6 } else { DEFAULT_SOURCE_V4 });
+    let source = source.unwrap_or(if destination.is_ipv6() {
+        DEFAULT_SOURCE_V6
+    } else {
+        DEFAULT_SOURCE_V4
+    });
     let path = path.unwrap_or_else(|| "/".to_owned());
-    Ok(PreparedRequest { source, destination, sni, method, path, headers, body, backend_response })
+    Ok(PreparedRequest {
+        source,
+        destination,
+        sni,
+        method,
+        path,
+        headers,
+        body,
+        backend_response,
+    })
 }
 
 fn destination(request: &TestRequest, plan: &Plan, source: Option<IpAddr>) -> Result<SocketAddr, String> {
-    let default = request.port.is_none().then_some(if request.tls { "https" } else { "http" });
+    let default = request
+        .port
+        .is_none()
+        .then_some(if request.tls { "https" } else { "http" });
     let frontend = request.frontend.as_deref().or(default);
     let is_wanted = |bind: &&BindRecord| {
         frontend.is_none_or(|name| *bind.frontend == *name) && request.port.is_none_or(|port| port == bind.port)
     };
     let Some(bind) = plan.binds.iter().find(is_wanted) else {
-        let known: BTreeSet<_> = plan.binds.iter().map(|bind| format!("{}:{}", bind.frontend, bind.port)).collect();
+        let known: BTreeSet<_> = plan
+            .binds
+            .iter()
+            .map(|bind| format!("{}:{}", bind.frontend, bind.port))
+            .collect();
         return Err(format!(
             "the render has no listener {}:{}; set `request.frontend` or `request.port` to one that `bind` declares: [{}]",
             frontend.unwrap_or("*"),
@@ -235,7 +303,11 @@ fn destination(request: &TestRequest, plan: &Plan, source: Option<IpAddr>) -> Re
         ));
     };
     let is_ipv6 = source.or(bind.address).is_some_and(|address| address.is_ipv6());
-    let loopback = if is_ipv6 { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() };
+    let loopback = if is_ipv6 {
+        Ipv6Addr::LOCALHOST.into()
+    } else {
+        Ipv4Addr::LOCALHOST.into()
+    };
     Ok(SocketAddr::new(specific_address(bind).unwrap_or(loopback), bind.port))
 }
 
@@ -246,20 +318,40 @@ fn compare(assertion: &Assertion, exchange: &Exchange) -> Result<(), String> {
     if let Some(status) = expect.status.filter(|status| *status != exchange.status) {
         differences.push(format!("the status is {}, expected {status}", exchange.status));
     }
-    differences.extend(compare_headers("response", &exchange.headers, &expect.headers, &expect.absent_headers));
+    differences.extend(compare_headers(
+        "response",
+        &exchange.headers,
+        &expect.headers,
+        &expect.absent_headers,
+    ));
     if let Some(pattern) = &expect.body
         && !regex(pattern)?.is_match(&exchange.body)
     {
         let start: String = exchange.body.chars().take(QUOTED_CHARACTERS).collect();
         differences.push(format!("`{pattern}` was not found in the body {start:?}"));
     }
-    if let Some(backend) = expect.backend.as_ref().filter(|backend| !exchange.backends.contains(backend)) {
-        differences.push(format!("the backends are [{}], expected {backend}", exchange.backends.join(", ")));
+    if let Some(backend) = expect
+        .backend
+        .as_ref()
+        .filter(|backend| !exchange.backends.contains(backend))
+    {
+        differences.push(format!(
+            "the backends are [{}], expected {backend}",
+            exchange.backends.join(", ")
+        ));
     }
     if let Some(expected) = &expect.backend_request {
-        let closest =
-            exchange.received.iter().map(|received| compare_received(received, expected)).min_by_key(Vec::len);
-        let none = || vec![format!("no mock server received a request, and the status is {}", exchange.status)];
+        let closest = exchange
+            .received
+            .iter()
+            .map(|received| compare_received(received, expected))
+            .min_by_key(Vec::len);
+        let none = || {
+            vec![format!(
+                "no mock server received a request, and the status is {}",
+                exchange.status
+            )]
+        };
         differences.extend(closest.unwrap_or_else(none));
     }
     if differences.is_empty() {
@@ -279,7 +371,9 @@ fn compare_received(received: &ReceivedRequest, expected: &ExpectedBackendReques
     let mut differences = Vec::new();
     for (name, found, expected) in fields {
         if let Some(expected) = expected.as_ref().filter(|expected| *expected != found) {
-            differences.push(format!("the backend request's {name} is {found:?}, expected {expected:?}"));
+            differences.push(format!(
+                "the backend request's {name} is {found:?}, expected {expected:?}"
+            ));
         }
     }
     differences.extend(compare_headers(
@@ -292,13 +386,19 @@ fn compare_received(received: &ReceivedRequest, expected: &ExpectedBackendReques
 }
 
 fn compare_headers(owner: &str, found: &Headers, present: &BTreeMap<String, String>, absent: &[String]) -> Vec<String> {
-    let expected =
-        present.iter().map(|(name, value)| (name, Some(value))).chain(absent.iter().map(|name| (name, None)));
+    let expected = present
+        .iter()
+        .map(|(name, value)| (name, Some(value)))
+        .chain(absent.iter().map(|name| (name, None)));
     let describe = |value: Option<&String>| value.map_or_else(|| "absent".to_owned(), |value| format!("{value:?}"));
     let difference = |(name, expected): (&String, Option<&String>)| {
         let found = found.get(&name.to_ascii_lowercase()).map(|values| values.join(", "));
         (found.as_ref() != expected).then(|| {
-            format!("the {owner}'s header {name} is {}, expected {}", describe(found.as_ref()), describe(expected))
+            format!(
+                "the {owner}'s header {name} is {}, expected {}",
+                describe(found.as_ref()),
+                describe(expected)
+            )
         })
     };
     expected.filter_map(difference).collect()

@@ -24,20 +24,44 @@ fn each_assertion_type_passes_and_fails_with_its_own_message() {
         (json!({ "type": "contains", "pattern": "first \\d" }), None),
         (json!({ "type": "contains", "pattern": "third" }), Some("was not found")),
         (json!({ "type": "not_contains", "pattern": "third" }), None),
-        (json!({ "type": "not_contains", "pattern": "second" }), Some("was found on line 3")),
-        (json!({ "type": "equals", "expected": "global\n  # first 1\n  # second\n  # none\n" }), None),
-        (json!({ "type": "equals", "expected": "global\n  # first 2\n" }), Some("line 2 is `  # first 1`")),
+        (
+            json!({ "type": "not_contains", "pattern": "second" }),
+            Some("was found on line 3"),
+        ),
+        (
+            json!({ "type": "equals", "expected": "global\n  # first 1\n  # second\n  # none\n" }),
+            None,
+        ),
+        (
+            json!({ "type": "equals", "expected": "global\n  # first 2\n" }),
+            Some("line 2 is `  # first 1`"),
+        ),
         (json!({ "type": "match_count", "pattern": "^ +#", "expected": 3 }), None),
-        (json!({ "type": "match_count", "pattern": "^ +#", "expected": "3" }), None),
-        (json!({ "type": "match_count", "pattern": "^ +#", "expected": 4 }), Some("was found 3 times, expected 4")),
+        (
+            json!({ "type": "match_count", "pattern": "^ +#", "expected": "3" }),
+            None,
+        ),
+        (
+            json!({ "type": "match_count", "pattern": "^ +#", "expected": 4 }),
+            Some("was found 3 times, expected 4"),
+        ),
         (json!({ "type": "match_order", "patterns": ["first", "second"] }), None),
-        (json!({ "type": "match_order", "patterns": ["second", "first"] }), Some("appears before")),
-        (json!({ "type": "jsonpath", "jsonpath": "{.resources.services[0].metadata.name}", "expected": "web" }), None),
+        (
+            json!({ "type": "match_order", "patterns": ["second", "first"] }),
+            Some("appears before"),
+        ),
+        (
+            json!({ "type": "jsonpath", "jsonpath": "{.resources.services[0].metadata.name}", "expected": "web" }),
+            None,
+        ),
         (
             json!({ "type": "jsonpath", "jsonpath": ".resources.services[0].metadata.name", "expected": "x" }),
             Some(", expected \"x\""),
         ),
-        (json!({ "type": "jsonpath", "jsonpath": ".resources.absent" }), Some("matches nothing")),
+        (
+            json!({ "type": "jsonpath", "jsonpath": ".resources.absent" }),
+            Some("matches nothing"),
+        ),
         (json!({ "type": "deterministic" }), None),
         (json!({ "type": "haproxy_valid" }), None),
     ];
@@ -65,7 +89,10 @@ fn haproxy_valid_fails_when_haproxy_rejects_output() {
 #[test]
 fn unknown_target_is_an_error() {
     for target in ["map:absent.map", "haproxy.cgf", "secret:x"] {
-        let results = run_one(test(&json!([{ "type": "not_contains", "target": target, "pattern": "x" }])), passed());
+        let results = run_one(
+            test(&json!([{ "type": "not_contains", "target": target, "pattern": "x" }])),
+            passed(),
+        );
         assert!(!results.tests[0].passed, "{target}");
     }
 }
@@ -76,9 +103,15 @@ fn test_can_assert_on_render_error() {
     let about = json!([{ "type": "contains", "target": "rendering_error", "pattern": "not a watched resource" }]);
     let results = run_one(with_fixtures(&fixtures, &about), passed());
     assert!(results.tests[0].passed, "{:?}", results.tests[0]);
-    let results = run_one(with_fixtures(&fixtures, &json!([{ "type": "deterministic" }])), passed());
+    let results = run_one(
+        with_fixtures(&fixtures, &json!([{ "type": "deterministic" }])),
+        passed(),
+    );
     assert!(!results.tests[0].passed);
-    let none = run_one(test(&json!([{ "type": "contains", "target": "rendering_error", "pattern": "x" }])), passed());
+    let none = run_one(
+        test(&json!([{ "type": "contains", "target": "rendering_error", "pattern": "x" }])),
+        passed(),
+    );
     assert!(!none.tests[0].passed, "the render did not fail");
 }
 
@@ -91,8 +124,11 @@ fn global_test_is_merged_into_others_and_not_run() {
     let own = test(
         &json!([{ "type": "jsonpath", "jsonpath": ".resources.services[1].metadata.labels.from", "expected": "own" }]),
     );
-    let tests =
-        BTreeMap::from([(GLOBAL_TEST.to_owned(), global), ("b".to_owned(), own.clone()), ("a".to_owned(), own)]);
+    let tests = BTreeMap::from([
+        (GLOBAL_TEST.to_owned(), global),
+        ("b".to_owned(), own.clone()),
+        ("a".to_owned(), own),
+    ]);
     let results = run(tests, passed(), &TestSelection::All);
     let names: Vec<_> = results.tests.iter().map(|test| test.test_name.as_str()).collect();
     assert_eq!(names, ["a", "b"]);
@@ -102,7 +138,10 @@ fn global_test_is_merged_into_others_and_not_run() {
 #[test]
 fn current_config_is_rejected_in_a_test_and_in_the_global_test() {
     let plain = test(&json!([{ "type": "deterministic" }]));
-    let unsupported = ValidationTest { current_config: Some("global".to_owned()), ..plain.clone() };
+    let unsupported = ValidationTest {
+        current_config: Some("global".to_owned()),
+        ..plain.clone()
+    };
     assert_eq!(run_one(unsupported.clone(), passed()).failed_tests, 1);
     let tests = BTreeMap::from([(GLOBAL_TEST.to_owned(), unsupported), ("a".to_owned(), plain)]);
     assert_eq!(run(tests, passed(), &TestSelection::All).failed_tests, 1);
@@ -152,7 +191,10 @@ fn failing_assertions_never_quote_a_private_key() {
         let assertion = json!({ "type": "equals", "target": target, "expected": "-----BEGIN PRIVATE KEY-----\nx\n" });
         candidate.tests = BTreeMap::from([("test".to_owned(), with_fixtures(&json!({}), &json!([assertion])))]);
         let results = format!("{:?}", run_all(&candidate, passed(), &TestSelection::All));
-        assert!(results.contains("expected text on line 2") && !results.contains(&secret), "{target}: {results}");
+        assert!(
+            results.contains("expected text on line 2") && !results.contains(&secret),
+            "{target}: {results}"
+        );
     }
 }
 
@@ -169,7 +211,11 @@ fn with_fixtures(fixtures: &Value, assertions: &Value) -> ValidationTest {
 }
 
 fn run_one(test: ValidationTest, check_result: ConfigCheckResult) -> TestResults {
-    run(BTreeMap::from([("test".to_owned(), test)]), check_result, &TestSelection::All)
+    run(
+        BTreeMap::from([("test".to_owned(), test)]),
+        check_result,
+        &TestSelection::All,
+    )
 }
 
 fn run(

@@ -29,12 +29,22 @@ pub(super) fn rule(host: &str, path: &str, path_type: &str) -> String {
 
 #[test]
 fn ingress_produces_backend_servers_and_map_entries() {
-    let rendered = Fixture::libraries()
-        .render(&format!("{SHOP}ingresses:\n{}", ingress("web", &rule("shop.localhost", "/foo/", "Prefix"))));
+    let rendered = Fixture::libraries().render(&format!(
+        "{SHOP}ingresses:\n{}",
+        ingress("web", &rule("shop.localhost", "/foo/", "Prefix"))
+    ));
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     let config = text(&rendered, "haproxy.cfg");
-    let backend = config.split("backend shop_web_web_http from ").nth(1).expect("the backend is rendered");
-    let servers: Vec<_> = backend.lines().skip(1).map(str::trim).take_while(|line| !line.is_empty()).collect();
+    let backend = config
+        .split("backend shop_web_web_http from ")
+        .nth(1)
+        .expect("the backend is rendered");
+    let servers: Vec<_> = backend
+        .lines()
+        .skip(1)
+        .map(str::trim)
+        .take_while(|line| !line.is_empty())
+        .collect();
     assert_eq!(
         servers,
         [
@@ -43,8 +53,14 @@ fn ingress_produces_backend_servers_and_map_entries() {
             "server 10.0.0.3-9001 10.0.0.3:9001 weight 100 disabled",
         ]
     );
-    assert_eq!(text(&rendered, "maps/path-prefix-exact.map"), "shop.localhost/foo shop_web_web_http\n");
-    assert_eq!(text(&rendered, "maps/path-prefix.map"), "shop.localhost/foo/ shop_web_web_http\n");
+    assert_eq!(
+        text(&rendered, "maps/path-prefix-exact.map"),
+        "shop.localhost/foo shop_web_web_http\n"
+    );
+    assert_eq!(
+        text(&rendered, "maps/path-prefix.map"),
+        "shop.localhost/foo/ shop_web_web_http\n"
+    );
     assert_eq!(text(&rendered, "maps/path-exact.map"), "");
     assert!(
         rendered.plan.backends["shop_web_web_http"].body.is_empty(),
@@ -62,26 +78,48 @@ fn pod_in_several_slices_becomes_one_server() {
         )
     };
     for (families, other, address) in [
-        ("IPv4, IPv6", slice("web-0", "IPv6", "fd00::1", "ready: true"), "10.0.0.1"),
-        ("IPv6, IPv4", slice("web-2", "IPv6", "fd00::1", "ready: true"), "[fd00::1]"),
+        (
+            "IPv4, IPv6",
+            slice("web-0", "IPv6", "fd00::1", "ready: true"),
+            "10.0.0.1",
+        ),
+        (
+            "IPv6, IPv4",
+            slice("web-2", "IPv6", "fd00::1", "ready: true"),
+            "[fd00::1]",
+        ),
         // The previous pod of the same name in a StatefulSet.
-        ("IPv4", slice("web-0", "IPv4", "10.0.0.9", "ready: false, terminating: true"), "10.0.0.1"),
+        (
+            "IPv4",
+            slice("web-0", "IPv4", "10.0.0.9", "ready: false, terminating: true"),
+            "10.0.0.1",
+        ),
     ] {
         let shop = SHOP.replace("spec: {ports:", &format!("spec: {{ipFamilies: [{families}], ports:"));
         let web = ingress("web", &rule("a.b", "/", "Prefix"));
         let rendered = Fixture::libraries().render(&format!("{shop}{other}ingresses:\n{web}"));
         assert_eq!(findings(&rendered), [] as [&str; 0]);
         let config = text(&rendered, "haproxy.cfg");
-        let servers: Vec<_> = config.lines().filter(|line| line.contains("pod-a")).map(str::trim).collect();
-        assert_eq!(servers, [format!("server pod-a {address}:9001 weight 100")], "{families}");
+        let servers: Vec<_> = config
+            .lines()
+            .filter(|line| line.contains("pod-a"))
+            .map(str::trim)
+            .collect();
+        assert_eq!(
+            servers,
+            [format!("server pod-a {address}:9001 weight 100")],
+            "{families}"
+        );
     }
 }
 
 #[test]
 fn backend_without_annotations_uses_the_preloaded_profile() {
     let empty = Fixture::libraries().render(SHOP);
-    let full =
-        Fixture::libraries().render(&format!("{SHOP}ingresses:\n{}", ingress("web", &rule("a.b", "/", "Prefix"))));
+    let full = Fixture::libraries().render(&format!(
+        "{SHOP}ingresses:\n{}",
+        ingress("web", &rule("a.b", "/", "Prefix"))
+    ));
     assert_eq!(empty.plan.profiles, full.plan.profiles);
     assert_eq!(empty.plan.profiles.len(), 3);
 }
@@ -89,8 +127,12 @@ fn backend_without_annotations_uses_the_preloaded_profile() {
 #[test]
 fn malicious_objects_are_skipped_and_reported_without_injection() {
     let good = ingress("good", &rule("good.example", "/", "Prefix"));
-    let config =
-        |more: &str| text(&Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{more}")), "haproxy.cfg");
+    let config = |more: &str| {
+        text(
+            &Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{more}")),
+            "haproxy.cfg",
+        )
+    };
     let without_object = config("");
     let without_option = config(&ingress("evil", &rule("evil.example", "/", "Exact")));
     let options = [
@@ -108,7 +150,11 @@ fn malicious_objects_are_skipped_and_reported_without_injection() {
         annotated("backend-snippet", "http-request deny"),
     ];
     for hostile in options.iter().chain(&objects) {
-        let baseline = if options.contains(hostile) { &without_option } else { &without_object };
+        let baseline = if options.contains(hostile) {
+            &without_option
+        } else {
+            &without_object
+        };
         let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{hostile}"));
         let findings = findings(&rendered);
         assert_eq!(findings.len(), 1, "{hostile}: {findings:?}");
@@ -128,8 +174,10 @@ fn annotated(name: &str, value: &str) -> String {
 
 #[test]
 fn value_with_special_characters_stays_one_word() {
-    let rendered = Fixture::libraries()
-        .render(&format!("{SHOP}ingresses:\n{}", annotated("request-header", "a b#c%[env(HOME)]{")));
+    let rendered = Fixture::libraries().render(&format!(
+        "{SHOP}ingresses:\n{}",
+        annotated("request-header", "a b#c%[env(HOME)]{")
+    ));
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     assert!(text(&rendered, "haproxy.cfg").contains(r"set-header X-Haptic-Note a\ b\#c%%[env(HOME)]{"));
 }
@@ -137,25 +185,42 @@ fn value_with_special_characters_stays_one_word() {
 #[test]
 fn ignores_ingress_of_another_class() {
     let other = ingress("web", &rule("a.b", "/", "Prefix")).replace("haptic,", "nginx,");
-    assert!(Fixture::libraries().render(&format!("{SHOP}ingresses:\n{other}")).plan.backends.is_empty());
+    assert!(
+        Fixture::libraries()
+            .render(&format!("{SHOP}ingresses:\n{other}"))
+            .plan
+            .backends
+            .is_empty()
+    );
 }
 
 #[test]
 fn missing_service_or_port_yields_empty_backend_and_warning() {
-    for (from, to) in [("name: web, port", "name: gone, port"), ("{name: http}", "{number: 81}")] {
+    for (from, to) in [
+        ("name: web, port", "name: gone, port"),
+        ("{name: http}", "{number: 81}"),
+    ] {
         let one = ingress("web", &rule("a.b", "/", "Prefix")).replace(from, to);
         let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{one}"));
         assert_eq!(rendered.plan.backends.len(), 1);
         assert!(rendered.plan.backends.values().next().unwrap().servers.is_empty());
-        assert!(findings(&rendered)[0].starts_with("Ingress shop/web: Service shop/"), "{:?}", rendered.findings);
+        assert!(
+            findings(&rendered)[0].starts_with("Ingress shop/web: Service shop/"),
+            "{:?}",
+            rendered.findings
+        );
     }
 }
 
 #[test]
 fn uses_terminating_endpoints_when_none_are_ready() {
-    let shop = SHOP.replace("ready: true", "ready: false").replace("  - {addresses: [10.0.0.2]}\n", "");
-    let rendered =
-        Fixture::libraries().render(&format!("{shop}ingresses:\n{}", ingress("web", &rule("a.b", "/", "Prefix"))));
+    let shop = SHOP
+        .replace("ready: true", "ready: false")
+        .replace("  - {addresses: [10.0.0.2]}\n", "");
+    let rendered = Fixture::libraries().render(&format!(
+        "{shop}ingresses:\n{}",
+        ingress("web", &rule("a.b", "/", "Prefix"))
+    ));
     let servers = &rendered.plan.backends["shop_web_web_http"].servers;
     assert_eq!(servers.len(), 1);
     assert!(!servers[0].disabled);
@@ -179,7 +244,10 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
     let rendered = Fixture::libraries()
         .context(serde_json::json!({"default_certificate": {"namespace": "shop", "name": "fallback"}}))
         .render(&objects);
-    assert_eq!(text(&rendered, "ssl/https.crtlist"), "ssl/shop_one.pem *.c.example b.example\n");
+    assert_eq!(
+        text(&rendered, "ssl/https.crtlist"),
+        "ssl/shop_one.pem *.c.example b.example\n"
+    );
     let bind = "bind :8443 alpn h2,http/1.1 crt ssl/default.pem crt-list ssl/https.crtlist ssl\n";
     assert!(text(&rendered, "haproxy.cfg").contains(bind));
     assert!(findings(&rendered)[0].contains("Secret shop/gone does not exist"));
@@ -188,8 +256,10 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
 #[test]
 fn hoisted_profile_line_is_attributed_to_its_object() {
     let annotated = |name: &str, host: &str| {
-        ingress(name, &rule(host, "/", "Prefix"))
-            .replace("namespace: shop}", "namespace: shop, annotations: {haptic.rs/timeout-server: 999999999d}}")
+        ingress(name, &rule(host, "/", "Prefix")).replace(
+            "namespace: shop}",
+            "namespace: shop, annotations: {haptic.rs/timeout-server: 999999999d}}",
+        )
     };
     let plain = ingress("plain", &rule("plain.localhost", "/", "Prefix"));
     let fixture = Fixture::libraries();
@@ -203,15 +273,24 @@ fn hoisted_profile_line_is_attributed_to_its_object() {
     for name in ["early", "late"] {
         let rendered = fixture.renderer().render(&inputs, &mut Memo::default()).unwrap();
         let config = text(&rendered, "haproxy.cfg");
-        let line = 1 + config.lines().position(|line| line.contains("999999999d")).expect("the profile is rendered");
-        let origin = rendered.sources.origin("haproxy.cfg", u32::try_from(line).unwrap()).expect("somebody's");
+        let line = 1 + config
+            .lines()
+            .position(|line| line.contains("999999999d"))
+            .expect("the profile is rendered");
+        let origin = rendered
+            .sources
+            .origin("haproxy.cfg", u32::try_from(line).unwrap())
+            .expect("somebody's");
         let object = origin.object.as_ref().map(ToString::to_string);
         assert_eq!(object, Some(format!("Ingress shop/{name}")));
         inputs.quarantined.units.extend(origin.unit.clone());
     }
     let rendered = fixture.renderer().render(&inputs, &mut Memo::default()).unwrap();
     let config = text(&rendered, "haproxy.cfg");
-    assert!(!config.contains("999999999d") && config.contains("backend shop_plain_web_http"), "{config}");
+    assert!(
+        !config.contains("999999999d") && config.contains("backend shop_plain_web_http"),
+        "{config}"
+    );
 }
 
 #[test]
@@ -219,38 +298,67 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
     let nginx = "nginx.ingress.kubernetes.io";
     for (annotations, closed) in [
         (format!("{nginx}/auth-url: 'https://a.b/auth'"), true),
-        (format!("{nginx}/auth-type: basic, haptic.rs/backend-protocol: nonsense"), true),
+        (
+            format!("{nginx}/auth-type: basic, haptic.rs/backend-protocol: nonsense"),
+            true,
+        ),
         (format!("{nginx}/auth-tls-secret: a/b"), true),
-        (format!("{nginx}/auth-tls-secret: a/b, {nginx}/auth-tls-verify-client: 'off'"), false),
+        (
+            format!("{nginx}/auth-tls-secret: a/b, {nginx}/auth-tls-verify-client: 'off'"),
+            false,
+        ),
         (format!("{nginx}/whitelist-source-range: 10.0.0.0/8"), true),
         (format!("{nginx}/whitelist-source-range: '0.0.0.0/0,::/0'"), false),
-        (format!("{nginx}/server-snippet: 'location /admin {{ deny all; }}'"), true),
-        (format!("{nginx}/configuration-snippet: 'add_header X-Frame-Options DENY;'"), false),
-        (format!("{nginx}/configuration-snippet: 'auth_request_set $groups admins;'"), true),
+        (
+            format!("{nginx}/server-snippet: 'location /admin {{ deny all; }}'"),
+            true,
+        ),
+        (
+            format!("{nginx}/configuration-snippet: 'add_header X-Frame-Options DENY;'"),
+            false,
+        ),
+        (
+            format!("{nginx}/configuration-snippet: 'auth_request_set $groups admins;'"),
+            true,
+        ),
         (format!("{nginx}/enable-global-auth: 'false'"), false),
         (format!("{nginx}/proxy-body-size: 8m"), false),
         ("ingress.kubernetes.io/auth-secret: users".to_owned(), true),
         ("haproxy.org/deny-list: 10.0.0.0/8".to_owned(), true),
-        ("haproxy.org/backend-config-snippet: 'http-request deny if TRUE'".to_owned(), true),
+        (
+            "haproxy.org/backend-config-snippet: 'http-request deny if TRUE'".to_owned(),
+            true,
+        ),
         ("haproxy-ingress.github.io/oauth: oauth2_proxy".to_owned(), true),
         ("haproxy-haptic.org/auth-secret: users".to_owned(), true),
         ("haproxy-haptic.org/jwt-secret: key".to_owned(), true),
         ("haproxy-haptic.org/request-id: 'true'".to_owned(), false),
         ("haptic.rs/server-timeout: 5s".to_owned(), false),
     ] {
-        let web = ingress("web", &rule("a.b", "/", "Exact"))
-            .replace("namespace: shop}", &format!("namespace: shop, annotations: {{{annotations}}}}}"));
+        let web = ingress("web", &rule("a.b", "/", "Exact")).replace(
+            "namespace: shop}",
+            &format!("namespace: shop, annotations: {{{annotations}}}}}"),
+        );
         let objects = format!("{SHOP}ingresses:\n{web}");
         let outcome = |fixture: Fixture| {
             let rendered = fixture.render(&objects);
-            let (closures, causes): (Vec<_>, Vec<_>) =
-                rendered.findings.iter().partition(|finding| finding.reason() == "RouteClosed");
+            let (closures, causes): (Vec<_>, Vec<_>) = rendered
+                .findings
+                .iter()
+                .partition(|finding| finding.reason() == "RouteClosed");
             let routes = text(&rendered, "maps/path-exact.map");
             assert_eq!(closures.len(), routes.matches("haptic-closed").count(), "{annotations}");
-            (routes, causes.iter().map(|finding| finding.severity).collect::<Vec<_>>())
+            (
+                routes,
+                causes.iter().map(|finding| finding.severity).collect::<Vec<_>>(),
+            )
         };
         let open = ("a.b/ shop_web_web_http\n".to_owned(), vec![Severity::Warning]);
-        let expected = if closed { ("a.b/ haptic-closed\n".to_owned(), vec![Severity::Error]) } else { open.clone() };
+        let expected = if closed {
+            ("a.b/ haptic-closed\n".to_owned(), vec![Severity::Error])
+        } else {
+            open.clone()
+        };
         assert_eq!(outcome(Fixture::libraries()), expected, "{annotations}");
         if annotations.contains(',') {
             continue;
@@ -272,6 +380,13 @@ fn timeout_without_unit_gets_warning_and_explicit_unit() {
     ] {
         let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{}", annotated(name, value)));
         assert!(text(&rendered, "haproxy.cfg").contains(line), "{line}");
-        assert_eq!(rendered.findings.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warning]);
+        assert_eq!(
+            rendered
+                .findings
+                .iter()
+                .map(|finding| finding.severity)
+                .collect::<Vec<_>>(),
+            [Severity::Warning]
+        );
     }
 }

@@ -52,11 +52,17 @@ impl Fixture {
         let objects: BTreeMap<String, Vec<Value>> = serde_norway::from_str(objects).unwrap();
         let (snapshot, findings) = Store::fixture(self.candidate().resources().unwrap(), &objects);
         assert_eq!(findings, [], "the fixtures are valid");
-        Inputs { snapshot, quarantined: Quarantined::default(), haproxy: MinorVersion::new(3, 4) }
+        Inputs {
+            snapshot,
+            quarantined: Quarantined::default(),
+            haproxy: MinorVersion::new(3, 4),
+        }
     }
 
     fn render(&self, objects: &str) -> Rendered {
-        self.renderer().render(&self.inputs(objects), &mut Memo::default()).unwrap()
+        self.renderer()
+            .render(&self.inputs(objects), &mut Memo::default())
+            .unwrap()
     }
 }
 

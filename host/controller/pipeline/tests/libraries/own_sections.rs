@@ -45,32 +45,57 @@ fn verdict(old: &Rendered, next: &Rendered) -> Verdict {
 }
 
 fn failure(fixture: &Fixture) -> String {
-    fixture.renderer().render(&fixture.inputs(&pods(&[1])), &mut Memo::default()).unwrap_err().to_string()
+    fixture
+        .renderer()
+        .render(&fixture.inputs(&pods(&[1])), &mut Memo::default())
+        .unwrap_err()
+        .to_string()
 }
 
 #[test]
 fn endpoints_change_at_run_time_unless_their_order_matters() {
     for (lines, expected) in [
-        ("balance leastconn # note\ndefault-server check # note", Verdict::Runtime),
+        (
+            "balance leastconn # note\ndefault-server check # note",
+            Verdict::Runtime,
+        ),
         ("balance first", Verdict::Runtime),
-        ("balance uri\nhash-type consistent\nserver sorry 10.0.1.1:80 backup", Verdict::Runtime),
+        (
+            "balance uri\nhash-type consistent\nserver sorry 10.0.1.1:80 backup",
+            Verdict::Runtime,
+        ),
         ("default-server backup\noption allbackups", Verdict::Runtime),
-        ("default-server send-proxy-v2 set-proxy-v2-tlv-fmt(0xE1) blue", Verdict::Runtime),
+        (
+            "default-server send-proxy-v2 set-proxy-v2-tlv-fmt(0xE1) blue",
+            Verdict::Runtime,
+        ),
         ("default-server backup", Verdict::Reload),
         ("default-server maxconn \"${LIMIT}\"", Verdict::Reload),
         ("balance uri", Verdict::Reload),
-        ("balance uri\nhash-type consistent\ndefault-server hash-key id", Verdict::Reload),
-        ("balance uri\nhash-type consistent\nserver plain 10.0.1.1:80", Verdict::Reload),
+        (
+            "balance uri\nhash-type consistent\ndefault-server hash-key id",
+            Verdict::Reload,
+        ),
+        (
+            "balance uri\nhash-type consistent\nserver plain 10.0.1.1:80",
+            Verdict::Reload,
+        ),
         (".if defined(A)\nbalance uri\n.endif", Verdict::Reload),
     ] {
         let fixture = own(&format!("listen app\n{lines}\n{PODS}\nbackend other"));
-        assert_eq!(verdict(&fixture.render(&pods(&[2, 3])), &fixture.render(&pods(&[1, 3]))), expected, "{lines}");
+        assert_eq!(
+            verdict(&fixture.render(&pods(&[2, 3])), &fixture.render(&pods(&[1, 3]))),
+            expected,
+            "{lines}"
+        );
     }
 }
 
 #[test]
 fn the_first_and_the_last_server_need_no_reload() {
-    let fixture = own(&format!("backend app\n{PODS}\n\nbackend other\n{{{{ backend('declared') }}}}"));
+    let fixture = own(&format!(
+        "backend app\n{PODS}\n\nbackend other\n{{{{ backend('declared') }}}}"
+    ));
     let renderer = fixture.renderer();
     let mut memo = Memo::default();
     let mut previous = fixture.render(&pods(&[]));
@@ -78,7 +103,10 @@ fn the_first_and_the_last_server_need_no_reload() {
         let next = renderer.render(&fixture.inputs(&pods(numbers)), &mut memo).unwrap();
         assert_eq!(next.plan, fixture.render(&pods(numbers)).plan);
         assert_eq!(verdict(&previous, &next), Verdict::Runtime, "{numbers:?}");
-        assert_eq!(server_changes(Some(&previous.plan), &next.plan)["app"].len(), numbers.len());
+        assert_eq!(
+            server_changes(Some(&previous.plan), &next.plan)["app"].len(),
+            numbers.len()
+        );
         previous = next;
     }
 }
@@ -86,9 +114,10 @@ fn the_first_and_the_last_server_need_no_reload() {
 #[test]
 fn a_written_server_inherits_and_drains() {
     let extra = "{{ server('x', '::1', 80) }} weight 3 # note";
-    let rendered =
-        own(&format!("defaults\ndefault-server weight 7\nbackend app\n{PODS}\n{extra}\nbackend off\n# {PODS}"))
-            .render(&pods(&[1, 1, 9]));
+    let rendered = own(&format!(
+        "defaults\ndefault-server weight 7\nbackend app\n{PODS}\n{extra}\nbackend off\n# {PODS}"
+    ))
+    .render(&pods(&[1, 1, 9]));
     let servers: Vec<_> = rendered.plan.backends["app"]
         .servers
         .iter()
@@ -102,13 +131,36 @@ fn a_written_server_inherits_and_drains() {
 fn a_backend_inherits_tcp_unless_it_needs_http() {
     for (frontend, call, mode) in [
         ("default_backend app", "{{ backend('app') }}", ProxyMode::Tcp),
-        ("use_backend %[dst_port]", "{{ backend('app', from='d') }}", ProxyMode::Tcp),
-        ("default_backend app", "{{ backend('app', mode='http') }}", ProxyMode::Http),
-        ("default_backend app", "{% call backend('app') %}http-request deny{% endcall %}", ProxyMode::Http),
-        ("mode http\ndefault_backend app", "{{ backend('app', from='d') }}", ProxyMode::Http),
-        ("mode http\nuse_backend %[path]", "{{ backend('app') }}", ProxyMode::Http),
+        (
+            "use_backend %[dst_port]",
+            "{{ backend('app', from='d') }}",
+            ProxyMode::Tcp,
+        ),
+        (
+            "default_backend app",
+            "{{ backend('app', mode='http') }}",
+            ProxyMode::Http,
+        ),
+        (
+            "default_backend app",
+            "{% call backend('app') %}http-request deny{% endcall %}",
+            ProxyMode::Http,
+        ),
+        (
+            "mode http\ndefault_backend app",
+            "{{ backend('app', from='d') }}",
+            ProxyMode::Http,
+        ),
+        (
+            "mode http\nuse_backend %[path]",
+            "{{ backend('app') }}",
+            ProxyMode::Http,
+        ),
     ] {
-        let rendered = own(&format!("defaults d\nfrontend f\n{frontend}\n{call}\n\ndefaults\nmode http")).render("{}");
+        let rendered = own(&format!(
+            "defaults d\nfrontend f\n{frontend}\n{call}\n\ndefaults\nmode http"
+        ))
+        .render("{}");
         assert_eq!(rendered.plan.backends["app"].mode, mode, "{frontend} {call}");
     }
 }
@@ -116,11 +168,21 @@ fn a_backend_inherits_tcp_unless_it_needs_http() {
 #[test]
 fn only_a_constant_address_is_bound_without_a_call() {
     let units = "{{ render_each('unit', resources.services.list()) }}";
-    let fixture = own(&format!("frontend f\nbind *:80,[::1]:81 name a\nbind \":${{PORT-82}}\"\n{units}"));
-    let fixture = fixture.snippet("unit", "frontend tenant\n{{ bind('tenant', item.spec.ports[0].port) }}\n");
+    let fixture = own(&format!(
+        "frontend f\nbind *:80,[::1]:81 name a\nbind \":${{PORT-82}}\"\n{units}"
+    ));
+    let fixture = fixture.snippet(
+        "unit",
+        "frontend tenant\n{{ bind('tenant', item.spec.ports[0].port) }}\n",
+    );
     let rendered = fixture.render(&pods(&[]));
     assert_eq!(
-        rendered.plan.binds.iter().map(|bind| (&*bind.frontend, bind.port)).collect::<Vec<_>>(),
+        rendered
+            .plan
+            .binds
+            .iter()
+            .map(|bind| (&*bind.frontend, bind.port))
+            .collect::<Vec<_>>(),
         [("f", 80), ("f", 81)]
     );
     assert!(findings(&rendered)[0].contains("port 80 is already taken"));
@@ -134,8 +196,9 @@ fn only_a_constant_address_is_bound_without_a_call() {
 
 #[test]
 fn a_cycle_of_hooks_is_named() {
-    let fixture =
-        own("{{ hook('a') }}").snippet("a/1", "{{ hook('b') }}").snippet("b/1", "{{ hook('a', variables={}) }}");
+    let fixture = own("{{ hook('a') }}")
+        .snippet("a/1", "{{ hook('b') }}")
+        .snippet("b/1", "{{ hook('a', variables={}) }}");
     assert!(failure(&fixture).contains(": a/1 → b/1 → a/1"), "{}", failure(&fixture));
 }
 

@@ -67,7 +67,12 @@ impl OutputValidators for Rule {
         for (line, text) in (1..).zip(str::from_utf8(&files[self.path].content).unwrap().lines()) {
             for offset in (self.find)(text) {
                 let column = u32::try_from(offset).unwrap() + 1;
-                errors.push(Diagnostic { path: self.path.to_owned(), line, column, message: "no login".to_owned() });
+                errors.push(Diagnostic {
+                    path: self.path.to_owned(),
+                    line,
+                    column,
+                    message: "no login".to_owned(),
+                });
             }
         }
         vec![PluginReport {
@@ -104,7 +109,11 @@ impl Installation {
         let candidate = fixture.candidate();
         let installation = Self(Arc::new(CompiledConfig {
             name: candidate.name.clone(),
-            pipeline: Pipeline::new(Arc::new(fixture.renderer()), Arc::new(rule), candidate.settings.check_budget),
+            pipeline: Pipeline::new(
+                Arc::new(fixture.renderer()),
+                Arc::new(rule),
+                candidate.settings.check_budget,
+            ),
             plugins: LOADER.load(&candidate).set.unwrap(),
             memo: Memo::default().into(),
             store: Store::new(candidate.resources().unwrap()).into(),
@@ -119,7 +128,12 @@ impl Installation {
     }
 
     fn apply(&self, objects: impl IntoIterator<Item = Value>) {
-        self.change(&objects.into_iter().map(|object| RawChange::Upsert(raw(&object))).collect::<Vec<_>>());
+        self.change(
+            &objects
+                .into_iter()
+                .map(|object| RawChange::Upsert(raw(&object)))
+                .collect::<Vec<_>>(),
+        );
     }
 
     fn change(&self, changes: &[RawChange]) {
@@ -130,9 +144,21 @@ impl Installation {
     fn list_with(&self, lister: &RouteLister) -> String {
         let snapshot = self.0.store.lock().snapshot();
         let renderer = &self.0.pipeline.renderer;
-        let inputs = Inputs { snapshot: snapshot.clone(), quarantined: Quarantined::default(), haproxy: HAPROXY };
+        let inputs = Inputs {
+            snapshot: snapshot.clone(),
+            quarantined: Quarantined::default(),
+            haproxy: HAPROXY,
+        };
         let rendered = renderer.render(&inputs, &mut self.0.memo.lock()).unwrap();
-        String::from_utf8(lister.list(&rendered, &snapshot, renderer).unwrap().file().content.to_vec()).unwrap()
+        String::from_utf8(
+            lister
+                .list(&rendered, &snapshot, renderer)
+                .unwrap()
+                .file()
+                .content
+                .to_vec(),
+        )
+        .unwrap()
     }
 
     fn listed_routes(&self, name: &str) -> Vec<Value> {
@@ -143,7 +169,16 @@ impl Installation {
 
     fn execute(&self) -> Output {
         let snapshot = self.0.store.lock().snapshot();
-        self.0.pipeline.execute(&snapshot, HAPROXY, Exclusions::default(), &mut self.0.memo.lock(), Now(0)).unwrap()
+        self.0
+            .pipeline
+            .execute(
+                &snapshot,
+                HAPROXY,
+                Exclusions::default(),
+                &mut self.0.memo.lock(),
+                Now(0),
+            )
+            .unwrap()
     }
 
     /// Returns the objects of the errors that deny a write.
@@ -154,10 +189,19 @@ impl Installation {
     fn review_change(&self, resource: &str, object: &Value, change: RawChange) -> Vec<String> {
         let active = ActiveConfig::new(self.0.clone());
         let checker = ScriptedChecker::new([passed()]);
-        let admission =
-            Admission::new(active, Arc::default(), checker, WallClock::fixed(0), || HAPROXY, Arc::new(NoObjects));
-        let proposal =
-            Proposal { object: raw(object).reference(), changes: vec![(resource.into(), change)], lenient: None };
+        let admission = Admission::new(
+            active,
+            Arc::default(),
+            checker,
+            WallClock::fixed(0),
+            || HAPROXY,
+            Arc::new(NoObjects),
+        );
+        let proposal = Proposal {
+            object: raw(object).reference(),
+            changes: vec![(resource.into(), change)],
+            lenient: None,
+        };
         match admission.review(&[proposal], &Cancellation::new()).remove(0) {
             AdmissionDecision::Allowed { .. } => Vec::new(),
             AdmissionDecision::Denied { causes } => objects_with_errors(&causes),
@@ -168,7 +212,9 @@ impl Installation {
 
 fn objects_with_errors(findings: &[Finding]) -> Vec<String> {
     let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
-    let mut objects: Vec<_> = errors.map(|finding| finding.object.as_ref().unwrap().to_string()).collect();
+    let mut objects: Vec<_> = errors
+        .map(|finding| finding.object.as_ref().unwrap().to_string())
+        .collect();
     objects.dedup();
     objects
 }
@@ -235,10 +281,18 @@ fn with_tls(mut ingress: Value) -> Value {
 #[test]
 fn a_line_has_the_documented_fields_and_no_secret() {
     let installation = Installation::new(Rule::LOGIN);
-    let limits =
-        [PASSWORD, ("haptic.rs/rate-limit", "10/s burst 20"), ("haptic.rs/request-headers", "X-Token: hunter2")];
-    installation.apply([tls_secret(), labelled(with_tls(ingress("admin", "/admin", &limits)), "team")]);
-    let [route] = &installation.listed_routes("admin")[..] else { panic!("a prefix is one route") };
+    let limits = [
+        PASSWORD,
+        ("haptic.rs/rate-limit", "10/s burst 20"),
+        ("haptic.rs/request-headers", "X-Token: hunter2"),
+    ];
+    installation.apply([
+        tls_secret(),
+        labelled(with_tls(ingress("admin", "/admin", &limits)), "team"),
+    ]);
+    let [route] = &installation.listed_routes("admin")[..] else {
+        panic!("a prefix is one route")
+    };
     let expected = json!({
         "owner": { "kind": "Ingress", "namespace": "shop", "name": "admin", "labels": { "team": "true" }, "namespaceLabels": {} },
         "class": "haptic",
@@ -255,13 +309,24 @@ fn a_line_has_the_documented_fields_and_no_secret() {
 fn every_kind_of_route_has_its_effective_policy() {
     let installation = Installation::new(Rule::LOGIN);
     installation.apply([
-        ingress("regex", "/items/(a|b)", &[("nginx.ingress.kubernetes.io/use-regex", "true")]),
-        ingress("office", "/office", &[("nginx.ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8")]),
+        ingress(
+            "regex",
+            "/items/(a|b)",
+            &[("nginx.ingress.kubernetes.io/use-regex", "true")],
+        ),
+        ingress(
+            "office",
+            "/office",
+            &[("nginx.ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8")],
+        ),
         ingress("moved", "/old", &[("haptic.rs/redirect", "https://new.test")]),
         ingress(
             "snippet",
             "/gone",
-            &[("nginx.ingress.kubernetes.io/configuration-snippet", "return 301 https://new.test;")],
+            &[(
+                "nginx.ingress.kubernetes.io/configuration-snippet",
+                "return 301 https://new.test;",
+            )],
         ),
         ingress("broken", "/broken", &[("haptic.rs/basic-auth-secret", "missing")]),
         gateway(8000),
@@ -269,18 +334,29 @@ fn every_kind_of_route_has_its_effective_policy() {
         http_route("inner", "POST", None),
     ]);
     for (name, pointer, expected) in [
-        ("regex", "/match", json!({ "type": "regex", "path": "/items/(a|b)", "ignoreCase": true })),
+        (
+            "regex",
+            "/match",
+            json!({ "type": "regex", "path": "/items/(a|b)", "ignoreCase": true }),
+        ),
         ("office", "/access", json!({ "networks": ["10.0.0.0/8"] })),
         ("moved", "/action", json!("redirect")),
         ("snippet", "/action", json!("redirect")),
         ("broken", "/action", json!("closed")),
         ("inner", "/access/login", json!(true)),
-        ("inner", "/listener", json!({ "name": "shop/edge/http", "gateway": "shop/edge", "port": "8000" })),
+        (
+            "inner",
+            "/listener",
+            json!({ "name": "shop/edge/http", "gateway": "shop/edge", "port": "8000" }),
+        ),
         ("inner", "/match/conditions", json!(["method POST"])),
     ] {
         let routes = installation.listed_routes(name);
         assert!(!routes.is_empty(), "{name}");
-        assert!(routes.iter().all(|route| route.pointer(pointer) == Some(&expected)), "{name}: {routes:?}");
+        assert!(
+            routes.iter().all(|route| route.pointer(pointer) == Some(&expected)),
+            "{name}: {routes:?}"
+        );
     }
 }
 
@@ -294,7 +370,10 @@ fn routes_of_a_users_library_are_listed() {
         .snippet("units/60-sites", "{{ render_each('site', resources.services.list()) }}");
     let routes = Installation::with_rule(&fixture, Rule::LOGIN).listed_routes("web");
     assert_eq!(
-        routes.iter().map(|route| (&route["owner"]["kind"], &route["host"])).collect::<Vec<_>>(),
+        routes
+            .iter()
+            .map(|route| (&route["owner"]["kind"], &route["host"]))
+            .collect::<Vec<_>>(),
         [(&json!("Service"), &json!("site.test"))]
     );
 }
@@ -307,7 +386,11 @@ fn an_updated_list_equals_a_new_one() {
     for step in 0..120 {
         installation.change(&[changes()]);
         let new_lister = RouteLister::new(&LOADER, RouteListOptions::default());
-        assert_eq!(installation.list_with(&lister), installation.list_with(&new_lister), "step {step}");
+        assert_eq!(
+            installation.list_with(&lister),
+            installation.list_with(&new_lister),
+            "step {step}"
+        );
     }
     assert!(installation.list_with(&lister).lines().count() > 2);
 }
@@ -316,7 +399,9 @@ fn an_updated_list_equals_a_new_one() {
 fn random_changes(mut state: u64) -> impl FnMut() -> RawChange {
     let secret = tls_secret();
     let mut draw = move |limit: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(state >> 33).unwrap() % limit
     };
     move || {
@@ -331,13 +416,21 @@ fn random_changes(mut state: u64) -> impl FnMut() -> RawChange {
             3 | 4 => http_route(name, ["GET", "PUT", "POST"][draw(3)], [None, Some("login")][draw(2)]),
             5 => with_tls(ingress(name, path, &[])),
             6 => json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-            _ => ingress(name, path, &[("nginx.ingress.kubernetes.io/use-regex", "true"), PASSWORD][..draw(3)]),
+            _ => ingress(
+                name,
+                path,
+                &[("nginx.ingress.kubernetes.io/use-regex", "true"), PASSWORD][..draw(3)],
+            ),
         };
         if object["kind"] == "Ingress" && draw(2) == 0 {
             object["spec"]["rules"][0]["host"] = format!("{name}.test").into();
         }
         let object = raw(&labelled(object, ["one", "public"][draw(2)]));
-        if draw(5) == 0 { RawChange::Delete(object.key()) } else { RawChange::Upsert(object) }
+        if draw(5) == 0 {
+            RawChange::Delete(object.key())
+        } else {
+            RawChange::Upsert(object)
+        }
     }
 }
 
@@ -353,13 +446,27 @@ fn a_rejected_route_costs_only_itself() {
         http_route("second", "PUT", Some("login")),
     ]);
     let output = installation.execute();
-    assert_eq!(objects_with_errors(&output.findings), ["HTTPRoute shop/open", "Ingress shop/open"]);
-    assert!(!output.rendered.files.contains_key(ROUTES_PATH), "the list never goes to the pods");
+    assert_eq!(
+        objects_with_errors(&output.findings),
+        ["HTTPRoute shop/open", "Ingress shop/open"]
+    );
+    assert!(
+        !output.rendered.files.contains_key(ROUTES_PATH),
+        "the list never goes to the pods"
+    );
     let maps = ["path-prefix", "path-regex-targets", "routes"]
         .map(|map| text(&output.rendered, &format!("maps/{map}.map")))
         .concat();
-    assert!(["shop/good", "shop/first", "shop/second"].iter().all(|name| maps.contains(name)), "{maps}");
-    assert!(!maps.contains("shop_open_web") && !maps.contains("shop__web_80|HTTPRoute/shop/open"), "{maps}");
+    assert!(
+        ["shop/good", "shop/first", "shop/second"]
+            .iter()
+            .all(|name| maps.contains(name)),
+        "{maps}"
+    );
+    assert!(
+        !maps.contains("shop_open_web") && !maps.contains("shop__web_80|HTTPRoute/shop/open"),
+        "{maps}"
+    );
 }
 
 #[test]
@@ -367,17 +474,29 @@ fn a_finding_in_a_shared_line_lands_on_the_part_at_its_column() {
     let find = |line: &str| Vec::from_iter(line.find("shop__web_80|HTTPRoute/shop/open"));
     // The second case has so many parts that they are on pages.
     for neighbours in [2, 80] {
-        let installation = Installation::new(Rule { path: "maps/routes.map", find });
+        let installation = Installation::new(Rule {
+            path: "maps/routes.map",
+            find,
+        });
         let neighbour = |number: usize| {
             let mut route = http_route(&format!("route-{number}"), "GET", Some("login"));
             route["spec"]["rules"][0]["matches"][0]["headers"] =
                 json!([{ "name": "x-id", "value": format!("{number:0>99}") }]);
             route
         };
-        installation.apply((0..neighbours).map(neighbour).chain([gateway(8000), http_route("open", "POST", None)]));
+        installation.apply(
+            (0..neighbours)
+                .map(neighbour)
+                .chain([gateway(8000), http_route("open", "POST", None)]),
+        );
         let output = installation.execute();
         assert_eq!(objects_with_errors(&output.findings), ["HTTPRoute shop/open"]);
-        assert_eq!(text(&output.rendered, "maps/routes.map").matches("HTTPRoute/shop/route-").count(), neighbours);
+        assert_eq!(
+            text(&output.rendered, "maps/routes.map")
+                .matches("HTTPRoute/shop/route-")
+                .count(),
+            neighbours
+        );
         assert_eq!(installation.review("httproutes", &neighbour(100)), [""; 0]);
     }
 }
@@ -393,11 +512,24 @@ fn the_webhook_denies_only_the_write_that_causes_a_violation() {
         gateway(8000),
         http_route("old", "GET", None),
     ]);
-    assert_eq!(installation.review("ingresses", &ingress("new", "/new", &[])), ["Ingress shop/new"]);
-    assert_eq!(installation.review("ingresses", &exempt), ["Ingress shop/exempt"], "only a label differs");
+    assert_eq!(
+        installation.review("ingresses", &ingress("new", "/new", &[])),
+        ["Ingress shop/new"]
+    );
+    assert_eq!(
+        installation.review("ingresses", &exempt),
+        ["Ingress shop/exempt"],
+        "only a label differs"
+    );
     // These writes change the lines of the existing violations.
-    assert_eq!(installation.review("ingresses", &with_tls(ingress("new", "/new", &[PASSWORD]))), [""; 0]);
-    assert_eq!(installation.review("haptic_routepolicies", &gateway_policy(json!({ "maxBodySize": "1k" }))), [""; 0]);
+    assert_eq!(
+        installation.review("ingresses", &with_tls(ingress("new", "/new", &[PASSWORD]))),
+        [""; 0]
+    );
+    assert_eq!(
+        installation.review("haptic_routepolicies", &gateway_policy(json!({ "maxBodySize": "1k" }))),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -406,9 +538,15 @@ fn an_uncovered_route_does_not_deny_a_deletion() {
     let path_owner = ingress("a", "/shared", &[PASSWORD]);
     installation.apply([path_owner.clone(), ingress("b", "/shared", &[])]);
     let deletion = RawChange::Delete(raw(&path_owner).key());
-    assert_eq!(installation.review_change("ingresses", &path_owner, deletion.clone()), [""; 0]);
+    assert_eq!(
+        installation.review_change("ingresses", &path_owner, deletion.clone()),
+        [""; 0]
+    );
     installation.change(&[deletion]);
-    assert_eq!(objects_with_errors(&installation.execute().findings), ["Ingress shop/b"]);
+    assert_eq!(
+        objects_with_errors(&installation.execute().findings),
+        ["Ingress shop/b"]
+    );
 }
 
 #[test]
@@ -421,14 +559,21 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
     rule["backendRefs"][0]["name"] = "missing".into();
     installation.apply([gateway(8000), route]);
     let route = installation.listed_routes("mirrored").remove(0);
-    assert_eq!((&route["action"], &route["backends"][1]["weight"]), (&json!("forward"), &json!(0)), "{route}");
+    assert_eq!(
+        (&route["action"], &route["backends"][1]["weight"]),
+        (&json!("forward"), &json!(0)),
+        "{route}"
+    );
 }
 
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
     let installation = Installation::new(Rule::LOGIN);
     let lister = RouteLister::new(&LOADER, RouteListOptions::default());
-    let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
+    let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()])
+        .unwrap()
+        .cert
+        .pem();
     let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
     installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);
     for (mode, has_login) in [("AllowValidOnly", true), ("AllowInsecureFallback", false)] {
@@ -440,19 +585,34 @@ fn a_listeners_required_client_certificate_is_a_login() {
         gateway["spec"]["listeners"][0]["tls"] = json!({ "certificateRefs": [{ "name": "tls" }] });
         installation.apply([gateway]);
         let route: Value = serde_json::from_str(&installation.list_with(&lister)).unwrap();
-        assert_eq!((route["access"]["login"] == true, &route["tls"]["required"]), (has_login, &json!(true)), "{route}");
+        assert_eq!(
+            (route["access"]["login"] == true, &route["tls"]["required"]),
+            (has_login, &json!(true)),
+            "{route}"
+        );
     }
 }
 
 #[test]
 fn a_new_route_edits_its_own_maps_and_merges_no_others_again() {
-    let installation = Installation::new(Rule { path: CONFIG_PATH, find: |_| Vec::new() });
-    installation.apply([gateway(8000), http_route("first", "GET", None), ingress("first", "/first", &[])]);
+    let installation = Installation::new(Rule {
+        path: CONFIG_PATH,
+        find: |_| Vec::new(),
+    });
+    installation.apply([
+        gateway(8000),
+        http_route("first", "GET", None),
+        ingress("first", "/first", &[]),
+    ]);
     let listeners = || Arc::clone(&installation.execute().rendered.sources.files["maps/listeners.map"]);
     let before = listeners();
     let mut other_backend = http_route("third", "PUT", None);
     other_backend["spec"]["rules"][0]["timeouts"] = json!({ "request": "5s" });
-    for object in [ingress("second", "/second", &[]), ingress("login", "/login", &[PASSWORD]), other_backend] {
+    for object in [
+        ingress("second", "/second", &[]),
+        ingress("login", "/login", &[PASSWORD]),
+        other_backend,
+    ] {
         installation.apply([object.clone()]);
         assert!(Arc::ptr_eq(&before, &listeners()), "{object}");
     }

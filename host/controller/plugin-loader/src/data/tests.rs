@@ -25,7 +25,9 @@ fn candidate(data: &Value, kind: &str, content: &Value) -> Candidate {
     });
     let metadata = json!({ "namespace": "default", "name": "files" });
     let files = json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "data": content });
-    ConfigObjects::select([config, plugin, files].iter().map(raw)).candidate().unwrap()
+    ConfigObjects::select([config, plugin, files].iter().map(raw))
+        .candidate()
+        .unwrap()
 }
 
 /// Returns a candidate with the files `a` and `b`.
@@ -34,20 +36,39 @@ fn with_files(a: &str, b: &str) -> Candidate {
         let sha256 = Digest::compute(content.as_bytes()).to_string();
         json!({ "name": name, "sha256": sha256, "configMap": { "name": "files", "key": name } })
     };
-    candidate(&json!([file("a", a), file("b", b)]), "ConfigMap", &json!({ "a": a, "b": b }))
+    candidate(
+        &json!([file("a", a), file("b", b)]),
+        "ConfigMap",
+        &json!({ "a": a, "b": b }),
+    )
 }
 
 /// Returns the contents for a handler that cannot use `bad`, and the reasons of the files that have an error.
 fn loaded(modules: &Modules, candidate: &Candidate) -> Result<(Vec<Bytes>, Vec<PluginReason>), PluginReason> {
     let check = |files: &DataFiles| {
         if files.values().any(|file| file.content == "bad") {
-            return Err(PluginError::new(PluginReason::StartFailed, "unusable".to_owned(), "fix it"));
+            return Err(PluginError::new(
+                PluginReason::StartFailed,
+                "unusable".to_owned(),
+                "fix it",
+            ));
         }
         Ok(())
     };
     let (files, states) = load(modules, &candidate.plugins[0], &candidate.attached, check);
-    let contents = files.map_err(|error| error.reason)?.into_values().map(|file| file.content).collect();
-    Ok((contents, states.iter().filter_map(DataState::error).map(|error| error.reason).collect()))
+    let contents = files
+        .map_err(|error| error.reason)?
+        .into_values()
+        .map(|file| file.content)
+        .collect();
+    Ok((
+        contents,
+        states
+            .iter()
+            .filter_map(DataState::error)
+            .map(|error| error.reason)
+            .collect(),
+    ))
 }
 
 #[test]
@@ -56,7 +77,12 @@ fn an_unusable_file_replaces_nothing_and_holds_back_no_other() {
     let modules = create_fetcher(directory.path()).unwrap();
     let first = with_files("bad", "b1");
     assert_eq!(loaded(&modules, &first).unwrap().0, ["bad", "b1"]);
-    assert!(!modules.cache().unwrap().has_last_good(&PluginLoader::data_slots(&first)[0]));
+    assert!(
+        !modules
+            .cache()
+            .unwrap()
+            .has_last_good(&PluginLoader::data_slots(&first)[0])
+    );
     assert!(loaded(&modules, &with_files("a1", "b1")).unwrap().1.is_empty());
     let (contents, reasons) = loaded(&modules, &with_files("bad", "b2")).unwrap();
     assert_eq!(contents, ["a1", "b2"]);

@@ -37,7 +37,9 @@ pub(crate) fn validate_request(request: &PluginRequest) -> Result<(), String> {
     if let Some(file) = request.data.iter().find(|file| !names.insert(&file.name)) {
         return Err(format!("spec.request.data has the name `{}` twice", file.name));
     }
-    HttpClient::new(&request.grants.urls).map(drop).map_err(|error| format!("spec.request.grants.urls: {error}"))
+    HttpClient::new(&request.grants.urls)
+        .map(drop)
+        .map_err(|error| format!("spec.request.grants.urls: {error}"))
 }
 
 impl RequestPlugin {
@@ -49,8 +51,18 @@ impl RequestPlugin {
         trials: Arc<Trials>,
     ) -> Self {
         let handler = Handler::new(&loaded, manifest, data);
-        let secrets = manifest.request.as_ref().map(|request| request.grants.secrets.clone()).unwrap_or_default();
-        Self { loaded, module, handler, secrets, trials }
+        let secrets = manifest
+            .request
+            .as_ref()
+            .map(|request| request.grants.secrets.clone())
+            .unwrap_or_default();
+        Self {
+            loaded,
+            module,
+            handler,
+            secrets,
+            trials,
+        }
     }
 
     /// Returns what the plugin needs from the rules.
@@ -62,7 +74,10 @@ impl RequestPlugin {
             ("responses", grants.responses),
             ("target", grants.target),
         ];
-        let words = words.into_iter().filter(|(_, is_needed)| *is_needed).map(|(word, _)| word.to_owned());
+        let words = words
+            .into_iter()
+            .filter(|(_, is_needed)| *is_needed)
+            .map(|(word, _)| word.to_owned());
         words.chain(grants.log_fields.iter().map(|name| format!("log:{name}")))
     }
 
@@ -73,16 +88,19 @@ impl RequestPlugin {
         if let Some(key) = secrets.keys().find(|key| !self.is_granted(key)) {
             return Err(format!("the plugin `{name}` has no grant for the Secret `{key}`"));
         }
-        self.trials.check_policy(&self.loaded, &self.handler, settings, secrets).map_err(|error| match error {
-            TrialError::Start(error) => error.to_string(),
-            TrialError::MissingSecret(key) => self.missing_secret(&key),
-            TrialError::Unusable(reason) => format!("the plugin `{name}` cannot work: {reason}"),
-        })
+        self.trials
+            .check_policy(&self.loaded, &self.handler, settings, secrets)
+            .map_err(|error| match error {
+                TrialError::Start(error) => error.to_string(),
+                TrialError::MissingSecret(key) => self.missing_secret(&key),
+                TrialError::Unusable(reason) => format!("the plugin `{name}` cannot work: {reason}"),
+            })
     }
 
     /// Returns whether the plugin may read a value of a Secret, which is named `GRANT/KEY`.
     pub(super) fn is_granted(&self, key: &str) -> bool {
-        key.rsplit_once('/').is_some_and(|(secret, _)| self.secrets.iter().any(|grant| grant == secret))
+        key.rsplit_once('/')
+            .is_some_and(|(secret, _)| self.secrets.iter().any(|grant| grant == secret))
     }
 
     fn missing_secret(&self, requested: &str) -> String {

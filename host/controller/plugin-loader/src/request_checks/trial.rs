@@ -100,8 +100,13 @@ impl Trials {
 
 impl Handler {
     pub(super) fn new(loaded: &LoadedPlugin, manifest: &HAProxyPluginSpec, data: BTreeMap<String, DataFile>) -> Self {
-        let PluginRequest { timeout, body_bytes, partial_body, grants, .. } =
-            manifest.request.clone().unwrap_or_default();
+        let PluginRequest {
+            timeout,
+            body_bytes,
+            partial_body,
+            grants,
+            ..
+        } = manifest.request.clone().unwrap_or_default();
         let spec = PluginSpec {
             name: loaded.name().to_string(),
             module: loaded.digest().to_string(),
@@ -119,18 +124,33 @@ impl Handler {
             },
             body_bytes,
             accepts_partial_body: partial_body == PartialBody::Inspect,
-            data: data.iter().map(|(name, file)| (name.clone(), file.digest.to_string())).collect(),
+            data: data
+                .iter()
+                .map(|(name, file)| (name.clone(), file.digest.to_string()))
+                .collect(),
         };
-        Self { spec, data, timeout: timeout.get() }
+        Self {
+            spec,
+            data,
+            timeout: timeout.get(),
+        }
     }
 
     fn limits(&self, loaded: &LoadedPlugin) -> TrialLimits {
         let start = loaded.limits().timeout;
         let body_bytes = self.spec.body_bytes;
         if self.data.is_empty() {
-            TrialLimits { start, call: self.timeout, body_bytes }
+            TrialLimits {
+                start,
+                call: self.timeout,
+                body_bytes,
+            }
         } else {
-            TrialLimits { start: start.max(DATA_TIMEOUT), call: DATA_TIMEOUT, body_bytes }
+            TrialLimits {
+                start: start.max(DATA_TIMEOUT),
+                call: DATA_TIMEOUT,
+                body_bytes,
+            }
         }
     }
 
@@ -138,7 +158,12 @@ impl Handler {
         InstanceOptions {
             settings: settings.to_owned(),
             secrets: Arc::new(secrets.clone()),
-            data: Arc::new(self.data.iter().map(|(name, file)| (name.clone(), file.content.clone())).collect()),
+            data: Arc::new(
+                self.data
+                    .iter()
+                    .map(|(name, file)| (name.clone(), file.content.clone()))
+                    .collect(),
+            ),
             ..InstanceOptions::for_plugin(self.spec.name.as_str(), &self.spec)
         }
     }

@@ -63,7 +63,12 @@ impl ConditionalIndex {
                     .collect()
             };
             for key in keys {
-                let from_key = units.range(EntryDependency { key: Arc::clone(key), unit: None }..);
+                let from_key = units.range(
+                    EntryDependency {
+                        key: Arc::clone(key),
+                        unit: None,
+                    }..,
+                );
                 for (EntryDependency { unit: name, .. }, unit) in
                     from_key.take_while(|(dependency, _)| dependency.key == *key)
                 {
@@ -84,7 +89,10 @@ impl ConditionalIndex {
         for ConditionalFinding { map, keys, .. } in &unit.claims.conditional_findings {
             let units = self.0.entry(map.clone()).or_default();
             for key in keys {
-                let dependency = EntryDependency { key: Arc::clone(key), unit: unit.origin.unit.clone() };
+                let dependency = EntryDependency {
+                    key: Arc::clone(key),
+                    unit: unit.origin.unit.clone(),
+                };
                 match value {
                     Some(value) => units.insert(dependency, Arc::clone(value)),
                     None => units.remove(&dependency),

@@ -45,9 +45,16 @@ pub(super) struct ConfigText {
 
 /// A change to one backend.
 pub(super) enum BackendEdit {
-    Removed { section: Arc<BackendSection> },
-    Replaced { updated: Arc<BackendSection> },
-    Inserted { section: Arc<BackendSection>, origin: Arc<Origin> },
+    Removed {
+        section: Arc<BackendSection>,
+    },
+    Replaced {
+        updated: Arc<BackendSection>,
+    },
+    Inserted {
+        section: Arc<BackendSection>,
+        origin: Arc<Origin>,
+    },
 }
 
 /// The size of a section's text, including the blank line before it.
@@ -65,17 +72,29 @@ pub(super) fn write(
 ) -> ConfigText {
     let core = CoreText::new(core);
     let size = core.text.len()
-        + profiles.values().map(|profile| profile.section.text.len() + 1).sum::<usize>()
-        + backends.values().map(|(backend, _)| backend.text.len() + 1).sum::<usize>();
+        + profiles
+            .values()
+            .map(|profile| profile.section.text.len() + 1)
+            .sum::<usize>()
+        + backends
+            .values()
+            .map(|(backend, _)| backend.text.len() + 1)
+            .sum::<usize>();
     let mut text = BytesMut::with_capacity(size);
     let mut sections: SharedList<SectionRecord> = core.sections.into();
-    let top_level_origin = Arc::new(Origin { template: CONFIG_PATH.into(), unit: None, object: None });
+    let top_level_origin = Arc::new(Origin {
+        template: CONFIG_PATH.into(),
+        unit: None,
+        object: None,
+    });
     let unit_origin = |unit: Option<usize>| match unit.and_then(|index| units.get(index)) {
         Some(unit) => Arc::clone(&unit.origin),
         None => Arc::clone(&top_level_origin),
     };
     let mut spans = SourceSpans::default();
-    core.spans.iter().for_each(|(first_line, unit)| spans.push(*first_line, unit_origin(*unit)));
+    core.spans
+        .iter()
+        .for_each(|(first_line, unit)| spans.push(*first_line, unit_origin(*unit)));
     text.extend_from_slice(core.text.as_bytes());
     let mut line = 1 + lines(&core.text);
     spans.push(line, Arc::clone(&top_level_origin));
@@ -89,7 +108,10 @@ pub(super) fn write(
         line += 1 + lines(&profile.section.text);
     }
     let first_span = spans.first_lines.len();
-    let head = SectionSize { bytes: text.len(), lines: line - 1 };
+    let head = SectionSize {
+        bytes: text.len(),
+        lines: line - 1,
+    };
     let mut sizes = Vec::with_capacity(backends.len());
     for (backend, owner) in backends.values() {
         text.extend_from_slice(b"\n");
@@ -105,11 +127,22 @@ pub(super) fn write(
         let section = spare_text(&profile.section);
         text.extend_from_slice(section.as_bytes());
         spans.push(line + 1, unit_origin(profile.owner));
-        let size = SectionSize { bytes: section.len(), lines: lines(&section) };
+        let size = SectionSize {
+            bytes: section.len(),
+            lines: lines(&section),
+        };
         line += size.lines;
         spare_sizes.push(size);
     }
-    ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, spare_sizes, head }
+    ConfigText {
+        text: text.freeze().into(),
+        sections,
+        spans: Arc::new(spans),
+        first_span,
+        sizes,
+        spare_sizes,
+        head,
+    }
 }
 
 /// Returns a spare profile's text, with a leading blank line and a comment that explains why it is loaded.
@@ -151,7 +184,10 @@ impl BackendEdit {
 
 impl SectionSize {
     fn measure(section: &BackendSection) -> Self {
-        Self { bytes: section.text.len() + 1, lines: 1 + lines(&section.text) }
+        Self {
+            bytes: section.text.len() + 1,
+            lines: 1 + lines(&section.text),
+        }
     }
 }
 
@@ -175,14 +211,29 @@ impl ConfigText {
         let mut offset = self.head.bytes;
         let mut passed = 0;
         let splice = |(edit, position): (&BackendEdit, &usize)| {
-            offset += self.sizes[passed..*position].iter().map(|size| size.bytes).sum::<usize>();
+            offset += self.sizes[passed..*position]
+                .iter()
+                .map(|size| size.bytes)
+                .sum::<usize>();
             passed = *position;
-            let replaced = if edit.affects_existing() { self.sizes[*position].bytes } else { 0 };
-            let text = edit.updated().map_or_else(Bytes::new, |section| format!("\n{}", section.text).into());
-            Splice { range: offset..offset + replaced, text }
+            let replaced = if edit.affects_existing() {
+                self.sizes[*position].bytes
+            } else {
+                0
+            };
+            let text = edit
+                .updated()
+                .map_or_else(Bytes::new, |section| format!("\n{}", section.text).into());
+            Splice {
+                range: offset..offset + replaced,
+                text,
+            }
         };
         let splices: Vec<_> = changes().map(splice).collect();
-        self.text = self.text.spliced(&splices).expect("the edits are in the order of the text");
+        self.text = self
+            .text
+            .spliced(&splices)
+            .expect("the edits are in the order of the text");
 
         let moves_lines = changes().any(|(edit, position)| {
             let lines = edit.updated().map(|section| SectionSize::measure(section).lines);
@@ -190,7 +241,9 @@ impl ConfigText {
         });
         // Iterate in reverse, so that earlier indexes stay valid.
         for (edit, &position) in changes().rev() {
-            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), SectionSize::measure(now)));
+            let now = edit
+                .updated()
+                .map(|now| (backend_section(&now.record, now.digest), SectionSize::measure(now)));
             match now {
                 Some(now) if edit.affects_existing() => (self.sections[first + position], self.sizes[position]) = now,
                 Some((section, size)) => {
@@ -234,7 +287,11 @@ impl ConfigText {
 
 impl CoreText {
     fn new(core: &CoreSections) -> Self {
-        let mut printed = Self { text: String::new(), spans: vec![(1, None)], sections: Vec::new() };
+        let mut printed = Self {
+            text: String::new(),
+            spans: vec![(1, None)],
+            sections: Vec::new(),
+        };
         let mut number = 0;
         let mut server_sections = Vec::new();
         for current in core.sections.iter().filter(|section| !section.lines.is_empty()) {
@@ -247,14 +304,31 @@ impl CoreText {
                 }
                 let text = line.printed();
                 printed.text.push_str(&text);
-                if line.kind == LineKind::Text { &mut plain } else { &mut servers }.push_str(&text);
+                if line.kind == LineKind::Text {
+                    &mut plain
+                } else {
+                    &mut servers
+                }
+                .push_str(&text);
             }
             let header = format!("{} {}", current.keyword, current.name);
-            let name = if current.keyword.is_empty() { "preamble" } else { header.trim_end() };
-            printed.sections.push(section(SectionKind::Core, &name.into(), Digest::compute(plain.as_bytes())));
+            let name = if current.keyword.is_empty() {
+                "preamble"
+            } else {
+                header.trim_end()
+            };
+            printed.sections.push(section(
+                SectionKind::Core,
+                &name.into(),
+                Digest::compute(plain.as_bytes()),
+            ));
             if !servers.is_empty() {
                 let name = current.name.as_str().into();
-                server_sections.push(section(SectionKind::Servers, &name, Digest::compute(servers.as_bytes())));
+                server_sections.push(section(
+                    SectionKind::Servers,
+                    &name,
+                    Digest::compute(servers.as_bytes()),
+                ));
             }
         }
         printed.sections.extend(server_sections);

@@ -23,7 +23,9 @@ pub(super) fn add_to_section(core: &mut CoreSections, index: usize) {
     }
     for line in core.sections[index].lines.iter_mut().filter(|line| line.is_pod()) {
         let words = syntax::words(&line.text);
-        let [_, name, _, ref keywords @ ..] = syntax::texts(&words)[..] else { continue };
+        let [_, name, _, ref keywords @ ..] = syntax::texts(&words)[..] else {
+            continue;
+        };
         if let Some(value) = pod_cookie(name, &parse_keywords(keywords)) {
             line.insert_after(2, &format!(" cookie {value}"));
         }
@@ -33,7 +35,9 @@ pub(super) fn add_to_section(core: &mut CoreSections, index: usize) {
 /// Returns the cookie value for a pod, unless it already has one. A backup server gets none, so that clients return to
 /// the regular servers after an outage.
 pub(super) fn pod_cookie(name: &str, keywords: &[Keyword]) -> Option<String> {
-    let is_decided = keywords.iter().any(|keyword| matches!(&*keyword.name, "cookie" | "backup"));
+    let is_decided = keywords
+        .iter()
+        .any(|keyword| matches!(&*keyword.name, "cookie" | "backup"));
     (!is_decided).then(|| Digest::compute(name.as_bytes()).short())
 }
 

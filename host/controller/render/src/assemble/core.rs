@@ -62,7 +62,10 @@ pub(super) enum LineKind {
 
 impl CoreSections {
     pub(super) fn parse(compiled: &Compiled, outcome: &SessionOutput) -> Result<Self, RenderError> {
-        let mut core = Self { sections: vec![Section::default()], ..Self::default() };
+        let mut core = Self {
+            sections: vec![Section::default()],
+            ..Self::default()
+        };
         // MARK index MARK text MARK MARK
         for piece in outcome.core.split(MARK).collect::<Vec<_>>().chunks(4) {
             core.append(piece[0], None);
@@ -75,18 +78,26 @@ impl CoreSections {
     }
 
     pub(super) fn find_defaults(&self, name: &str) -> Option<usize> {
-        self.sections.iter().rposition(|section| section.keyword == "defaults" && section.name == name)
+        self.sections
+            .iter()
+            .rposition(|section| section.keyword == "defaults" && section.name == name)
     }
 
     /// Returns the lines that a section inherits from `defaults` sections, followed by its own. Headers are excluded.
     pub(super) fn effective_lines(&self, section: Option<usize>) -> impl Iterator<Item = &Line> {
         let chain: Vec<_> = std::iter::successors(section, |index| self.sections[*index].parent).collect();
-        chain.into_iter().rev().flat_map(|index| self.sections[index].lines.iter().skip(1))
+        chain
+            .into_iter()
+            .rev()
+            .flat_map(|index| self.sections[index].lines.iter().skip(1))
     }
 
     /// Returns the mode of a section.
     pub(super) fn mode(&self, section: usize) -> String {
-        let line = self.effective_lines(Some(section)).filter(|line| line.keyword() == "mode").last();
+        let line = self
+            .effective_lines(Some(section))
+            .filter(|line| line.keyword() == "mode")
+            .last();
         line.and_then(Line::argument).unwrap_or_else(|| "tcp".to_owned())
     }
 
@@ -94,7 +105,8 @@ impl CoreSections {
         for marked in text.split_inclusive('\n') {
             if let Some(defaults) = self.last_defaults {
                 let names = marked.split(BACKEND_MARK).skip(1).step_by(2);
-                self.preceding_defaults.extend(names.map(|name| (name.into(), defaults)));
+                self.preceding_defaults
+                    .extend(names.map(|name| (name.into(), defaults)));
             }
             let line: String = marked.trim_end_matches('\n').split(BACKEND_MARK).step_by(2).collect();
             let mut parts = line.split(SERVER_MARKS);
@@ -134,7 +146,12 @@ impl CoreSections {
             return;
         }
         let text = with_host_variable(&section.keyword, text.trim_start());
-        section.lines.push(Line { text, unit, kind, is_conditional: self.conditions > 0 });
+        section.lines.push(Line {
+            text,
+            unit,
+            kind,
+            is_conditional: self.conditions > 0,
+        });
     }
 
     fn open_section(&mut self, keyword: &str, header: &str) {
@@ -147,36 +164,62 @@ impl CoreSections {
         };
         let parent = match from {
             Some(from) => self.find_defaults(from),
-            None => self.last_defaults.filter(|_| matches!(keyword, "frontend" | "backend" | "listen")),
+            None => self
+                .last_defaults
+                .filter(|_| matches!(keyword, "frontend" | "backend" | "listen")),
         };
         if keyword == "defaults" {
             self.last_defaults = Some(self.sections.len());
         }
         let keyword = keyword.to_owned();
         let name = name.to_owned();
-        self.sections.push(Section { keyword, name, parent, names_parent: from.is_some(), lines: Vec::new() });
+        self.sections.push(Section {
+            keyword,
+            name,
+            parent,
+            names_parent: from.is_some(),
+            lines: Vec::new(),
+        });
     }
 
     /// Rejects `bind` lines that are neither constant nor written by `bind()`. A watched object could otherwise choose
     /// an address that is not checked for port conflicts.
     fn check_binds(&self, compiled: &Compiled, outcome: &SessionOutput) -> Result<(), RenderError> {
-        let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
-        let declared: HashSet<&str> =
-            binds.filter(|bind| !bind.is_constant).flat_map(|bind| bind.text.lines().map(str::trim)).collect();
+        let binds = outcome
+            .records
+            .binds
+            .iter()
+            .chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
+        let declared: HashSet<&str> = binds
+            .filter(|bind| !bind.is_constant)
+            .flat_map(|bind| bind.text.lines().map(str::trim))
+            .collect();
         let mut findings = Vec::new();
-        for line in self.sections.iter().flat_map(|section| &section.lines).filter(|line| line.keyword() == "bind") {
+        for line in self
+            .sections
+            .iter()
+            .flat_map(|section| &section.lines)
+            .filter(|line| line.keyword() == "bind")
+        {
             let text = line.text.trim();
             if declared.contains(text) || (line.unit.is_none() && compiled.constant_binds.contains(text)) {
                 continue;
             }
-            let finding = Finding::error(FindingCode::ConfigInvalid, format!("`{text}` must be written with bind(…)"))
-                .hint("write a computed address, and any in a unit, as {{ bind(frontend, port, address=…) }}");
+            let finding = Finding::error(
+                FindingCode::ConfigInvalid,
+                format!("`{text}` must be written with bind(…)"),
+            )
+            .hint("write a computed address, and any in a unit, as {{ bind(frontend, port, address=…) }}");
             findings.push(match locate::locate(compiled, text) {
                 Some((template, line)) => finding.at(template, line, 0),
                 None => finding,
             });
         }
-        if findings.is_empty() { Ok(()) } else { Err(RenderError { findings }) }
+        if findings.is_empty() {
+            Ok(())
+        } else {
+            Err(RenderError { findings })
+        }
     }
 }
 
@@ -228,7 +271,11 @@ impl Line {
 
     /// Returns the line with its indentation and line feed.
     pub(super) fn printed(&self) -> String {
-        let indentation = if self.text.is_empty() || syntax::is_section(self.keyword()) { "" } else { "  " };
+        let indentation = if self.text.is_empty() || syntax::is_section(self.keyword()) {
+            ""
+        } else {
+            "  "
+        };
         [indentation, &self.text, "\n"].concat()
     }
 }

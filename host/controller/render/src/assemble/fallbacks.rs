@@ -13,8 +13,10 @@ pub(super) fn add(
     shared: &SharedFiles,
     units: &SharedList<Arc<UnitOutput>>,
 ) -> Result<Option<SharedFiles>, RenderError> {
-    let dropped =
-        shared.rejected_claims().map(|(rejected, _)| rejected).filter(|rejected| rejected.claim.join.is_some());
+    let dropped = shared
+        .rejected_claims()
+        .map(|(rejected, _)| rejected)
+        .filter(|rejected| rejected.claim.join.is_some());
     let losers: BTreeSet<_> = dropped.filter_map(|claim| claim.origin.unit.as_ref()).collect();
     if losers.is_empty() {
         return Ok(None);

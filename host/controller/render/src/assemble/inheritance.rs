@@ -53,11 +53,15 @@ impl Inheritance {
             Some(name) => core.find_defaults(name),
             None => core.last_defaults,
         };
-        let mut parents: BTreeMap<_, _> =
-            profiles.iter().map(|(name, used)| (Arc::clone(name), find_parent(&used.section))).collect();
+        let mut parents: BTreeMap<_, _> = profiles
+            .iter()
+            .map(|(name, used)| (Arc::clone(name), find_parent(&used.section)))
+            .collect();
         for BackendRecord { name, profile, .. } in backends.iter().map(|backend| &*backend.record) {
-            if let Some(&parent) =
-                core.preceding_defaults.get(name).filter(|defaults| Some(**defaults) != core.last_defaults)
+            if let Some(&parent) = core
+                .preceding_defaults
+                .get(name)
+                .filter(|defaults| Some(**defaults) != core.last_defaults)
             {
                 let variant: Arc<str> = format!("{profile}-{parent}").into();
                 profiles.insert(
@@ -74,22 +78,35 @@ impl Inheritance {
             let is_tcp =
                 parent.is_some_and(|defaults| core.mode(defaults) == "tcp") && !section.text.lines().any(needs_http);
             let parent_lines = core.effective_lines(parent).map(|line| line.text.as_str());
-            let cookies = CookieSettings::default().with_lines(parent_lines).with_lines(section.text.lines());
+            let cookies = CookieSettings::default()
+                .with_lines(parent_lines)
+                .with_lines(section.text.lines());
             section.record.name = Arc::clone(&name);
-            let inherited = core.effective_lines(parent).filter_map(|line| blocks::server_line(&line.text));
+            let inherited = core
+                .effective_lines(parent)
+                .filter_map(|line| blocks::server_line(&line.text));
             section.record.server_lines.splice(..0, inherited);
             match parent {
                 Some(parent) if section.from.is_none() || core.sections[parent].lines.iter().any(is_rule) => {
                     let copy = inherit_from_copy(core, parent, &mut section);
-                    profiles.insert(Arc::clone(&copy.record.name), UsedProfile::from_core_section(Arc::new(copy)));
+                    profiles.insert(
+                        Arc::clone(&copy.record.name),
+                        UsedProfile::from_core_section(Arc::new(copy)),
+                    );
                 }
                 _ => referenced.extend(parent),
             }
             let server_lines = section.record.server_lines.clone();
             let servers = ServerDefaults::from_lines(server_lines.iter().map(|line| &**line));
-            inheritance
-                .profiles
-                .insert(Arc::clone(&name), InheritedSettings { server_lines, servers, cookies, is_tcp });
+            inheritance.profiles.insert(
+                Arc::clone(&name),
+                InheritedSettings {
+                    server_lines,
+                    servers,
+                    cookies,
+                    is_tcp,
+                },
+            );
             profiles.entry(name).and_modify(|used| used.section = Arc::new(section));
         }
         name_parents(core, referenced);
@@ -102,10 +119,19 @@ impl Inheritance {
         let profile = self.variants.get(&declared.name).unwrap_or(&declared.profile);
         let inherited = &self.profiles[profile];
         let own = (!declared.body.is_empty()).then(|| {
-            ServerDefaults::from_lines(inherited.server_lines.iter().map(|line| &**line).chain(declared.body.lines()))
+            ServerDefaults::from_lines(
+                inherited
+                    .server_lines
+                    .iter()
+                    .map(|line| &**line)
+                    .chain(declared.body.lines()),
+            )
         });
-        let mut keywords =
-            stable_keywords(own.as_ref().unwrap_or(&inherited.servers), &declared.servers, section.is_ordered);
+        let mut keywords = stable_keywords(
+            own.as_ref().unwrap_or(&inherited.servers),
+            &declared.servers,
+            section.is_ordered,
+        );
         let is_tcp = section.inherits_mode && inherited.is_tcp && !self.is_used_for_http(declared);
         let has_http_pods = !section.is_ordered && !is_tcp && declared.mode == ProxyMode::Http;
         if has_http_pods && inherited.cookies.with_lines(declared.body.lines()).needs_values() {
@@ -117,7 +143,10 @@ impl Inheritance {
         if keywords.is_empty() && !is_tcp && *profile == declared.profile {
             return Arc::clone(section);
         }
-        let mut record = BackendRecord { profile: Arc::clone(profile), ..declared.clone() };
+        let mut record = BackendRecord {
+            profile: Arc::clone(profile),
+            ..declared.clone()
+        };
         for (index, keyword) in keywords {
             record.servers[index].keywords.push(keyword);
         }
@@ -139,7 +168,10 @@ impl Inheritance {
     /// Returns whether a backend would not work in TCP mode.
     fn is_used_for_http(&self, backend: &BackendRecord) -> bool {
         let mut keywords = backend.servers.iter().flat_map(|server| &server.keywords);
-        self.named.get(&*backend.name).copied().unwrap_or(self.has_computed_http)
+        self.named
+            .get(&*backend.name)
+            .copied()
+            .unwrap_or(self.has_computed_http)
             || backend.body.lines().any(needs_http)
             || keywords.any(|keyword| matches!(&*keyword.name, "cookie" | "proto" | "redir" | "ws"))
     }
@@ -165,7 +197,9 @@ fn needs_http(line: &str) -> bool {
     let argument = line.split_whitespace().nth(1).unwrap_or_default();
     match syntax::keyword(line) {
         "http-check" => false,
-        "balance" => ["uri", "url_param", "hdr"].iter().any(|start| argument.starts_with(start)),
+        "balance" => ["uri", "url_param", "hdr"]
+            .iter()
+            .any(|start| argument.starts_with(start)),
         "option" => {
             argument.starts_with("http-") || matches!(argument, "forwardfor" | "forwarded" | "originalto" | "httpclose")
         }
@@ -187,7 +221,10 @@ fn inherit_from_copy(core: &CoreSections, parent: usize, profile: &mut ProfileSe
     let original = &core.sections[parent];
     let mut settings = String::new();
     let mut rules = String::new();
-    for line in with_closed_conditions(&original.lines[1..]).iter().filter(|line| !line.keyword().is_empty()) {
+    for line in with_closed_conditions(&original.lines[1..])
+        .iter()
+        .filter(|line| !line.keyword().is_empty())
+    {
         let belongs_to_rules = is_rule(line) || line.keyword() == "acl";
         if belongs_to_rules || line.keyword().starts_with('.') {
             rules.push_str(&line.printed());
@@ -197,7 +234,11 @@ fn inherit_from_copy(core: &CoreSections, parent: usize, profile: &mut ProfileSe
         }
     }
     // Rules belong either to frontends or to backends.
-    if core.sections.iter().any(|section| section.keyword == "frontend" && section.parent == Some(parent)) {
+    if core
+        .sections
+        .iter()
+        .any(|section| section.keyword == "frontend" && section.parent == Some(parent))
+    {
         rules.clear();
     }
     // The name sorts before those of the profiles.
@@ -206,12 +247,27 @@ fn inherit_from_copy(core: &CoreSections, parent: usize, profile: &mut ProfileSe
     profile.text = format!("defaults {} from {name}\n{rules}{content}", profile.record.name).into();
     profile.record.text = Digest::compute(profile.text.as_bytes());
 
-    let from = original.parent.map(|index| format!(" from {}", core.sections[index].name)).unwrap_or_default();
-    let text =
-        format!("defaults {name}{from}\n  # A copy of `{}` for profiles.\n{settings}", original.lines[0].text.trim());
+    let from = original
+        .parent
+        .map(|index| format!(" from {}", core.sections[index].name))
+        .unwrap_or_default();
+    let text = format!(
+        "defaults {name}{from}\n  # A copy of `{}` for profiles.\n{settings}",
+        original.lines[0].text.trim()
+    );
     let digest = Digest::compute(text.as_bytes());
-    let record = ProfileRecord { name: name.into(), text: digest, mode: profile.record.mode, server_lines: Vec::new() };
-    ProfileSection { record, from: None, text: text.into(), purpose: None }
+    let record = ProfileRecord {
+        name: name.into(),
+        text: digest,
+        mode: profile.record.mode,
+        server_lines: Vec::new(),
+    };
+    ProfileSection {
+        record,
+        from: None,
+        text: text.into(),
+        purpose: None,
+    }
 }
 
 /// Returns the lines before the first directive of an `.if` block that extends beyond them.
@@ -231,11 +287,19 @@ fn with_closed_conditions(lines: &[Line]) -> &[Line] {
 /// Adds an explicit `from` to each section that implicitly inherits from a `defaults` section that is also referenced
 /// by name. The meaning is the same, but HAProxy warns about implicit use of such a section.
 fn name_parents(core: &mut CoreSections, mut referenced: HashSet<usize>) {
-    referenced.extend(core.sections.iter().filter(|section| section.names_parent).filter_map(|section| section.parent));
+    referenced.extend(
+        core.sections
+            .iter()
+            .filter(|section| section.names_parent)
+            .filter_map(|section| section.parent),
+    );
     referenced.retain(|parent| !core.sections[*parent].lines[0].is_conditional);
     for index in 0..core.sections.len() {
         let section = &core.sections[index];
-        if let Some(parent) = section.parent.filter(|parent| !section.names_parent && referenced.contains(parent)) {
+        if let Some(parent) = section
+            .parent
+            .filter(|parent| !section.names_parent && referenced.contains(parent))
+        {
             let from = format!(" from {}", core.sections[parent].name);
             core.sections[index].lines[0].insert_after(1, &from);
         }

@@ -102,16 +102,27 @@ impl Layout {
         let mut backends = backends(&outcome, &mut declared_twice, &mut findings);
         for (section, _) in backends.values_mut() {
             *section = inheritance.complete(section);
-            profiles.entry(Arc::clone(&section.record.profile)).and_modify(|used| used.inheritors += 1);
+            profiles
+                .entry(Arc::clone(&section.record.profile))
+                .and_modify(|used| used.inheritors += 1);
         }
-        let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
+        let binds = outcome
+            .records
+            .binds
+            .iter()
+            .chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
         let mut binds: Vec<_> = binds.flat_map(crate::bind::BindLine::records).collect();
         binds.sort();
         binds.dedup();
         let config_text = config::write(&core, &profiles, &backends, &outcome.units);
-        let SessionOutput { core, records, units, .. } = outcome;
-        let with_findings =
-            units.iter().filter_map(with_findings).map(|(key, unit)| (Arc::clone(key), Arc::clone(unit))).collect();
+        let SessionOutput {
+            core, records, units, ..
+        } = outcome;
+        let with_findings = units
+            .iter()
+            .filter_map(with_findings)
+            .map(|(key, unit)| (Arc::clone(key), Arc::clone(unit)))
+            .collect();
         Ok(Self {
             core,
             records,
@@ -130,7 +141,9 @@ impl Layout {
 
     /// Diffs the units against this layout's. Returns `None` if they were reordered.
     pub(super) fn steps(&self, units: &SharedList<Arc<UnitOutput>>) -> Option<Vec<UnitChange>> {
-        align(&self.units, units, Arc::ptr_eq, |unit| unit.origin.unit.as_deref().unwrap_or_default())
+        align(&self.units, units, Arc::ptr_eq, |unit| {
+            unit.origin.unit.as_deref().unwrap_or_default()
+        })
     }
 
     pub(super) fn units(&self) -> &SharedList<Arc<UnitOutput>> {
@@ -144,7 +157,9 @@ impl Layout {
         outcome: SessionOutput,
         steps: &[UnitChange],
     ) -> Result<(Self, ChangedBackends), Box<SessionOutput>> {
-        let Some(edits) = self.edits(&outcome, steps) else { return Err(Box::new(outcome)) };
+        let Some(edits) = self.edits(&outcome, steps) else {
+            return Err(Box::new(outcome));
+        };
         self.update_profile_counts(&outcome.units, steps);
         if self.update_inheritor_counts(&edits) || self.profiles.values().any(|used| used.uses == 0) {
             return Err(Box::new(outcome));
@@ -235,13 +250,18 @@ impl Layout {
             if owner != versions.old.map(|(_, unit)| &unit.origin) || self.declared_twice.contains(name) {
                 return None;
             }
-            let removed = || BackendEdit::Removed { section: Arc::clone(section) };
-            edits.push(
-                now.map_or_else(removed, |now| BackendEdit::Replaced { updated: self.inheritance.complete(&now) }),
-            );
+            let removed = || BackendEdit::Removed {
+                section: Arc::clone(section),
+            };
+            edits.push(now.map_or_else(removed, |now| BackendEdit::Replaced {
+                updated: self.inheritance.complete(&now),
+            }));
         }
         if let Some((_, output)) = versions.new {
-            for section in now.iter().filter(|section| named(before, &section.record.name).is_none()) {
+            for section in now
+                .iter()
+                .filter(|section| named(before, &section.record.name).is_none())
+            {
                 if self.backends.contains_key(&section.record.name) {
                     return None;
                 }
@@ -319,8 +339,12 @@ impl Layout {
     fn renumber(&mut self, steps: &[UnitChange]) {
         for owner in self.profiles.values_mut().filter_map(|used| used.owner.as_mut()) {
             let old = *owner;
-            let added = steps.iter().filter(|step| matches!(step, UnitChange::Added { after, .. } if *after <= old));
-            let removed = steps.iter().filter(|step| matches!(step, UnitChange::Removed(index) if *index < old));
+            let added = steps
+                .iter()
+                .filter(|step| matches!(step, UnitChange::Added { after, .. } if *after <= old));
+            let removed = steps
+                .iter()
+                .filter(|step| matches!(step, UnitChange::Removed(index) if *index < old));
             *owner = old + added.count() - removed.count();
         }
     }
@@ -338,12 +362,20 @@ impl Layout {
     }
 
     pub(super) fn profile_records(&self) -> BTreeMap<Arc<str>, ProfileRecord> {
-        self.profiles.iter().map(|(name, used)| (Arc::clone(name), used.section.record.clone())).collect()
+        self.profiles
+            .iter()
+            .map(|(name, used)| (Arc::clone(name), used.section.record.clone()))
+            .collect()
     }
 
     pub(super) fn backend_records(&self) -> OrdMap<Arc<str>, Arc<BackendRecord>> {
-        let records = self.written.iter().chain(self.backends.values().map(|(section, _)| &section.record));
-        records.map(|record| (Arc::clone(&record.name), Arc::clone(record))).collect()
+        let records = self
+            .written
+            .iter()
+            .chain(self.backends.values().map(|(section, _)| &section.record));
+        records
+            .map(|record| (Arc::clone(&record.name), Arc::clone(record)))
+            .collect()
     }
 }
 
@@ -353,7 +385,12 @@ impl UsedProfile {
     /// Creates a profile that is derived from a core section. It always counts as in use, so only a rebuild of the
     /// layout removes it.
     pub(super) fn from_core_section(section: Arc<ProfileSection>) -> Self {
-        Self { section, uses: 1, owner: None, inheritors: 1 }
+        Self {
+            section,
+            uses: 1,
+            owner: None,
+            inheritors: 1,
+        }
     }
 
     /// Returns whether the profile is loaded only for backends that may be added later.
@@ -381,7 +418,11 @@ impl UnitVersions<'_> {
 /// Returns the unit and its key if it failed or has findings.
 fn with_findings(unit: &Arc<UnitOutput>) -> Option<(&Arc<str>, &Arc<UnitOutput>)> {
     let with_findings = unit.failed || !unit.findings.is_empty();
-    unit.origin.unit.as_ref().filter(|_| with_findings).map(|key| (key, unit))
+    unit.origin
+        .unit
+        .as_ref()
+        .filter(|_| with_findings)
+        .map(|key| (key, unit))
 }
 
 fn profiles(outcome: &SessionOutput) -> Profiles {
@@ -391,13 +432,22 @@ fn profiles(outcome: &SessionOutput) -> Profiles {
             if let Some(used) = profiles.get_mut(&section.record.name) {
                 used.uses += 1;
             } else {
-                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner, inheritors: 0 };
+                let used = UsedProfile {
+                    section: Arc::clone(section),
+                    uses: 1,
+                    owner,
+                    inheritors: 0,
+                };
                 profiles.insert(Arc::clone(&section.record.name), used);
             }
         }
     };
     count(&outcome.records.profiles, None);
-    outcome.units.iter().enumerate().for_each(|(index, unit)| count(&unit.profiles, Some(index)));
+    outcome
+        .units
+        .iter()
+        .enumerate()
+        .for_each(|(index, unit)| count(&unit.profiles, Some(index)));
     profiles
 }
 
@@ -424,7 +474,10 @@ fn backends(
             let loser = if newcomer_wins { *owner } else { Some(unit) };
             conflicts.push(conflict(
                 loser,
-                format!("backend `{}` is also declared by another object, with different content", section.record.name),
+                format!(
+                    "backend `{}` is also declared by another object, with different content",
+                    section.record.name
+                ),
             ));
             if newcomer_wins {
                 backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(unit)));
@@ -432,5 +485,8 @@ fn backends(
         }
     }
     let origin = |unit: &Arc<UnitOutput>| Arc::clone(&unit.origin);
-    backends.into_iter().map(|(name, (section, owner))| (name, (section, owner.map(origin)))).collect()
+    backends
+        .into_iter()
+        .map(|(name, (section, owner))| (name, (section, owner.map(origin))))
+        .collect()
 }

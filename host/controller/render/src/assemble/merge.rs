@@ -115,7 +115,11 @@ fn merge_maps(
 ) -> Result<(), RenderError> {
     let literal = literal_map_lines(top_level)?;
     let mut maps: BTreeMap<&FilePath, Vec<IndexedClaim<'_>>> = BTreeMap::new();
-    for declaration in top_level.maps.iter().chain(units.iter().flat_map(|unit| &unit.claims.maps)) {
+    for declaration in top_level
+        .maps
+        .iter()
+        .chain(units.iter().flat_map(|unit| &unit.claims.maps))
+    {
         *merged.declared_maps.entry(declaration.path.clone()).or_default() |= declaration.ordered;
         maps.entry(&declaration.path).or_default();
     }
@@ -140,7 +144,11 @@ fn merge_maps(
                 |&(claim, unit, index): &IndexedClaim<'_>| KeyClaim::new(claim.clone(), unit.map(Arc::as_ref), index);
             let mut by_age: Vec<_> = claims.iter().map(own).map(Arc::new).collect();
             by_age.sort_by(|a, b| a.precedence.cmp(&b.precedence));
-            merged.set_key(path, &claims[0].0.key, Some(&Arc::new(ResolvedKey::new(by_age, top_level))));
+            merged.set_key(
+                path,
+                &claims[0].0.key,
+                Some(&Arc::new(ResolvedKey::new(by_age, top_level))),
+            );
         }
         let keys = merged.resolved_keys.get(path).cloned().unwrap_or_default();
         let outside = top_level_origin(path);
@@ -149,9 +157,25 @@ fn merge_maps(
             if needs_resolving(claims) {
                 return resolved.next()?.line();
             }
-            let (MapClaim { key, value, backends, guard, .. }, unit, _) = claims[0];
+            let (
+                MapClaim {
+                    key,
+                    value,
+                    backends,
+                    guard,
+                    ..
+                },
+                unit,
+                _,
+            ) = claims[0];
             let origin = unit.map_or(&outside, |unit| &unit.origin);
-            Some(MapLine { key, value, backends: backends.as_ref(), guard: *guard, origin })
+            Some(MapLine {
+                key,
+                value,
+                backends: backends.as_ref(),
+                guard: *guard,
+                origin,
+            })
         });
         let lines = if ordered {
             ordered_lines(&keys, &unit_order)
@@ -167,7 +191,11 @@ fn merge_maps(
 
 /// Returns the origin of a map's lines that were declared outside of units.
 fn top_level_origin(map: &FilePath) -> Arc<Origin> {
-    Arc::new(Origin { template: map.as_str().into(), unit: None, object: None })
+    Arc::new(Origin {
+        template: map.as_str().into(),
+        unit: None,
+        object: None,
+    })
 }
 
 /// Returns true if `newcomer` wins. Templates outside of units come first, then the older object.
@@ -181,15 +209,21 @@ fn wins(newcomer: Claimant<'_>, owner: Claimant<'_>) -> bool {
 /// Returns the maximum length of a map line. HAProxy reads each line into a buffer of `tune.bufsize` bytes.
 fn map_line_limit(core: &str) -> usize {
     let sizes = core.lines().filter_map(|line| {
-        let size =
-            line.trim_start().strip_prefix("tune.bufsize")?.strip_prefix([' ', '\t'])?.split_whitespace().next()?;
+        let size = line
+            .trim_start()
+            .strip_prefix("tune.bufsize")?
+            .strip_prefix([' ', '\t'])?
+            .split_whitespace()
+            .next()?;
         let size = size.trim_matches(['"', '\'']);
         match size.strip_suffix(['k', 'K']) {
             Some(kibibytes) => kibibytes.parse::<usize>().ok()?.checked_mul(1024),
             None => size.parse().ok(),
         }
     });
-    sizes.map(|size| size.saturating_sub(2)).fold(sink::MAX_MAP_LINE, usize::min)
+    sizes
+        .map(|size| size.saturating_sub(2))
+        .fold(sink::MAX_MAP_LINE, usize::min)
 }
 
 /// Parses the literal lines of map templates into claims.
@@ -207,7 +241,9 @@ fn literal_map_lines(top_level: &TopLevel) -> Result<Vec<MapClaim>, RenderError>
             let Some((key, value)) = line.split_once(char::is_whitespace) else {
                 let finding = Finding::error(FindingCode::ConfigInvalid, format!("map line `{line}` has no value"));
                 let line = u32::try_from(index + 1).unwrap_or(0);
-                return Err(RenderError { findings: vec![finding.at(path.as_str(), line, 0)] });
+                return Err(RenderError {
+                    findings: vec![finding.at(path.as_str(), line, 0)],
+                });
             };
             claims.push(MapClaim::plain(path.clone(), key.into(), value.trim().into()));
         }
@@ -247,7 +283,10 @@ impl SharedFiles {
             None => self.keys_with_findings.remove(&name),
         };
         if let Some(resolved) = resolved {
-            self.resolved_keys.entry(map.clone()).or_default().insert(Arc::clone(key), Arc::clone(resolved));
+            self.resolved_keys
+                .entry(map.clone())
+                .or_default()
+                .insert(Arc::clone(key), Arc::clone(resolved));
         } else if let Some(keys) = self.resolved_keys.get_mut(map) {
             keys.remove(key);
             if keys.is_empty() {
@@ -291,7 +330,9 @@ impl ClaimantRank {
 
     /// Returns the origin of the claimant's lines in a file.
     fn origin(&self, file: &FilePath) -> Arc<Origin> {
-        self.0.as_ref().map_or_else(|| top_level_origin(file), |unit| Arc::clone(&unit.1))
+        self.0
+            .as_ref()
+            .map_or_else(|| top_level_origin(file), |unit| Arc::clone(&unit.1))
     }
 
     fn object(&self) -> Option<ObjectRef> {
@@ -340,12 +381,20 @@ impl TopLevel {
         let mut maps = records.maps.clone();
         for (source, _) in &outcome.files {
             if source.kind == FileKind::Map {
-                maps.push(MapDeclaration { path: source.path.clone(), ordered: source.ordered, sensitive: false });
+                maps.push(MapDeclaration {
+                    path: source.path.clone(),
+                    ordered: source.ordered,
+                    sensitive: false,
+                });
             }
         }
         let kind = |source: &FileSource| (source.kind, source.reload_on_change, source.ordered);
         Self {
-            texts: outcome.files.iter().map(|(source, text)| (source.path.clone(), text.clone())).collect(),
+            texts: outcome
+                .files
+                .iter()
+                .map(|(source, text)| (source.path.clone(), text.clone()))
+                .collect(),
             kinds: outcome.files.iter().map(|(source, _)| kind(source)).collect(),
             maps,
             map_entries: records.map_entries.clone(),
@@ -353,7 +402,10 @@ impl TopLevel {
             crt_list_entries: records.crt_list_entries.clone(),
             files: records.files.clone(),
             map_line_limit: map_line_limit(&outcome.core),
-            quarantined: Quarantined { files: Arc::clone(&quarantined.files), ..Quarantined::default() },
+            quarantined: Quarantined {
+                files: Arc::clone(&quarantined.files),
+                ..Quarantined::default()
+            },
         }
     }
 }

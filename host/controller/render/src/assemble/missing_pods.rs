@@ -30,17 +30,34 @@ pub(super) fn add_to_sections(compiled: &Compiled, core: &mut CoreSections) -> V
     for section in &core.sections {
         for line in &section.lines {
             for ServerReference { backend, server } in server_references(&line.text) {
-                references.push((backend.unwrap_or_else(|| section.name.clone()), server, line.text.clone()));
+                references.push((
+                    backend.unwrap_or_else(|| section.name.clone()),
+                    server,
+                    line.text.clone(),
+                ));
             }
         }
     }
     let mut findings = Vec::new();
     let mut added = BTreeSet::new();
     for (backend, server, rule) in references {
-        let section = core.sections.iter_mut().find(|section| section.name == backend && has_pods(section));
-        let Some(section) = section.filter(|section| !has_server(section, &server)) else { continue };
-        let pods = section.lines.iter().filter(|line| line.is_pod()).filter_map(Line::argument);
-        let finding = warning(&backend, &server, pods.filter(|pod| !added.contains(&(backend.clone(), pod.clone()))));
+        let section = core
+            .sections
+            .iter_mut()
+            .find(|section| section.name == backend && has_pods(section));
+        let Some(section) = section.filter(|section| !has_server(section, &server)) else {
+            continue;
+        };
+        let pods = section
+            .lines
+            .iter()
+            .filter(|line| line.is_pod())
+            .filter_map(Line::argument);
+        let finding = warning(
+            &backend,
+            &server,
+            pods.filter(|pod| !added.contains(&(backend.clone(), pod.clone()))),
+        );
         findings.push(match locate::locate(compiled, &rule) {
             Some((template, line)) => finding.at(template, line, 0),
             None => finding,
@@ -55,7 +72,11 @@ pub(super) fn add_to_sections(compiled: &Compiled, core: &mut CoreSections) -> V
 /// warning for each.
 pub(crate) fn add_to_records(backend: &str, lines: &[&str], pods: &mut Vec<ServerRecord>) -> Vec<Finding> {
     let has_plain_servers = lines.iter().any(|line| line.starts_with("server"));
-    let Some(first) = pods.first().filter(|_| !lines.is_empty() && !has_plain_servers).cloned() else {
+    let Some(first) = pods
+        .first()
+        .filter(|_| !lines.is_empty() && !has_plain_servers)
+        .cloned()
+    else {
         return Vec::new();
     };
     let pod_count = pods.len();
@@ -67,7 +88,13 @@ pub(crate) fn add_to_records(backend: &str, lines: &[&str], pods: &mut Vec<Serve
             findings.push(warning(backend, &reference.server, names));
             let address = ServerAddress::Ip(NOWHERE.ip());
             let name = reference.server.into();
-            pods.push(ServerRecord { name, address, port: NOWHERE.port(), disabled: true, ..first.clone() });
+            pods.push(ServerRecord {
+                name,
+                address,
+                port: NOWHERE.port(),
+                disabled: true,
+                ..first.clone()
+            });
         }
     }
     findings
@@ -84,7 +111,9 @@ fn has_server(section: &Section, name: &str) -> bool {
 /// Adds a placeholder line with the options of another pod, so that the missing pod can be removed and added again
 /// without a reload.
 fn add_line(section: &mut Section, name: &str) {
-    let Some(position) = section.lines.iter().rposition(Line::is_pod) else { return };
+    let Some(position) = section.lines.iter().rposition(Line::is_pod) else {
+        return;
+    };
     let mut line = section.lines[position].clone();
     line.replace_word(1, name);
     line.replace_word(2, &format!("{NOWHERE} disabled"));
@@ -93,6 +122,9 @@ fn add_line(section: &mut Section, name: &str) {
 
 fn warning(backend: &str, server: &str, pods: impl Iterator<Item = String>) -> Finding {
     let message = format!("backend {backend} has no server `{server}`, so rules that name it find it down");
-    let hint = format!("name one of its pods: {}", haptic_util::join(pods.take(MAX_LISTED), ", "));
+    let hint = format!(
+        "name one of its pods: {}",
+        haptic_util::join(pods.take(MAX_LISTED), ", ")
+    );
     Finding::warning(FindingCode::UnresolvedReference, message).hint(hint)
 }

@@ -32,7 +32,11 @@ impl OutputOwners for Owners {
     fn bind_origin(&self, bind: &BindRecord) -> Option<&Arc<Origin>> {
         self.units
             .iter()
-            .find(|unit| unit.binds.iter().any(|line| line.records().any(|record| record == *bind)))
+            .find(|unit| {
+                unit.binds
+                    .iter()
+                    .any(|line| line.records().any(|record| record == *bind))
+            })
             .map(|unit| &unit.origin)
     }
 
@@ -57,7 +61,10 @@ impl OutputOwners for Owners {
     }
 
     fn lost_entries(&self, map: &str) -> Vec<(Arc<str>, EntryPart)> {
-        let keys = self.keys_with_findings.iter().filter(|((path, _), _)| path.as_str() == map);
+        let keys = self
+            .keys_with_findings
+            .iter()
+            .filter(|((path, _), _)| path.as_str() == map);
         let rejected = keys.flat_map(|(_, key)| &key.rejected);
         let lost = rejected.filter(|(lost, finding)| {
             lost.claim.join.is_none() && finding.code == haptic_model::FindingCode::RouteConflict
@@ -65,7 +72,10 @@ impl OutputOwners for Owners {
         lost.map(|(lost, _)| {
             (
                 Arc::clone(&lost.claim.key),
-                EntryPart { value: Arc::clone(&lost.claim.value), origin: Arc::clone(&lost.origin) },
+                EntryPart {
+                    value: Arc::clone(&lost.claim.value),
+                    origin: Arc::clone(&lost.origin),
+                },
             )
         })
         .collect()
@@ -75,18 +85,34 @@ impl OutputOwners for Owners {
         let is_empty = |unit: &UnitOutput| {
             unit.text.trim().is_empty() && unit.backends.is_empty() && *unit.claims == Claims::default()
         };
-        self.units.iter().filter(|unit| !is_empty(unit)).filter_map(|unit| unit.origin.object.as_ref()).collect()
+        self.units
+            .iter()
+            .filter(|unit| !is_empty(unit))
+            .filter_map(|unit| unit.origin.object.as_ref())
+            .collect()
     }
 
     fn writers(&self, unit: &str, part: DeclaredPart<'_>) -> BTreeSet<Arc<str>> {
-        let Some(output) = self.units.iter().find(|output| output.origin.unit.as_deref() == Some(unit)) else {
+        let Some(output) = self
+            .units
+            .iter()
+            .find(|output| output.origin.unit.as_deref() == Some(unit))
+        else {
             return BTreeSet::new();
         };
-        let backends = |name| output.backends.iter().filter(move |backend| &*backend.record.name == name);
+        let backends = |name| {
+            output
+                .backends
+                .iter()
+                .filter(move |backend| &*backend.record.name == name)
+        };
         match part {
             DeclaredPart::MapEntry { map, key } => {
-                let claims =
-                    output.claims.map_entries.iter().filter(|entry| entry.map.as_str() == map && &*entry.key == key);
+                let claims = output
+                    .claims
+                    .map_entries
+                    .iter()
+                    .filter(|entry| entry.map.as_str() == map && &*entry.key == key);
                 claims.filter_map(|claim| claim.writer.clone()).collect()
             }
             DeclaredPart::CrtListEntry { list, line } => {
@@ -98,7 +124,9 @@ impl OutputOwners for Owners {
                 claims.filter_map(|claim| claim.writer.clone()).collect()
             }
             DeclaredPart::Backend(name) => backends(name).filter_map(|backend| backend.writer.clone()).collect(),
-            DeclaredPart::Servers(name) => backends(name).filter_map(|backend| backend.server_writer.clone()).collect(),
+            DeclaredPart::Servers(name) => backends(name)
+                .filter_map(|backend| backend.server_writer.clone())
+                .collect(),
         }
     }
 }

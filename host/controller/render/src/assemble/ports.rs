@@ -31,7 +31,9 @@ pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Res
                     && is_open(bind)
             };
             if let Some(other) = others.find(is_conflicting) {
-                return Err(RenderError { findings: vec![shared_socket(compiled, &claim, other, bind)] });
+                return Err(RenderError {
+                    findings: vec![shared_socket(compiled, &claim, other, bind)],
+                });
             }
         }
         add_claims(&mut claimed, &binds[index..=index], None);
@@ -42,12 +44,20 @@ pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Res
 /// Builds the error for a shared socket. If an `extraContext` setting has that port, the error points to it.
 fn shared_socket(compiled: &Compiled, claim: &str, first: &BindLine, second: &BindLine) -> Finding {
     let port = claim.rsplit(' ').next().unwrap_or_default();
-    let settings = compiled.env.globals().filter(|(name, value)| name.ends_with("port") && value.to_string() == port);
+    let settings = compiled
+        .env
+        .globals()
+        .filter(|(name, value)| name.ends_with("port") && value.to_string() == port);
     let settings: Vec<_> = settings.map(|(name, _)| format!("extraContext.{name}")).collect();
-    let message = format!("the frontends `{}` and `{}` both listen on {claim}", first.frontend, second.frontend);
+    let message = format!(
+        "the frontends `{}` and `{}` both listen on {claim}",
+        first.frontend, second.frontend
+    );
     let finding = Finding::error(FindingCode::ConfigInvalid, message);
     match settings.get(1).or(settings.first()) {
-        Some(setting) => finding.at(setting.as_str(), 0, 0).hint(format!("change {}", settings.join(" or "))),
+        Some(setting) => finding
+            .at(setting.as_str(), 0, 0)
+            .hint(format!("change {}", settings.join(" or "))),
         None => finding.hint("give one of them another port or address"),
     }
 }
@@ -66,10 +76,15 @@ pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
     add_claims(&mut claimed, &outcome.records.binds, None);
     let mut losers = BTreeMap::new();
     for (index, unit) in &binding {
-        let mut claims =
-            unit.binds.iter().flat_map(|bind| bind.socket.claims().into_iter().map(move |claim| (bind, claim)));
+        let mut claims = unit
+            .binds
+            .iter()
+            .flat_map(|bind| bind.socket.claims().into_iter().map(move |claim| (bind, claim)));
         let taken = claims.find_map(|(bind, claim)| {
-            let (_, owner) = claimed.get(&claim)?.iter().find(|(other, _)| bind.socket.overlaps(&other.socket))?;
+            let (_, owner) = claimed
+                .get(&claim)?
+                .iter()
+                .find(|(other, _)| bind.socket.overlaps(&other.socket))?;
             Some((claim, *owner))
         });
         if let Some((claim, owner)) = taken {

@@ -29,7 +29,9 @@ pub(super) fn stable_keywords(
             .collect(),
         Selection::First if !is_ordered => {
             let mut taken = HashSet::new();
-            numbered.map(|(index, server)| (index, derived_id(&server.name, &mut taken))).collect()
+            numbered
+                .map(|(index, server)| (index, derived_id(&server.name, &mut taken)))
+                .collect()
         }
         Selection::First | Selection::ByLoad | Selection::Static => Vec::new(),
     }

@@ -19,13 +19,20 @@ use crate::server::{NameConflict, numbered_name};
 pub(super) fn backends(core: &mut CoreSections) -> Vec<Arc<BackendRecord>> {
     let mut backends = Vec::new();
     for index in 0..core.sections.len() {
-        if core.sections[index].lines.iter().all(|line| line.kind == LineKind::Text) {
+        if core.sections[index]
+            .lines
+            .iter()
+            .all(|line| line.kind == LineKind::Text)
+        {
             continue;
         }
         if is_describable(core, index) {
             backends.extend(record(core, index).map(Arc::new));
         } else {
-            core.sections[index].lines.iter_mut().for_each(|line| line.kind = LineKind::Text);
+            core.sections[index]
+                .lines
+                .iter_mut()
+                .for_each(|line| line.kind = LineKind::Text);
         }
     }
     backends
@@ -79,7 +86,11 @@ fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
     let defaults = ServerDefaults::from_lines(core.effective_lines(Some(index)).map(|line| line.text.as_str()));
     let mut servers = Vec::new();
     let mut lines = Vec::new();
-    for line in core.sections[index].lines.iter_mut().filter(|line| line.kind != LineKind::Text) {
+    for line in core.sections[index]
+        .lines
+        .iter_mut()
+        .filter(|line| line.kind != LineKind::Text)
+    {
         if let Some(server) = parse_server(line, &defaults) {
             servers.push(server);
             lines.push(line);
@@ -89,20 +100,35 @@ fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
     }
     let is_ordered = lines.iter().any(|line| !line.is_pod());
     for (position, keyword) in stable_keywords(&defaults, &servers, is_ordered) {
-        lines[position].insert_after(2, &format!(" {} {}", keyword.name, keyword.value.as_deref().unwrap_or_default()));
+        lines[position].insert_after(
+            2,
+            &format!(" {} {}", keyword.name, keyword.value.as_deref().unwrap_or_default()),
+        );
         servers[position].keywords.insert(0, keyword);
     }
     // The record needs only the lines that affect servers, because any change to the section's text already causes a
     // reload.
     let affects_servers = |line: &&Line| {
-        let is_server = matches!(line.keyword(), "server" | "server-template" | "use-server" | "be-unpublished");
+        let is_server = matches!(
+            line.keyword(),
+            "server" | "server-template" | "use-server" | "be-unpublished"
+        );
         line.kind == LineKind::Text && (is_server || is_server_setting(&line.text))
     };
     (!servers.is_empty()).then(|| BackendRecord {
         name: core.sections[index].name.as_str().into(),
         profile: Arc::default(),
-        mode: if core.mode(index) == "http" { ProxyMode::Http } else { ProxyMode::Tcp },
-        body: core.effective_lines(Some(index)).filter(affects_servers).map(Line::printed).collect::<String>().into(),
+        mode: if core.mode(index) == "http" {
+            ProxyMode::Http
+        } else {
+            ProxyMode::Tcp
+        },
+        body: core
+            .effective_lines(Some(index))
+            .filter(affects_servers)
+            .map(Line::printed)
+            .collect::<String>()
+            .into(),
         servers,
     })
 }
@@ -110,7 +136,9 @@ fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
 /// Parses a `server` line, including any keywords that the template wrote after the `server()` call.
 fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> {
     let words = syntax::words(&line.text);
-    let [_, name, address, ref keywords @ ..] = syntax::texts(&words)[..] else { return None };
+    let [_, name, address, ref keywords @ ..] = syntax::texts(&words)[..] else {
+        return None;
+    };
     let address = address.parse::<SocketAddr>().ok()?;
     let mut keywords = parse_keywords(keywords);
     let weight = match defaults.find(&keywords, "weight") {
@@ -118,10 +146,21 @@ fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> 
         None => 1,
     };
     let is_state = |keyword: &&Keyword| matches!(&*keyword.name, "disabled" | "enabled");
-    let disabled =
-        defaults.keywords.iter().chain(&keywords).rfind(is_state).is_some_and(|keyword| &*keyword.name == "disabled");
+    let disabled = defaults
+        .keywords
+        .iter()
+        .chain(&keywords)
+        .rfind(is_state)
+        .is_some_and(|keyword| &*keyword.name == "disabled");
     keywords.retain(|keyword| !is_state(&keyword) && &*keyword.name != "weight");
     let port = address.port();
     let address = ServerAddress::Ip(address.ip());
-    (!line.is_conditional).then(|| ServerRecord { name: name.into(), address, port, weight, disabled, keywords })
+    (!line.is_conditional).then(|| ServerRecord {
+        name: name.into(),
+        address,
+        port,
+        weight,
+        disabled,
+        keywords,
+    })
 }

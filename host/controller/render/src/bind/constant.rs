@@ -23,8 +23,15 @@ impl ConstantBinds {
         static BIND: LazyLock<Regex> = LazyLock::new(|| {
             Regex::new(r"(?m)(?:^|[%#]\})[ \t]*bind[ \t]+(\S+?)(?:\s|\{[%#]|$)").expect("the pattern is a constant")
         });
-        let lines = names.templates().flat_map(|template| BIND.captures_iter(&template.source));
-        Self(lines.map(|line| line[1].to_owned()).filter(|address| !address.contains("{{")).collect())
+        let lines = names
+            .templates()
+            .flat_map(|template| BIND.captures_iter(&template.source));
+        Self(
+            lines
+                .map(|line| line[1].to_owned())
+                .filter(|address| !address.contains("{{"))
+                .collect(),
+        )
     }
 
     /// Returns whether a rendered line binds a constant address.
@@ -42,7 +49,10 @@ impl ConstantBinds {
             return binds;
         }
         // MARK index MARK text MARK MARK
-        let pieces = core.split(MARK).step_by(4).flat_map(|piece| piece.split(BACKEND_MARK).step_by(2));
+        let pieces = core
+            .split(MARK)
+            .step_by(4)
+            .flat_map(|piece| piece.split(BACKEND_MARK).step_by(2));
         for line in pieces.flat_map(str::lines).map(str::trim) {
             match syntax::keyword(line) {
                 ".if" => conditions += 1,
@@ -61,7 +71,9 @@ impl ConstantBinds {
 /// Returns the sockets of a line within this number of `.if` blocks. A variable counts with its default.
 fn parse(line: &str, frontend: &Arc<str>, conditions: i32) -> Vec<BindLine> {
     let words = syntax::expanded_words(line, &|_| None);
-    let Some(addresses) = words.get(1) else { return Vec::new() };
+    let Some(addresses) = words.get(1) else {
+        return Vec::new();
+    };
     let has = |keyword| words.iter().any(|word| word.text == keyword);
     let is_certain = conditions == 0 && !line[addresses.span.clone()].contains('$');
     let is_local = !["transparent", "interface", "namespace"].into_iter().any(has);
@@ -77,7 +89,13 @@ fn parse(line: &str, frontend: &Arc<str>, conditions: i32) -> Vec<BindLine> {
             }),
             None => Socket::Local(local_socket(address).ok()??.into()),
         };
-        Some(BindLine { frontend: Arc::clone(frontend), socket, is_testable, is_constant: true, text: line.to_owned() })
+        Some(BindLine {
+            frontend: Arc::clone(frontend),
+            socket,
+            is_testable,
+            is_constant: true,
+            text: line.to_owned(),
+        })
     };
     addresses.text.split(',').filter_map(parse_address).collect()
 }

@@ -14,19 +14,32 @@ pub(super) fn directives(state: &State, text: &str, start: Rest<Value>) -> Resul
     charge_bytes(state, text.len())?;
     let start = start.iter().map(alternatives).collect::<Result<Vec<_>, _>>()?;
     // The text of a unit follows its index, between markers.
-    let text: String = text.split(MARK).filter(|part| !part.bytes().all(|byte| byte.is_ascii_digit())).collect();
+    let text: String = text
+        .split(MARK)
+        .filter(|part| !part.bytes().all(|byte| byte.is_ascii_digit()))
+        .collect();
     let has_keyword = |line: &&str| {
         let keyword = syntax::keyword(line);
-        !keyword.is_empty() && start.first().is_none_or(|allowed| allowed.iter().any(|word| word == keyword))
+        !keyword.is_empty()
+            && start
+                .first()
+                .is_none_or(|allowed| allowed.iter().any(|word| word == keyword))
     };
     let lines = text
         .split(['\n', SERVER_MARK, POD_MARK, RENAMED_POD_MARK, BACKEND_MARK])
         .filter(has_keyword)
         .map(syntax::words);
     let has_start = |words: &Vec<syntax::Word>| {
-        words.len() >= start.len() && words.iter().zip(&start).all(|(word, allowed)| allowed.contains(&word.text))
+        words.len() >= start.len()
+            && words
+                .iter()
+                .zip(&start)
+                .all(|(word, allowed)| allowed.contains(&word.text))
     };
-    Ok(lines.filter(has_start).map(|words| words.into_iter().map(|word| word.text).collect()).collect())
+    Ok(lines
+        .filter(has_start)
+        .map(|words| words.into_iter().map(|word| word.text).collect())
+        .collect())
 }
 
 fn alternatives(argument: &Value) -> Result<Vec<String>, Error> {

@@ -24,7 +24,9 @@ pub(super) fn header_block(state: &State, list: &Value) -> Result<String, Error>
             continue;
         }
         if entry.kind() != ValueKind::Seq || entry.len() != Some(2) {
-            return Err(invalid("`header_block` expects either a list of [name, value] pairs or a list of names"));
+            return Err(invalid(
+                "`header_block` expects either a list of [name, value] pairs or a list of names",
+            ));
         }
         let first = entry.get_item_by_index(0)?;
         let name = name(&first)?;
@@ -38,8 +40,14 @@ pub(super) fn header_block(state: &State, list: &Value) -> Result<String, Error>
 
 /// Validates a header name (RFC 9110, section 5.1).
 fn name(name: &Value) -> Result<&str, Error> {
-    let text = name.as_str().ok_or_else(|| invalid(format!("a header name must be a string, not {}", name.kind())))?;
-    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)) {
+    let text = name
+        .as_str()
+        .ok_or_else(|| invalid(format!("a header name must be a string, not {}", name.kind())))?;
+    if text.is_empty()
+        || !text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
+    {
         return Err(invalid(format!("{} is not a valid header name", quoted(text))));
     }
     Ok(text)
@@ -48,11 +56,18 @@ fn name(name: &Value) -> Result<&str, Error> {
 /// Validates a header value. Errors do not quote it, because it may be a credential.
 fn value(name: &str, value: &Value) -> Result<String, Error> {
     if !matches!(value.kind(), ValueKind::String | ValueKind::Number) {
-        return Err(invalid(format!("the value of header {} must be a string, not {}", quoted(name), value.kind())));
+        return Err(invalid(format!(
+            "the value of header {} must be a string, not {}",
+            quoted(name),
+            value.kind()
+        )));
     }
     let text = value.to_string();
     if text.contains(|c: char| c.is_control() && c != '\t') {
-        return Err(invalid(format!("the value of header {} contains a control character", quoted(name))));
+        return Err(invalid(format!(
+            "the value of header {} contains a control character",
+            quoted(name)
+        )));
     }
     Ok(text)
 }

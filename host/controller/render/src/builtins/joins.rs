@@ -47,8 +47,13 @@ pub(super) fn join(
         None => kwargs.peek::<Option<&str>>("d").ok().flatten().is_some_and(is_blank),
     };
     let joined = minijinja::filters::join(state, list, separator, attribute, kwargs)?;
-    let Some(text) = has_spaces.then(|| joined.to_str()).flatten() else { return Ok(joined) };
-    state.get_or_insert_extension_with(Joined::default).0.insert(text.as_ptr().addr(), Arc::clone(&text));
+    let Some(text) = has_spaces.then(|| joined.to_str()).flatten() else {
+        return Ok(joined);
+    };
+    state
+        .get_or_insert_extension_with(Joined::default)
+        .0
+        .insert(text.as_ptr().addr(), Arc::clone(&text));
     // A short string is stored inline and has no stable address, unless it is created from an `Arc`.
     Ok(if joined.is_safe() { joined } else { Value::from(text) })
 }
@@ -56,19 +61,30 @@ pub(super) fn join(
 /// Reports a warning if `value`, which is being printed into the configuration, was joined with white space. The
 /// warning is about the template, so it names no object.
 pub(crate) fn warn_if_joined(state: &State, value: &Value) -> Result<(), Error> {
-    let Some(Joined(joined)) = state.get_extension() else { return Ok(()) };
-    if !value.as_str().is_some_and(|text| joined.contains_key(&text.as_ptr().addr())) {
+    let Some(Joined(joined)) = state.get_extension() else {
+        return Ok(());
+    };
+    if !value
+        .as_str()
+        .is_some_and(|text| joined.contains_key(&text.as_ptr().addr()))
+    {
         return Ok(());
     }
     with(|session| {
-        let source = session.names.template(state.name()).map_or("", |template| &*template.source);
-        let line = (1..).zip(source.lines()).find(|(_, line)| PRINTED_JOIN.is_match(line)).map_or(0, |(line, _)| line);
-        let finding =
-            Finding::warning(FindingCode::TemplateWarning, "a list joined with spaces is printed as one word")
-                .at(session.names.display(state.name()), line, 0)
-                .hint(
-                    "print one word per item with `| words`, or add `| token` after the join if one word is intended",
-                );
+        let source = session
+            .names
+            .template(state.name())
+            .map_or("", |template| &*template.source);
+        let line = (1..)
+            .zip(source.lines())
+            .find(|(_, line)| PRINTED_JOIN.is_match(line))
+            .map_or(0, |(line, _)| line);
+        let finding = Finding::warning(
+            FindingCode::TemplateWarning,
+            "a list joined with spaces is printed as one word",
+        )
+        .at(session.names.display(state.name()), line, 0)
+        .hint("print one word per item with `| words`, or add `| token` after the join if one word is intended");
         let findings = &mut session.records().findings;
         if !findings.contains(&finding) {
             findings.push(finding);

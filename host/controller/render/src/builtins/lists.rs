@@ -30,19 +30,33 @@ pub(crate) fn items(state: &State, list: &Value, filter: &str) -> Result<Vec<Val
     if !matches!(list.kind(), ValueKind::Seq | ValueKind::Iterable) {
         return Err(invalid(format!("`{filter}` expects a list, not {}", list.kind())));
     }
-    list.try_iter()?.checked().map(|item| state.consume_fuel(1).and(item)).collect()
+    list.try_iter()?
+        .checked()
+        .map(|item| state.consume_fuel(1).and(item))
+        .collect()
 }
 
 pub(super) fn coalesce(values: Rest<Value>) -> Value {
-    values.iter().find(|value| is_present(value)).cloned().unwrap_or_else(|| Value::from(()))
+    values
+        .iter()
+        .find(|value| is_present(value))
+        .cloned()
+        .unwrap_or_else(|| Value::from(()))
 }
 
 pub(crate) fn select_keys(state: &State, map: &Value, names: &Value) -> Result<Value, Error> {
     if map.kind() != ValueKind::Map {
         return Err(invalid(format!("`select_keys` expects a map, not {}", map.kind())));
     }
-    let entry = |name: Value| map.get_item(&name).ok().filter(|value| !value.is_undefined()).map(|value| (name, value));
-    Ok(Value::from_pairs(items(state, names, "select_keys")?.into_iter().filter_map(entry)))
+    let entry = |name: Value| {
+        map.get_item(&name)
+            .ok()
+            .filter(|value| !value.is_undefined())
+            .map(|value| (name, value))
+    };
+    Ok(Value::from_pairs(
+        items(state, names, "select_keys")?.into_iter().filter_map(entry),
+    ))
 }
 
 pub(super) fn index_by(state: &State, list: &Value, path: &str) -> Result<Value, Error> {
@@ -56,18 +70,31 @@ pub(super) fn index_by(state: &State, list: &Value, path: &str) -> Result<Value,
 }
 
 pub(super) fn sort_by(state: &State, list: &Value, criteria: Rest<String>) -> Result<Value, Error> {
-    let criteria = criteria.iter().map(|text| Criterion::parse(text)).collect::<Result<Vec<_>, _>>()?;
+    let criteria = criteria
+        .iter()
+        .map(|text| Criterion::parse(text))
+        .collect::<Result<Vec<_>, _>>()?;
     if criteria.is_empty() {
         return Err(invalid("`sort_by` needs at least one criterion"));
     }
     let items = items(state, list, "sort_by")?;
     let comparisons = items.len() as u64 * u64::from(items.len().max(2).ilog2());
     state.consume_fuel(comparisons * criteria.len() as u64)?;
-    let keys = |item: &Value| criteria.iter().map(|criterion| criterion.key(item)).collect::<Result<Vec<_>, _>>();
-    let mut keyed = items.into_iter().map(|item| Ok((keys(&item)?, item))).collect::<Result<Vec<_>, Error>>()?;
+    let keys = |item: &Value| {
+        criteria
+            .iter()
+            .map(|criterion| criterion.key(item))
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let mut keyed = items
+        .into_iter()
+        .map(|item| Ok((keys(&item)?, item)))
+        .collect::<Result<Vec<_>, Error>>()?;
     keyed.sort_by(|(left, _), (right, _)| {
-        let mut orders =
-            criteria.iter().zip(left.iter().zip(right)).map(|(by, (a, b))| by.compare(a.as_ref(), b.as_ref()));
+        let mut orders = criteria
+            .iter()
+            .zip(left.iter().zip(right))
+            .map(|(by, (a, b))| by.compare(a.as_ref(), b.as_ref()));
         orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     });
     Ok(keyed.into_iter().map(|(_, item)| item).collect())
@@ -83,7 +110,10 @@ fn at_path(item: &Value, path: &str) -> Option<Value> {
         Ok(index) if value.kind() == ValueKind::Seq => value.get_item_by_index(index).ok(),
         _ => value.get_attr(name).ok(),
     };
-    path.split('.').filter(|name| !name.is_empty()).try_fold(item.clone(), step).filter(is_present)
+    path.split('.')
+        .filter(|name| !name.is_empty())
+        .try_fold(item.clone(), step)
+        .filter(is_present)
 }
 
 // === impl Criterion ===
@@ -92,7 +122,11 @@ impl<'a> Criterion<'a> {
     fn parse(text: &'a str) -> Result<Self, Error> {
         let mut parts = text.split(':');
         let path = parts.next().unwrap_or_default();
-        let mut criterion = Self { path, measure: Measure::Value, descending: false };
+        let mut criterion = Self {
+            path,
+            measure: Measure::Value,
+            descending: false,
+        };
         let malformed = || {
             invalid(format!(
                 "{} is not a sort criterion: write a path such as `spec.priority`, optionally followed by `:length`, \
@@ -125,7 +159,10 @@ impl<'a> Criterion<'a> {
         // Comparing nested values would take time that no fuel pays for.
         match key.as_ref().map(Value::kind) {
             None | Some(ValueKind::Bool | ValueKind::Number | ValueKind::String) => Ok(key),
-            Some(kind) => Err(invalid(format!("cannot sort by {}, which is a {kind}", quoted(self.path)))),
+            Some(kind) => Err(invalid(format!(
+                "cannot sort by {}, which is a {kind}",
+                quoted(self.path)
+            ))),
         }
     }
 

@@ -73,7 +73,9 @@ fn has_macro(value: &Value, name: &str) -> bool {
     // The engine's macro type is private, and only its debug output tells it from a map with the same fields.
     let is_macro = |entry: Value| {
         entry.len() == Some(3)
-            && entry.get_attr("caller").is_ok_and(|caller| caller.kind() == ValueKind::Bool)
+            && entry
+                .get_attr("caller")
+                .is_ok_and(|caller| caller.kind() == ValueKind::Bool)
             && format!("{entry:?}").starts_with("<macro ")
     };
     value.kind() == ValueKind::Map && value.get_attr(name).is_ok_and(is_macro)
@@ -88,7 +90,11 @@ fn string_method(state: &mut State, value: &Value, method: &str, args: &[Value])
         }
         "removeprefix" | "removesuffix" => {
             let (affix,): (&str,) = from_args(args)?;
-            let rest = if method == "removeprefix" { text.strip_prefix(affix) } else { text.strip_suffix(affix) };
+            let rest = if method == "removeprefix" {
+                text.strip_prefix(affix)
+            } else {
+                text.strip_suffix(affix)
+            };
             return Ok(Value::from(rest.unwrap_or(text)));
         }
         "partition" | "rpartition" => {
@@ -112,12 +118,20 @@ fn string_method(state: &mut State, value: &Value, method: &str, args: &[Value])
         // These compare the text with every item or character of the argument.
         "startswith" | "endswith" | "strip" | "lstrip" | "rstrip" => {
             let length = args.first().and_then(Value::len).unwrap_or(0);
-            let cost = if method.ends_with("strip") { text.len() / 8 } else { size_of::<Value>() };
+            let cost = if method.ends_with("strip") {
+                text.len() / 8
+            } else {
+                size_of::<Value>()
+            };
             charge_bytes(state, length.saturating_mul(cost))?;
         }
         _ => {}
     }
-    let plain = if value.is_safe() { Value::from(text) } else { value.clone() };
+    let plain = if value.is_safe() {
+        Value::from(text)
+    } else {
+        value.clone()
+    };
     pycompat::unknown_method_callback(state, &plain, method, args)
 }
 
@@ -125,18 +139,29 @@ fn string_method(state: &mut State, value: &Value, method: &str, args: &[Value])
 fn formatted_size(pattern: &str, args: &[Value]) -> Result<usize, Error> {
     let mut longest = MAX_NUMBER_BYTES;
     for argument in args {
-        let named = argument.as_object().filter(|_| argument.is_kwargs()).and_then(DynObject::try_iter_pairs);
-        let values = named.map_or_else(|| vec![argument.clone()], |pairs| pairs.map(|(_, value)| value).collect());
+        let named = argument
+            .as_object()
+            .filter(|_| argument.is_kwargs())
+            .and_then(DynObject::try_iter_pairs);
+        let values = named.map_or_else(
+            || vec![argument.clone()],
+            |pairs| pairs.map(|(_, value)| value).collect(),
+        );
         for value in values {
             if !matches!(value.kind(), ValueKind::String | ValueKind::Number | ValueKind::Bool) {
-                return Err(invalid(format!("`format()` cannot format a value of type {}", value.kind())));
+                return Err(invalid(format!(
+                    "`format()` cannot format a value of type {}",
+                    value.kind()
+                )));
             }
             longest = longest.max(value.as_str().map_or(0, str::len));
         }
     }
     let fields = pattern.split('{').skip(1).map(|rest| {
         // A `}` before an alignment is the fill character.
-        let end = rest.match_indices('}').find(|(at, _)| !rest[at + 1..].starts_with(['<', '>', '^']));
+        let end = rest
+            .match_indices('}')
+            .find(|(at, _)| !rest[at + 1..].starts_with(['<', '>', '^']));
         let numbers = end
             .map_or(rest, |(at, _)| &rest[..at])
             .split(|c: char| !c.is_ascii_digit())

@@ -13,7 +13,11 @@ use crate::{
 pub(super) fn register(env: &mut Environment<'static>, patterns: &Patterns) {
     let cache = Arc::clone(patterns);
     env.add_filter("regex_error", move |pattern: &str| {
-        Value::from(compile(&cache, pattern).err().map(|error| error.detail().unwrap_or_default().to_owned()))
+        Value::from(
+            compile(&cache, pattern)
+                .err()
+                .map(|error| error.detail().unwrap_or_default().to_owned()),
+        )
     });
     let cache = Arc::clone(patterns);
     // Units may search for each object, and the templates of an environment never change.
@@ -31,18 +35,28 @@ pub(super) fn register(env: &mut Environment<'static>, patterns: &Patterns) {
         Ok(names)
     });
     let cache = Arc::clone(patterns);
-    env.add_filter("regex_findall", move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {
-        let regex = compile(&cache, pattern)?;
-        let matches = regex.captures_iter(text).filter_map(|captures| captures.get(1).or_else(|| captures.get(0)));
-        list(state, matches.map(|found| found.as_str()))
-    });
+    env.add_filter(
+        "regex_findall",
+        move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {
+            let regex = compile(&cache, pattern)?;
+            let matches = regex
+                .captures_iter(text)
+                .filter_map(|captures| captures.get(1).or_else(|| captures.get(0)));
+            list(state, matches.map(|found| found.as_str()))
+        },
+    );
     let cache = Arc::clone(patterns);
-    env.add_filter("regex_split", move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {
-        let regex = compile(&cache, pattern)?;
-        list(state, regex.split(text))
-    });
+    env.add_filter(
+        "regex_split",
+        move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {
+            let regex = compile(&cache, pattern)?;
+            list(state, regex.split(text))
+        },
+    );
 }
 
 fn list<'a>(state: &State, pieces: impl Iterator<Item = &'a str>) -> Result<Value, Error> {
-    pieces.map(|piece| state.consume_fuel(1).map(|()| Value::from(piece))).collect()
+    pieces
+        .map(|piece| state.consume_fuel(1).map(|()| Value::from(piece)))
+        .collect()
 }

@@ -42,7 +42,9 @@ fn push_literals(ast: &Ast, prefix: &mut String) -> bool {
 
 fn count_items(pattern: &str, ast: &Ast) -> Result<u32, String> {
     let sum = |asts: &[Ast]| {
-        asts.iter().try_fold(0_u32, |sum, ast| count_items(pattern, ast).map(|items| sum.saturating_add(items)))
+        asts.iter().try_fold(0_u32, |sum, ast| {
+            count_items(pattern, ast).map(|items| sum.saturating_add(items))
+        })
     };
     match ast {
         Ast::Concat(concat) => sum(&concat.asts),
@@ -88,5 +90,7 @@ fn check_item(pattern: &str, item: &ClassSetItem) -> Result<(), String> {
 /// Looks up a Unicode property on its own, because folding its case within the pattern would take milliseconds.
 fn check_property(pattern: &str, span: Span) -> Result<(), String> {
     let property = &pattern[span.start.offset..span.end.offset];
-    regex_syntax::parse(property).map(drop).map_err(|_| format!("{property} is not a Unicode property"))
+    regex_syntax::parse(property)
+        .map(drop)
+        .map_err(|_| format!("{property} is not a Unicode property"))
 }

@@ -21,7 +21,9 @@ pub(super) fn url_encode(text: &str, safe: Option<&str>, kwargs: Kwargs) -> Resu
         is_kept[usize::from(byte)] = true;
     }
     if !safe.is_ascii() {
-        return Err(invalid("the argument `safe` of `url_encode` may contain only ASCII characters"));
+        return Err(invalid(
+            "the argument `safe` of `url_encode` may contain only ASCII characters",
+        ));
     }
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -49,17 +51,29 @@ pub(super) fn hmac_sha1(text: &str, key: &str) -> String {
 
 /// Rounds up, because HAProxy reads a timeout of 0 as no timeout.
 pub(super) fn duration_ms(text: &str) -> Result<u64, Error> {
-    let duration = if text == "0" { Some(SignedDuration::ZERO) } else { text.parse().ok() };
+    let duration = if text == "0" {
+        Some(SignedDuration::ZERO)
+    } else {
+        text.parse().ok()
+    };
     let nanoseconds = duration.and_then(|duration| u128::try_from(duration.as_nanos()).ok());
     nanoseconds
         .and_then(|nanoseconds| u64::try_from(nanoseconds.div_ceil(1_000_000)).ok())
-        .ok_or_else(|| invalid(format!("{} is not a duration such as `500ms`, `1.5s` or `1h30m`", quoted(text))))
+        .ok_or_else(|| {
+            invalid(format!(
+                "{} is not a duration such as `500ms`, `1.5s` or `1h30m`",
+                quoted(text)
+            ))
+        })
 }
 
 pub(super) fn unix_time(text: &str) -> Result<i64, Error> {
-    text.parse()
-        .map(Timestamp::as_second)
-        .map_err(|_| invalid(format!("{} is not a timestamp such as `2030-01-31T12:00:00Z`", quoted(text))))
+    text.parse().map(Timestamp::as_second).map_err(|_| {
+        invalid(format!(
+            "{} is not a timestamp such as `2030-01-31T12:00:00Z`",
+            quoted(text)
+        ))
+    })
 }
 
 pub(super) fn fromyaml(state: &State, text: &str) -> Result<Value, Error> {
@@ -85,7 +99,9 @@ pub(super) fn url_decode_only(text: &str, only: &str) -> String {
     let mut decoded = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let mut byte = [0];
-        let escape = piece.split_at_checked(2).filter(|(digits, _)| hex::decode_to_slice(digits, &mut byte).is_ok());
+        let escape = piece
+            .split_at_checked(2)
+            .filter(|(digits, _)| hex::decode_to_slice(digits, &mut byte).is_ok());
         let (character, rest) = match escape {
             Some((_, rest)) if byte.is_ascii() && only.as_bytes().contains(&byte[0]) => (char::from(byte[0]), rest),
             _ => ('%', piece),
@@ -99,7 +115,12 @@ pub(super) fn url_decode_only(text: &str, only: &str) -> String {
 /// Returns the nearest candidate within two edits, ignoring case. A short one must be nearer.
 pub(super) fn closest_name(text: &str, candidates: Vec<String>) -> Option<String> {
     let text = text.to_lowercase();
-    let similar = candidates.into_iter().filter(|candidate| candidate.len().abs_diff(text.len()) <= 2);
+    let similar = candidates
+        .into_iter()
+        .filter(|candidate| candidate.len().abs_diff(text.len()) <= 2);
     let distances = similar.map(|candidate| (strsim::osa_distance(&text, &candidate.to_lowercase()), candidate));
-    distances.filter(|(distance, candidate)| *distance <= (candidate.len() / 4).min(2)).min().map(|(_, name)| name)
+    distances
+        .filter(|(distance, candidate)| *distance <= (candidate.len() / 4).min(2))
+        .min()
+        .map(|(_, name)| name)
 }

@@ -95,15 +95,22 @@ impl DeclarationIndex {
             None => outcome.units.iter().for_each(|unit| index.set_unit(unit, &mut touched)),
         }
         let top_level = outcome.records.declared.clone().shared();
-        let top_level =
-            top_level.map(|declared| Claimant { precedence: Precedence::default(), object: None, declared });
+        let top_level = top_level.map(|declared| Claimant {
+            precedence: Precedence::default(),
+            object: None,
+            declared,
+        });
         index.set(&TOP_LEVEL.into(), top_level, &mut touched);
 
         let failures = index.find_failures(losses, sensitive);
         let earlier = std::mem::replace(&mut index.failures, failures);
         let differs = |unit: &&Arc<str>| earlier.get(*unit) != index.failures.get(*unit);
         for unit in earlier.keys().chain(index.failures.keys()).filter(differs) {
-            let claims = index.by_unit.get(unit).into_iter().flat_map(|claimant| &claimant.declared.statuses);
+            let claims = index
+                .by_unit
+                .get(unit)
+                .into_iter()
+                .flat_map(|claimant| &claimant.declared.statuses);
             touched.statuses.extend(claims.map(|claim| claim.key.clone()));
         }
         for key in touched.statuses {
@@ -136,19 +143,35 @@ impl DeclarationIndex {
         let mut failures = BTreeMap::new();
         let emptied = self.emptied_units(losses);
         let failed = self.failed_units.iter().map(|unit| (unit, None, false));
-        let dropped = losses.dropped.iter().map(|(unit, finding)| (*unit, Some(*finding), false));
-        let shadowed = losses.shadowed.iter().map(|(unit, finding)| (*unit, Some(*finding), true));
+        let dropped = losses
+            .dropped
+            .iter()
+            .map(|(unit, finding)| (*unit, Some(*finding), false));
+        let shadowed = losses
+            .shadowed
+            .iter()
+            .map(|(unit, finding)| (*unit, Some(*finding), true));
         for (unit, loss, is_shadowed) in failed.chain(dropped).chain(shadowed) {
             let declared = self.by_unit.get(unit).map(|claimant| &*claimant.declared);
-            let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else { continue };
+            let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else {
+                continue;
+            };
             let remains = declared.failure.is_none() && !emptied.contains(unit);
             let is_partial = remains && declared.statuses.iter().any(|claim| claim.is_partial);
             if failures.contains_key(unit) || (is_shadowed && !is_partial) {
                 continue;
             }
-            let Some(mut finding) = declared.failure.as_deref().or(loss).cloned() else { continue };
+            let Some(mut finding) = declared.failure.as_deref().or(loss).cloned() else {
+                continue;
+            };
             sensitive.mask(std::slice::from_mut(&mut finding));
-            failures.insert(Arc::clone(unit), Failure { message: finding.message, is_partial });
+            failures.insert(
+                Arc::clone(unit),
+                Failure {
+                    message: finding.message,
+                    is_partial,
+                },
+            );
         }
         failures
     }
@@ -162,8 +185,17 @@ impl DeclarationIndex {
         for (unit, _) in &losses.dropped {
             *dropped.entry(unit).or_default() += 1;
         }
-        let joined = |unit: &UnitOutput| unit.claims.map_entries.iter().filter(|claim| claim.join.is_some()).count();
-        let units = self.units.iter().filter_map(|unit| Some((unit.origin.unit.as_ref()?, unit)));
+        let joined = |unit: &UnitOutput| {
+            unit.claims
+                .map_entries
+                .iter()
+                .filter(|claim| claim.join.is_some())
+                .count()
+        };
+        let units = self
+            .units
+            .iter()
+            .filter_map(|unit| Some((unit.origin.unit.as_ref()?, unit)));
         units
             .filter(|(key, unit)| dropped.get(key).is_some_and(|count| *count >= joined(unit)))
             .map(|(key, _)| key)
@@ -205,11 +237,17 @@ impl DeclarationIndex {
         }
         let Some(claimant) = claimant else { return };
         for key in claimant.declared.statuses.iter().map(|claim| &claim.key) {
-            self.status_claimants.entry(key.clone()).or_default().insert(Arc::clone(unit));
+            self.status_claimants
+                .entry(key.clone())
+                .or_default()
+                .insert(Arc::clone(unit));
             touched.statuses.insert(key.clone());
         }
         for key in claimant.declared.objects.iter().map(|claim| &claim.key) {
-            self.object_claimants.entry(key.clone()).or_default().insert(Arc::clone(unit));
+            self.object_claimants
+                .entry(key.clone())
+                .or_default()
+                .insert(Arc::clone(unit));
             touched.objects.insert(key.clone());
         }
         let failed = claimant.declared.failure.as_ref().map(|_| unit);
@@ -246,7 +284,10 @@ impl DeclarationIndex {
             }
         }
         layers.sort_by_key(|layer| layer.phase);
-        Some(DeclaredStatus { subject: subject?.clone(), layers })
+        Some(DeclaredStatus {
+            subject: subject?.clone(),
+            layers,
+        })
     }
 
     /// Returns the winning declaration of an object, and a finding for each one that differs from it.
@@ -264,7 +305,10 @@ impl DeclarationIndex {
                 if winner.manifest != claim.manifest {
                     let owner = winner.declared_by.as_ref();
                     let owner = owner.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
-                    let message = format!("{} is already declared by {owner}, with different content", claim.object);
+                    let message = format!(
+                        "{} is already declared by {owner}, with different content",
+                        claim.object
+                    );
                     let finding = Finding::warning(FindingCode::RouteConflict, message).about(claimant.object.clone());
                     conflicts.push(finding.hint("give one of them another name; until then the older object wins"));
                 }

@@ -34,14 +34,24 @@ pub(super) fn status(access: &WriteAccess, object: &Value, fields: &Value, kwarg
     };
     kwargs.assert_all_used()?;
     let subject = subject(object).ok_or_else(|| {
-        invalid(format!("`status` needs an object of a watched resource, not {}", object.kind()))
-            .hint("pass the whole object, and check that the lookup found it")
+        invalid(format!(
+            "`status` needs an object of a watched resource, not {}",
+            object.kind()
+        ))
+        .hint("pass the whole object, and check that the lookup found it")
     })?;
     let kind = &subject.object.kind;
-    let Some(settings) = access.statuses.iter().find(|known| known.resource.serves(&subject.api_version, kind)) else {
-        return Err(Cause::usage(format!("no watched resource allows a status for {kind} of {}", subject.api_version))
-            .hint("add `status: {}` to its entry in watchedResources")
-            .into());
+    let Some(settings) = access
+        .statuses
+        .iter()
+        .find(|known| known.resource.serves(&subject.api_version, kind))
+    else {
+        return Err(Cause::usage(format!(
+            "no watched resource allows a status for {kind} of {}",
+            subject.api_version
+        ))
+        .hint("add `status: {}` to its entry in watchedResources")
+        .into());
     };
     let mut fields = json::fields(fields, "status")?;
     for shared in &settings.shared_lists {
@@ -49,8 +59,16 @@ pub(super) fn status(access: &WriteAccess, object: &Value, fields: &Value, kwarg
     }
     for_each_condition(&mut fields, &mut |condition| complete(condition, subject.generation))?;
     let key = ObjectKey::new(&settings.resource.name, &subject.object);
-    let layer = StatusLayer { phase, fields: Arc::new(fields) };
-    let claim = StatusClaim { key, subject, layer, is_partial: when == Some("partial") };
+    let layer = StatusLayer {
+        phase,
+        fields: Arc::new(fields),
+    };
+    let claim = StatusClaim {
+        key,
+        subject,
+        layer,
+        is_partial: when == Some("partial"),
+    };
     with(|session| session.records().declared.statuses.push(claim))?;
     Ok(safe(""))
 }
@@ -59,13 +77,20 @@ pub(super) fn status(access: &WriteAccess, object: &Value, fields: &Value, kwarg
 pub(super) fn with_default_message(layer: &StatusLayer, message: &str) -> StatusLayer {
     let mut fields = (*layer.fields).clone();
     let filled = for_each_condition(&mut fields, &mut |condition| {
-        if condition.get("message").and_then(Json::as_str).is_none_or(str::is_empty) {
+        if condition
+            .get("message")
+            .and_then(Json::as_str)
+            .is_none_or(str::is_empty)
+        {
             condition.insert("message".to_owned(), truncate(message, MAX_MESSAGE_BYTES).into());
         }
         Ok(())
     });
     debug_assert!(filled.is_ok(), "the layer was validated when it was declared");
-    StatusLayer { phase: layer.phase, fields: Arc::new(fields) }
+    StatusLayer {
+        phase: layer.phase,
+        fields: Arc::new(fields),
+    }
 }
 
 /// Reads the identity of a stored object, or of a copy of one.
@@ -84,7 +109,10 @@ fn subject(value: &Value) -> Option<StatusSubject> {
         object,
         api_version: text(value, "apiVersion")?,
         uid: text(&metadata, "uid"),
-        generation: metadata.get_attr("generation").ok().and_then(|generation| generation.as_i64()),
+        generation: metadata
+            .get_attr("generation")
+            .ok()
+            .and_then(|generation| generation.as_i64()),
     })
 }
 
@@ -97,11 +125,15 @@ fn mark_entries(fields: &mut Map<String, Json>, shared: &SharedList) -> Result<(
         Some(_) => return Err(invalid(format!("status.{list} must be a list"))),
     };
     for entry in entries {
-        let entry = entry.as_object_mut().ok_or_else(|| invalid(format!("an entry of status.{list} is not a map")))?;
+        let entry = entry
+            .as_object_mut()
+            .ok_or_else(|| invalid(format!("an entry of status.{list} is not a map")))?;
         let found = entry.entry(field.clone()).or_insert_with(|| value.as_str().into());
         if found.as_str() != Some(value.as_str()) {
-            return Err(invalid(format!("an entry of status.{list} has the {field} {found} instead of \"{value}\""))
-                .hint("declare only haptic's own entries; those of other controllers are kept"));
+            return Err(invalid(format!(
+                "an entry of status.{list} has the {field} {found} instead of \"{value}\""
+            ))
+            .hint("declare only haptic's own entries; those of other controllers are kept"));
         }
     }
     Ok(())
@@ -115,7 +147,11 @@ fn for_each_condition(fields: &mut Map<String, Json>, visit: &mut ConditionVisit
         match value {
             Json::Array(conditions) if name == "conditions" => {
                 for condition in conditions {
-                    visit(condition.as_object_mut().ok_or_else(|| invalid("a condition is not a map"))?)?;
+                    visit(
+                        condition
+                            .as_object_mut()
+                            .ok_or_else(|| invalid("a condition is not a map"))?,
+                    )?;
                 }
             }
             Json::Array(entries) => {
@@ -132,7 +168,10 @@ fn for_each_condition(fields: &mut Map<String, Json>, visit: &mut ConditionVisit
 
 /// Validates a condition and sets the fields that templates need not write.
 fn complete(condition: &mut Map<String, Json>, generation: Option<i64>) -> Result<(), Cause> {
-    let kind = condition.get("type").and_then(Json::as_str).filter(|kind| !kind.is_empty());
+    let kind = condition
+        .get("type")
+        .and_then(Json::as_str)
+        .filter(|kind| !kind.is_empty());
     let kind = kind.ok_or_else(|| invalid("a condition has no `type`"))?.to_owned();
     let status = match condition.get("status") {
         Some(Json::Bool(true)) => "True".to_owned(),
@@ -146,9 +185,15 @@ fn complete(condition: &mut Map<String, Json>, generation: Option<i64>) -> Resul
     let message = match condition.get("message") {
         None => String::new(),
         Some(Json::String(message)) => truncate(message, MAX_MESSAGE_BYTES),
-        Some(_) => return Err(invalid(format!("the `message` of the condition `{kind}` is not a string"))),
+        Some(_) => {
+            return Err(invalid(format!(
+                "the `message` of the condition `{kind}` is not a string"
+            )));
+        }
     };
-    if let Some(field) = ["observedGeneration", "lastTransitionTime"].iter().find(|name| condition.contains_key(**name))
+    if let Some(field) = ["observedGeneration", "lastTransitionTime"]
+        .iter()
+        .find(|name| condition.contains_key(**name))
     {
         return Err(invalid(format!("the condition `{kind}` sets `{field}`")).hint("remove it; the controller sets it"));
     }

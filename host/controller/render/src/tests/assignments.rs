@@ -4,7 +4,12 @@ use crate::assignments::mark;
 const NO_OBJECTS: &str = "things: []";
 
 fn in_loop(statements: &str) -> String {
-    ["{% set n = namespace(a=[1]) %}{% for i in range(50000) %}", statements, "{% endfor %}"].concat()
+    [
+        "{% set n = namespace(a=[1]) %}{% for i in range(50000) %}",
+        statements,
+        "{% endfor %}",
+    ]
+    .concat()
 }
 
 fn render_error(template: &str) -> String {
@@ -12,7 +17,10 @@ fn render_error(template: &str) -> String {
 }
 
 fn render_output(template: &str) -> String {
-    text(&Fixture::new(&["global\n# ", template, "\n"].concat(), &[]).render(NO_OBJECTS), "haproxy.cfg")
+    text(
+        &Fixture::new(&["global\n# ", template, "\n"].concat(), &[]).render(NO_OBJECTS),
+        "haproxy.cfg",
+    )
 }
 
 #[test]
@@ -27,14 +35,24 @@ fn a_namespace_cannot_contain_itself() {
     ] {
         for usage in ["{{ n }}", "{{ n | tojson }}", "{{ n == n.a }}", "{{ n | string }}"] {
             let error = render_error(&["{% set n = namespace(a=[]) %}\n", assignment, usage].concat());
-            assert!(error.contains("main:2") && error.contains("cannot contain itself"), "{assignment}: {error}");
+            assert!(
+                error.contains("main:2") && error.contains("cannot contain itself"),
+                "{assignment}: {error}"
+            );
         }
     }
 }
 
 #[test]
 fn a_loop_cannot_nest_a_value_without_limit() {
-    for value in ["[n.a]", "{'a': n.a}", "n.a, 1", "namespace(a=n.a)", "n.a + [n.a]", "[n.a, n.a]"] {
+    for value in [
+        "[n.a]",
+        "{'a': n.a}",
+        "n.a, 1",
+        "namespace(a=n.a)",
+        "n.a + [n.a]",
+        "[n.a, n.a]",
+    ] {
         let error = render_error(&in_loop(&["{% set n.a = ", value, " %}"].concat()));
         assert!(error.contains("is limited to 64 levels"), "{value}: {error}");
     }
@@ -65,9 +83,19 @@ fn assigned_values_keep_their_meaning() {
 
 #[test]
 fn only_the_new_part_of_an_attribute_is_traversed() {
-    assert_eq!(mark("{% set n.a = n.a + [f(']')] %}"), "{% set n.a = n.a + ([f(']')])|_assigned(n,) %}");
-    assert_eq!(mark("{% set n.a = n.a + b if c else d -%}"), "{% set n.a = (n.a + b if c else d)|_assigned(n,) -%}");
-    for unchanged in ["{% set a = n.b %}", "{% raw %}{% set n.a = 1 %}{% endraw %}", "{% set n.a %}a = 1{% endset %}"] {
+    assert_eq!(
+        mark("{% set n.a = n.a + [f(']')] %}"),
+        "{% set n.a = n.a + ([f(']')])|_assigned(n,) %}"
+    );
+    assert_eq!(
+        mark("{% set n.a = n.a + b if c else d -%}"),
+        "{% set n.a = (n.a + b if c else d)|_assigned(n,) -%}"
+    );
+    for unchanged in [
+        "{% set a = n.b %}",
+        "{% raw %}{% set n.a = 1 %}{% endraw %}",
+        "{% set n.a %}a = 1{% endset %}",
+    ] {
         assert_eq!(mark(unchanged), unchanged);
     }
 }

@@ -37,14 +37,23 @@ fn fixture(unit: &str) -> Fixture {
         shared_lists: vec![shared],
         own_conditions: Vec::new(),
     });
-    access.owned.push(OwnedKind { resource: WatchedResource::new("configmaps", &config_maps, &[]).unwrap() });
+    access.owned.push(OwnedKind {
+        resource: WatchedResource::new("configmaps", &config_maps, &[]).unwrap(),
+    });
     fixture
 }
 
 /// Returns the layers of the first status.
 fn layers(rendered: &Rendered) -> Vec<(StatusPhase, Value)> {
-    let layers = rendered.declarations.statuses.values().take(1).flat_map(|status| &status.layers);
-    layers.map(|layer| (layer.phase, Value::Object((*layer.fields).clone()))).collect()
+    let layers = rendered
+        .declarations
+        .statuses
+        .values()
+        .take(1)
+        .flat_map(|status| &status.layers);
+    layers
+        .map(|layer| (layer.phase, Value::Object((*layer.fields).clone())))
+        .collect()
 }
 
 fn failed(message: &str) -> [(StatusPhase, Value); 1] {
@@ -53,10 +62,28 @@ fn failed(message: &str) -> [(StatusPhase, Value); 1] {
 }
 
 fn inputs(store: &mut Store, things: &[Value]) -> Inputs {
-    let raw =
-        |thing| Arc::new(RawObject::new(thing, "n", SourceLocation { file: "".into(), line: 0, column: 0 }).unwrap());
-    store.replace_all("things", &things.iter().map(raw).collect::<Vec<_>>()).unwrap();
-    Inputs { snapshot: store.snapshot(), quarantined: Quarantined::default(), haproxy: MinorVersion::new(3, 4) }
+    let raw = |thing| {
+        Arc::new(
+            RawObject::new(
+                thing,
+                "n",
+                SourceLocation {
+                    file: "".into(),
+                    line: 0,
+                    column: 0,
+                },
+            )
+            .unwrap(),
+        )
+    };
+    store
+        .replace_all("things", &things.iter().map(raw).collect::<Vec<_>>())
+        .unwrap();
+    Inputs {
+        snapshot: store.snapshot(),
+        quarantined: Quarantined::default(),
+        haproxy: MinorVersion::new(3, 4),
+    }
 }
 
 fn thing(name: &str, mode: u8) -> Value {
@@ -67,12 +94,24 @@ fn thing(name: &str, mode: u8) -> Value {
 fn skipped_unit_keeps_only_its_failed_status() {
     let deployed = json!({ "conditions": [{ "type": "A", "status": "True", "message": "", "observedGeneration": 7 }] });
     let healthy = fixture(PHASES).render(ONE);
-    assert_eq!(layers(&healthy), [(StatusPhase::Rendered, json!({ "seen": 1 })), (StatusPhase::Deployed, deployed)]);
+    assert_eq!(
+        layers(&healthy),
+        [
+            (StatusPhase::Rendered, json!({ "seen": 1 })),
+            (StatusPhase::Deployed, deployed)
+        ]
+    );
 
-    let broken = fixture(&format!("{PHASES}{CONFIG_MAP}{{{{ fail('broken', reason='OwnReason') }}}}")).render(ONE);
+    let broken = fixture(&format!(
+        "{PHASES}{CONFIG_MAP}{{{{ fail('broken', reason='OwnReason') }}}}"
+    ))
+    .render(ONE);
     assert_eq!(layers(&broken), failed("broken"));
     assert!(broken.declarations.objects.is_empty() && broken.declarations.skipped_units.contains("unit/Thing/n/a"));
-    assert_eq!((broken.findings[0].code, broken.findings[0].reason()), (FindingCode::InvalidValue, "OwnReason"));
+    assert_eq!(
+        (broken.findings[0].code, broken.findings[0].reason()),
+        (FindingCode::InvalidValue, "OwnReason")
+    );
 
     let mut port = fixture(&format!("{PHASES}\nfrontend b\n{{{{ bind('b', 80) }}}}\n"));
     port.set.config.source = "frontend a\n{{ bind('a', 80) }}\n{{ hook('units') }}".into();
@@ -88,14 +127,23 @@ fn skipped_unit_keeps_only_its_failed_status() {
 
 #[test]
 fn kept_version_keeps_its_objects_but_reports_the_failure() {
-    let mut fixture = fixture(&format!("{PHASES}{CONFIG_MAP}{{{{ fail('broken') if item.mode else warn('fine') }}}}"));
+    let mut fixture = fixture(&format!(
+        "{PHASES}{CONFIG_MAP}{{{{ fail('broken') if item.mode else warn('fine') }}}}"
+    ));
     fixture.set.unit_failure = UnitFailure::KeepLast;
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
     let mut memo = Memo::default();
-    renderer.render(&inputs(&mut store, &[thing("a", 0)]), &mut memo).unwrap();
-    let kept = renderer.render(&inputs(&mut store, &[thing("a", 1)]), &mut memo).unwrap();
-    assert_eq!((layers(&kept), kept.declarations.objects.len()), (failed("broken").to_vec(), 1));
+    renderer
+        .render(&inputs(&mut store, &[thing("a", 0)]), &mut memo)
+        .unwrap();
+    let kept = renderer
+        .render(&inputs(&mut store, &[thing("a", 1)]), &mut memo)
+        .unwrap();
+    assert_eq!(
+        (layers(&kept), kept.declarations.objects.len()),
+        (failed("broken").to_vec(), 1)
+    );
 }
 
 #[test]
@@ -110,13 +158,24 @@ fn failed_status_does_not_quote_a_sensitive_map() {
 
 #[test]
 fn failed_status_applies_while_a_joined_claim_is_dropped() {
-    let fixture = fixture(&format!("{PHASES}{{{{ map_entry('m.map', key='k', value='x' * 8000, join='^') }}}}"));
+    let fixture = fixture(&format!(
+        "{PHASES}{{{{ map_entry('m.map', key='k', value='x' * 8000, join='^') }}}}"
+    ));
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
     let mut memo = Memo::default();
     let mut last_phase = |things: &[Value]| {
         let rendered = renderer.render(&inputs(&mut store, things), &mut memo).unwrap();
-        rendered.declarations.statuses.get_max().unwrap().1.layers.last().unwrap().phase
+        rendered
+            .declarations
+            .statuses
+            .get_max()
+            .unwrap()
+            .1
+            .layers
+            .last()
+            .unwrap()
+            .phase
     };
     assert_eq!(last_phase(&[thing("b", 0)]), StatusPhase::Deployed);
     assert_eq!(last_phase(&[thing("a", 0), thing("b", 0)]), StatusPhase::Failed);
@@ -132,23 +191,30 @@ fn partial_status_replaces_the_failed_one_while_other_joined_claims_remain() {
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
     let mut memo = Memo::default();
-    for (keys, expected) in
-        [(json!(["k", "l"]), &["partial"][..]), (json!(["k"]), &["conditions"]), (json!(["l"]), &[])]
-    {
+    for (keys, expected) in [
+        (json!(["k", "l"]), &["partial"][..]),
+        (json!(["k"]), &["conditions"]),
+        (json!(["l"]), &[]),
+    ] {
         let mut things = [thing("a", 0), thing("b", 0)];
         things[0]["entries"] = json!(["k"]);
         things[1]["entries"] = keys;
         let rendered = renderer.render(&inputs(&mut store, &things), &mut memo).unwrap();
         let layers = &rendered.declarations.statuses.get_max().unwrap().1.layers;
         let failed = layers.iter().filter(|layer| layer.phase == StatusPhase::Failed);
-        assert_eq!(failed.flat_map(|layer| layer.fields.keys()).collect::<Vec<_>>(), expected);
+        assert_eq!(
+            failed.flat_map(|layer| layer.fields.keys()).collect::<Vec<_>>(),
+            expected
+        );
     }
 }
 
 #[test]
 fn failed_part_withdraws_its_declarations() {
-    let rendered =
-        fixture(&format!("{{% call try_part() %}}{PHASES}{CONFIG_MAP}{{{{ fail('x') }}}}{{% endcall %}}")).render(ONE);
+    let rendered = fixture(&format!(
+        "{{% call try_part() %}}{PHASES}{CONFIG_MAP}{{{{ fail('x') }}}}{{% endcall %}}"
+    ))
+    .render(ONE);
     assert_eq!(rendered.declarations, Declarations::default());
 }
 
@@ -166,10 +232,22 @@ fn invalid_declarations_name_the_error() {
         |metadata: &str| format!(r#"resource({{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {metadata} }})"#);
     for (call, expected) in [
         ("status(none, {})".to_owned(), "needs an object"),
-        ("status(item, {'a': [{'b': item.missing}]})".to_owned(), "status.a[0].b is undefined"),
-        ("status(item, {'conditions': [{'type': 'A', 'status': 'yes'}]})".to_owned(), "no valid `status`"),
-        ("status(item, {'parents': [{'by': 'them'}]})".to_owned(), "instead of \"us\""),
-        (manifest("{'name': 'c', 'namespace': 'other'}"), "outside of the namespace `default`"),
+        (
+            "status(item, {'a': [{'b': item.missing}]})".to_owned(),
+            "status.a[0].b is undefined",
+        ),
+        (
+            "status(item, {'conditions': [{'type': 'A', 'status': 'yes'}]})".to_owned(),
+            "no valid `status`",
+        ),
+        (
+            "status(item, {'parents': [{'by': 'them'}]})".to_owned(),
+            "instead of \"us\"",
+        ),
+        (
+            manifest("{'name': 'c', 'namespace': 'other'}"),
+            "outside of the namespace `default`",
+        ),
         (manifest("{'name': '../c'}"), "invalid name"),
         (manifest("{'name': 'c', 'uid': 'u'}"), "metadata.uid"),
     ] {
@@ -181,11 +259,17 @@ fn invalid_declarations_name_the_error() {
     }
     for (call, expected) in [
         ("resource({'apiVersion': 'v1', 'kind': 'Secret'})", "ownedResources"),
-        ("status({'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': 'p'} }, {})", "watchedResources"),
+        (
+            "status({'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': 'p'} }, {})",
+            "watchedResources",
+        ),
         ("status(item, {}, when='later')", "not a phase"),
         ("warn('x', reason='two words')", "not a reason"),
     ] {
-        assert!(fixture(&format!("{{{{ {call} }}}}")).failure(ONE)[0].contains(expected), "{call}");
+        assert!(
+            fixture(&format!("{{{{ {call} }}}}")).failure(ONE)[0].contains(expected),
+            "{call}"
+        );
     }
     let unset = Renderer::compile(fixture("").context(json!({ "me": "" })).set, Arc::new(NoPlugins));
     assert!(unset.is_err_and(|findings| findings[0].message.contains("extraContext.me")));
@@ -196,7 +280,10 @@ fn older_object_keeps_a_contested_object() {
     let things = "things: [{metadata: {name: a, creationTimestamp: '2026-02'}}, {metadata: {name: b, creationTimestamp: '2026-01'}}]";
     let rendered = fixture(CONFIG_MAP).render(things);
     let (key, object) = rendered.declarations.objects.get_min().unwrap();
-    assert_eq!((key.to_string().as_str(), &object.manifest["data"]["by"]), ("configmaps/default/c", &json!("b")));
+    assert_eq!(
+        (key.to_string().as_str(), &object.manifest["data"]["by"]),
+        ("configmaps/default/c", &json!("b"))
+    );
     assert_eq!(rendered.findings[0].code, FindingCode::RouteConflict);
     assert_eq!(&*rendered.findings[0].object.as_ref().unwrap().name, "a");
 }

@@ -22,7 +22,10 @@ fn thing(name: &str, value: &str) -> Value {
 /// Returns the map after each step. `history` also compares every render with a cold one.
 fn maps(rest: &str, steps: &[&[Value]]) -> Vec<String> {
     let fixture = Fixture::new(EACH, &[("unit", &format!("{ON_FAILURE}{rest}"))]);
-    history(&fixture, steps).iter().map(|rendered| text(rendered, "maps/m.map")).collect()
+    history(&fixture, steps)
+        .iter()
+        .map(|rendered| text(rendered, "maps/m.map"))
+        .collect()
 }
 
 #[test]
@@ -30,7 +33,10 @@ fn fallback_holds_only_while_the_unit_fails() {
     let rest = "{{ map_entry('m.map', key=item.metadata.name, value='open') }}\
                 {% if item.value == 'bad' %}{{ fail('bad') }}{% endif %}";
     let steps = [[thing("a", "good")], [thing("a", "bad")], [thing("a", "good")]];
-    assert_eq!(maps(rest, &[&steps[0], &steps[1], &steps[2]]), ["a open\n", "a closed\n", "a open\n"]);
+    assert_eq!(
+        maps(rest, &[&steps[0], &steps[1], &steps[2]]),
+        ["a open\n", "a closed\n", "a open\n"]
+    );
 }
 
 #[test]
@@ -45,7 +51,10 @@ fn fallback_holds_while_a_joined_line_has_no_room_for_the_unit() {
     let a = thing("a", &"x".repeat(9000));
     let b = thing("b", &"y".repeat(9000));
     let only = std::slice::from_ref;
-    assert_eq!(maps(rest, &[only(&a), &[a.clone(), b.clone()], only(&b)]), ["", "b closed\n", ""]);
+    assert_eq!(
+        maps(rest, &[only(&a), &[a.clone(), b.clone()], only(&b)]),
+        ["", "b closed\n", ""]
+    );
 }
 
 #[test]
@@ -73,7 +82,10 @@ fn fallback_snippet_has_its_own_fuel_and_can_emit() {
     let renders = history(&fixture, &steps.each_ref().map(|step| &step[..]));
     let maps: Vec<_> = renders.iter().map(|render| text(render, "maps/m.map")).collect();
     assert_eq!(maps, ["", "exact closed\n", "a closed\n", "", "exact closed\n", ""]);
-    let emitted: Vec<_> = renders.iter().map(|render| text(render, "haproxy.cfg").contains("emitted")).collect();
+    let emitted: Vec<_> = renders
+        .iter()
+        .map(|render| text(render, "haproxy.cfg").contains("emitted"))
+        .collect();
     assert_eq!(emitted, [false, true, false, false, true, false]);
 }
 

@@ -16,7 +16,10 @@ pub(super) struct Fixture {
 }
 
 fn template(kind: &str, name: &str, text: &str) -> Template {
-    Template { name: format!("{kind} {name}").into(), source: text.into() }
+    Template {
+        name: format!("{kind} {name}").into(),
+        source: text.into(),
+    }
 }
 
 impl Fixture {
@@ -31,7 +34,10 @@ impl Fixture {
         Self {
             set: TemplateSet {
                 config: template("config", "main", main),
-                snippets: snippets.iter().map(|(n, s)| ((*n).to_owned(), template("snippet", n, s))).collect(),
+                snippets: snippets
+                    .iter()
+                    .map(|(n, s)| ((*n).to_owned(), template("snippet", n, s)))
+                    .collect(),
                 maps: BTreeMap::new(),
                 files: BTreeMap::new(),
                 certificates: BTreeMap::new(),
@@ -61,10 +67,15 @@ impl Fixture {
             }
             for (snippet, text) in spec.template_snippets {
                 let display = format!("{name}, snippet {snippet}");
-                fixture.set.snippets.insert(snippet, template("library", &display, &text.template));
+                fixture
+                    .set
+                    .snippets
+                    .insert(snippet, template("library", &display, &text.template));
             }
             for (resource, watched) in spec.watched_resources {
-                fixture.resources.push(WatchedResource::new(&resource, &watched, &[]).unwrap());
+                fixture
+                    .resources
+                    .push(WatchedResource::new(&resource, &watched, &[]).unwrap());
             }
             extra.extend(spec.extra_context);
         }
@@ -73,20 +84,31 @@ impl Fixture {
     }
 
     pub(super) fn context(mut self, values: Value) -> Self {
-        let Value::Object(values) = values else { panic!("expected a JSON object") };
+        let Value::Object(values) = values else {
+            panic!("expected a JSON object")
+        };
         self.set.extra_context.as_object_mut().unwrap().extend(values);
         self
     }
 
     pub(super) fn map(mut self, name: &str, text: &str, ordered: bool) -> Self {
-        self.set
-            .maps
-            .insert(name.to_owned(), MapTemplate { template: template("map", name, text), ordered, sensitive: false });
+        self.set.maps.insert(
+            name.to_owned(),
+            MapTemplate {
+                template: template("map", name, text),
+                ordered,
+                sensitive: false,
+            },
+        );
         self
     }
 
     pub(super) fn file(mut self, name: &str, text: &str) -> Self {
-        let file = FileTemplate { template: template("file", name, text), reload_on_change: true, sensitive: false };
+        let file = FileTemplate {
+            template: template("file", name, text),
+            reload_on_change: true,
+            sensitive: false,
+        };
         self.set.files.insert(name.to_owned(), file);
         self
     }
@@ -99,17 +121,26 @@ impl Fixture {
         let objects: BTreeMap<String, Vec<Value>> = serde_norway::from_str(objects).unwrap();
         let (snapshot, findings) = Store::fixture(self.resources.clone(), &objects);
         assert_eq!(findings, [], "the fixtures are valid");
-        Inputs { snapshot, quarantined: Quarantined::default(), haproxy: MinorVersion::new(3, 4) }
+        Inputs {
+            snapshot,
+            quarantined: Quarantined::default(),
+            haproxy: MinorVersion::new(3, 4),
+        }
     }
 
     /// Renders with an empty memo.
     pub(super) fn render(&self, objects: &str) -> Rendered {
-        self.renderer().render(&self.inputs(objects), &mut Memo::default()).unwrap()
+        self.renderer()
+            .render(&self.inputs(objects), &mut Memo::default())
+            .unwrap()
     }
 
     /// Returns the findings of a render that is expected to fail.
     pub(super) fn failure(&self, objects: &str) -> Vec<String> {
-        let error = self.renderer().render(&self.inputs(objects), &mut Memo::default()).unwrap_err();
+        let error = self
+            .renderer()
+            .render(&self.inputs(objects), &mut Memo::default())
+            .unwrap_err();
         error.findings.iter().map(ToString::to_string).collect()
     }
 }

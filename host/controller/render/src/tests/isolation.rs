@@ -25,7 +25,11 @@ fn skips_failing_unit_and_keeps_the_others() {
     let rendered = fixture().render(&THREE.replace("10.0.0.2", "not an address"));
     let names: Vec<_> = rendered.plan.backends.keys().map(AsRef::as_ref).collect();
     assert_eq!(names, ["a", "c"]);
-    assert!(findings(&rendered)[0].starts_with("Thing n/b: snippet unit:1: "), "{:?}", rendered.findings);
+    assert!(
+        findings(&rendered)[0].starts_with("Thing n/b: snippet unit:1: "),
+        "{:?}",
+        rendered.findings
+    );
 }
 
 #[test]
@@ -36,9 +40,15 @@ fn template_error_fails_render_and_names_the_line() {
         ("{% include 'nonsense' %}", "template not found"),
         ("{{ resources.things.fetch() }}", "needs at least one key"),
         ("{{ resources.things.select('a') }}", "takes two arguments"),
-        ("{{ resources.things.select('', ['a']) }}", "must be a string like `spec.type`"),
+        (
+            "{{ resources.things.select('', ['a']) }}",
+            "must be a string like `spec.type`",
+        ),
         ("{{ resources.things.select('a', [], set='') }}", "`set` must be a path"),
-        ("{{ resources.things.select('a', [], has='b') }}", "unknown keyword argument"),
+        (
+            "{{ resources.things.select('a', [], has='b') }}",
+            "unknown keyword argument",
+        ),
         ("{{ resources.things.fetch('a', 'b', 'c') }}", "with 3 keys"),
     ] {
         let fixture = Fixture::new(MAIN, &[("unit", &format!("\n{source}\n"))]);
@@ -80,7 +90,9 @@ fn select_matches_by_value_and_skips_objects_without_the_field() {
 #[test]
 fn syntax_error_names_template_and_line() {
     let fixture = Fixture::new(MAIN, &[("unit", "\n\n{% if %}")]);
-    let findings = crate::Renderer::compile(fixture.set, Arc::new(haptic_model::traits::NoPlugins)).err().unwrap();
+    let findings = crate::Renderer::compile(fixture.set, Arc::new(haptic_model::traits::NoPlugins))
+        .err()
+        .unwrap();
     assert!(findings[0].to_string().starts_with("snippet unit:3: "), "{findings:?}");
 }
 
@@ -109,13 +121,29 @@ fn skips_units_that_write_a_rejected_file_until_its_content_changes() {
     let rejection = Finding::error(FindingCode::RefusedByHAProxy, "not good");
     let files = Arc::new(BTreeMap::from([((rejected.path.clone(), rejected.digest), rejection)]));
     for (address, backends, expected) in [
-        ("10.0.0.3", &["c"][..], &["Thing n/a: snippet unit:1: not good", "Thing n/b: snippet unit:1: not good"][..]),
+        (
+            "10.0.0.3",
+            &["c"][..],
+            &[
+                "Thing n/a: snippet unit:1: not good",
+                "Thing n/b: snippet unit:1: not good",
+            ][..],
+        ),
         ("10.0.0.9", &["a", "b", "c"], &[]),
     ] {
-        let quarantined = Quarantined { files: files.clone(), ..Quarantined::default() };
-        let inputs = Inputs { quarantined, ..fixture.inputs(&things.replace("10.0.0.3", address)) };
+        let quarantined = Quarantined {
+            files: files.clone(),
+            ..Quarantined::default()
+        };
+        let inputs = Inputs {
+            quarantined,
+            ..fixture.inputs(&things.replace("10.0.0.3", address))
+        };
         let warm = renderer.render(&inputs, &mut memo).unwrap();
-        assert_eq!(warm.plan.backends.keys().map(AsRef::as_ref).collect::<Vec<&str>>(), backends);
+        assert_eq!(
+            warm.plan.backends.keys().map(AsRef::as_ref).collect::<Vec<&str>>(),
+            backends
+        );
         assert_eq!(findings(&warm), expected);
         let cold = renderer.render(&inputs, &mut Memo::default()).unwrap();
         assert_eq!((&warm.files, &warm.findings), (&cold.files, &cold.findings));
@@ -145,17 +173,25 @@ fn warm_render_matches_cold_render_and_reuses_unchanged_parts() {
     // A new store has new serials, so every unit is rendered. Equal parts still keep their pointers.
     let changed = THREE.replace("10.0.0.3", "10.0.0.9");
     let warm = renderer.render(&fixture.inputs(&changed), &mut memo).unwrap();
-    let cold = renderer.render(&fixture.inputs(&changed), &mut Memo::default()).unwrap();
+    let cold = renderer
+        .render(&fixture.inputs(&changed), &mut Memo::default())
+        .unwrap();
     assert_eq!(warm.files, cold.files);
     assert_eq!(warm.plan, cold.plan);
     assert!(Arc::ptr_eq(&warm.plan.backends["b"], &first.plan.backends["b"]));
     assert!(!Arc::ptr_eq(&warm.plan.backends["c"], &first.plan.backends["c"]));
-    assert_eq!(text(&warm, "maps/m.map"), "a 10.0.0.9\n", "reads of other objects are inputs too");
+    assert_eq!(
+        text(&warm, "maps/m.map"),
+        "a 10.0.0.9\n",
+        "reads of other objects are inputs too"
+    );
 }
 
 #[test]
 fn rejects_duplicate_item() {
-    let fixture =
-        Fixture::new("{{ render_each('unit', resources.things.list() + resources.things.list()) }}", &[("unit", "x")]);
+    let fixture = Fixture::new(
+        "{{ render_each('unit', resources.things.list() + resources.things.list()) }}",
+        &[("unit", "x")],
+    );
     assert!(fixture.failure(THREE)[0].contains("twice"));
 }

@@ -22,7 +22,10 @@ fn things(fields: &[Value]) -> Vec<Value> {
         let created = format!("2026-01-0{}T00:00:00Z", 9 - index);
         let metadata = json!({ "namespace": "n", "name": format!("t{index}"), "creationTimestamp": created });
         let mut thing = json!({ "apiVersion": "v1", "kind": "Thing", "metadata": metadata });
-        thing.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        thing
+            .as_object_mut()
+            .unwrap()
+            .extend(fields.as_object().unwrap().clone());
         thing
     };
     fields.iter().enumerate().map(thing).collect()
@@ -33,8 +36,13 @@ fn render(main: &str, fields: &[Value]) -> Rendered {
 }
 
 fn errors(rendered: &Rendered) -> Vec<(&str, FindingCode)> {
-    let errors = rendered.findings.iter().filter(|finding| finding.severity == Severity::Error);
-    errors.map(|finding| (&*finding.object.as_ref().unwrap().name, finding.code)).collect()
+    let errors = rendered
+        .findings
+        .iter()
+        .filter(|finding| finding.severity == Severity::Error);
+    errors
+        .map(|finding| (&*finding.object.as_ref().unwrap().name, finding.code))
+        .collect()
 }
 
 #[test]
@@ -52,21 +60,36 @@ fn joins_by_order_then_age_then_declaration() {
     );
     assert_eq!(text(&rendered, "maps/m.map"), "k first^own2^own1^old^young^last\n");
     assert_eq!(rendered.findings, []);
-    let Entries::Map { entries, .. } = &rendered.plan.files["maps/m.map"].entries else { panic!("not a map") };
+    let Entries::Map { entries, .. } = &rendered.plan.files["maps/m.map"].entries else {
+        panic!("not a map")
+    };
     assert_eq!(entries[0].backends.as_ref().unwrap().join(" "), "a b c");
-    assert_eq!(rendered.sources.origin("maps/m.map", 1).unwrap().unit.as_deref(), Some("unit/Thing/n/t3"));
+    assert_eq!(
+        rendered.sources.origin("maps/m.map", 1).unwrap().unit.as_deref(),
+        Some("unit/Thing/n/t3")
+    );
     let parts = rendered.owners.as_ref().unwrap().entry_parts("maps/m.map", "k");
-    assert_eq!((&*parts[3].value, parts[3].origin.unit.as_deref()), ("old", Some("unit/Thing/n/t2")));
+    assert_eq!(
+        (&*parts[3].value, parts[3].origin.unit.as_deref()),
+        ("old", Some("unit/Thing/n/t2"))
+    );
 }
 
 #[test]
 fn drops_the_youngest_claims_of_a_line_that_is_too_long() {
     let value = |letter: &str, length| json!({ "value": letter.repeat(length) });
     let exact = render(EACH, &[value("c", 1), value("b", 7000), value("a", 7997)]);
-    assert_eq!(text(&exact, "maps/m.map"), format!("k {}^{}\n", "a".repeat(7997), "b".repeat(7000)));
+    assert_eq!(
+        text(&exact, "maps/m.map"),
+        format!("k {}^{}\n", "a".repeat(7997), "b".repeat(7000))
+    );
     assert_eq!(errors(&exact), [("t0", FindingCode::UnsafeValue)]);
     let oversized = render(EACH, &[value("b", 1), value("a", 15_000)]);
-    assert_eq!(text(&oversized, "maps/m.map"), "k b\n", "a claim that cannot fit displaces nothing");
+    assert_eq!(
+        text(&oversized, "maps/m.map"),
+        "k b\n",
+        "a claim that cannot fit displaces nothing"
+    );
     assert_eq!(errors(&oversized), [("t1", FindingCode::UnsafeValue)]);
 }
 
@@ -85,9 +108,15 @@ fn rejects_the_separator_in_a_value_and_claims_that_join_differently() {
     let mut errors = errors(&rendered);
     errors.sort_unstable();
     let conflict = FindingCode::RouteConflict;
-    assert_eq!(errors, [("t0", FindingCode::UnsafeValue), ("t1", conflict), ("t2", conflict)]);
+    assert_eq!(
+        errors,
+        [("t0", FindingCode::UnsafeValue), ("t1", conflict), ("t2", conflict)]
+    );
     let failure = Fixture::new("{{ map_entry('m.map', key='k', value='v', join='^^') }}", &[]).failure("{}");
-    assert!(failure[0].contains("`join` must be one printable character"), "{failure:?}");
+    assert!(
+        failure[0].contains("`join` must be one printable character"),
+        "{failure:?}"
+    );
 }
 
 #[test]
@@ -125,7 +154,12 @@ fn quarantine_of_a_joined_line_ends_up_excluding_only_the_bad_claim() {
             }
         }
         assert!(!text(&rendered, "maps/m.map").contains("bad"), "{bad}");
-        assert_eq!(errors(&rendered), [(bad, FindingCode::RefusedByHAProxy)], "{:?}", findings(&rendered));
+        assert_eq!(
+            errors(&rendered),
+            [(bad, FindingCode::RefusedByHAProxy)],
+            "{:?}",
+            findings(&rendered)
+        );
     }
 }
 
@@ -137,12 +171,29 @@ fn a_line_is_a_guard_while_any_of_its_claims_is() {
     };
     let claim = "{{ map_entry('m.map', key='k', value='v', join=item.join, guard=item.guard) }}";
     let ordered = format!("# {{{{ map_file('m.map', ordered=true) }}}}\n{EACH}");
-    for (main, join, claims) in [(EACH, None, 1), (EACH, None, 2), (EACH, Some("^"), 2), (ordered.as_str(), None, 1)] {
+    for (main, join, claims) in [
+        (EACH, None, 1),
+        (EACH, None, 2),
+        (EACH, Some("^"), 2),
+        (ordered.as_str(), None, 1),
+    ] {
         let step = |guard: bool| {
-            things(&[json!({ "join": join, "guard": guard }), json!({ "join": join, "guard": false })][..claims])
+            things(
+                &[
+                    json!({ "join": join, "guard": guard }),
+                    json!({ "join": join, "guard": false }),
+                ][..claims],
+            )
         };
-        let rendered = history(&Fixture::new(main, &[("unit", claim)]), &[&step(false), &step(true), &step(false)]);
-        assert_eq!(rendered.iter().map(is_guard).collect::<Vec<_>>(), [false, true, false], "{join:?} {claims}");
+        let rendered = history(
+            &Fixture::new(main, &[("unit", claim)]),
+            &[&step(false), &step(true), &step(false)],
+        );
+        assert_eq!(
+            rendered.iter().map(is_guard).collect::<Vec<_>>(),
+            [false, true, false],
+            "{join:?} {claims}"
+        );
     }
 }
 
@@ -150,14 +201,22 @@ fn a_line_is_a_guard_while_any_of_its_claims_is() {
 fn a_yielding_claim_applies_only_while_it_is_the_oldest_and_no_other_kind_exists() {
     let claim = "{{ map_entry('m.map', key='k', value=item.value, yields=item.yields) }}";
     let step = |claims: &[(&str, bool)]| {
-        things(&claims.iter().map(|(value, yields)| json!({ "value": value, "yields": yields })).collect::<Vec<_>>())
+        things(
+            &claims
+                .iter()
+                .map(|(value, yields)| json!({ "value": value, "yields": yields }))
+                .collect::<Vec<_>>(),
+        )
     };
     let steps = [
         step(&[("first", true)]),
         step(&[("firm", false), ("first", true), ("second", true)]),
         step(&[("first", true), ("second", true)]),
     ];
-    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    let rendered = history(
+        &Fixture::new(EACH, &[("unit", claim)]),
+        &steps.each_ref().map(Vec::as_slice),
+    );
     for (rendered, expected) in rendered.iter().zip(["k first", "k firm", "k second"]) {
         assert_eq!(text(rendered, "maps/m.map").trim(), expected);
         assert!(rendered.findings.is_empty(), "{:?}", findings(rendered));
@@ -172,7 +231,9 @@ fn parts_of_line(rendered: &Rendered) -> Vec<String> {
     let map = text(rendered, "maps/m.map");
     let lines: BTreeMap<_, _> = map.lines().filter_map(|line| line.split_once(' ')).collect();
     assert!(map.lines().is_sorted() && map.lines().all(|line| line.len() <= 15_000));
-    let pages = lines["k"].split('^').map(|part| part.strip_prefix('?').map_or(part, |key| lines[key]));
+    let pages = lines["k"]
+        .split('^')
+        .map(|part| part.strip_prefix('?').map_or(part, |key| lines[key]));
     pages.flat_map(|page| page.split('^')).map(str::to_owned).collect()
 }
 
@@ -181,7 +242,11 @@ fn a_line_overflows_into_fragments_that_leave_with_it() {
     let parts = |name: &str, count: usize| (0..count).map(|index| format!("{name}{index:099}")).collect::<Vec<_>>();
     let step = |young: usize, old: usize| {
         let other = json!({ "key": "other", "parts": parts("a", old) });
-        things(&[json!({ "parts": parts("b", young) }), json!({ "parts": parts("a", old) }), other])
+        things(&[
+            json!({ "parts": parts("b", young) }),
+            json!({ "parts": parts("a", old) }),
+            other,
+        ])
     };
     let sizes = [(1, 1), (400, 1), (400, 300), (401, 300), (0, 300), (1, 2)];
     let steps = sizes.map(|(young, old)| step(young, old));
@@ -189,7 +254,10 @@ fn a_line_overflows_into_fragments_that_leave_with_it() {
     let rendered = history(&fixture, &steps.each_ref().map(Vec::as_slice));
     for ((rendered, (young, old)), step) in rendered.iter().zip(sizes).zip(&steps) {
         assert_eq!(parts_of_line(rendered), [parts("a", old), parts("b", young)].concat());
-        assert_eq!((&rendered.plan, rendered.findings.len()), (&history(&fixture, &[step])[0].plan, 0));
+        assert_eq!(
+            (&rendered.plan, rendered.findings.len()),
+            (&history(&fixture, &[step])[0].plan, 0)
+        );
     }
     assert_eq!(text(&rendered[5], "maps/m.map").lines().count(), 2);
 }
@@ -202,7 +270,9 @@ fn a_full_line_ends_with_the_replacement_of_its_skipped_claims() {
         let rendered = history(&Fixture::new(EACH, &[("unit", OVERFLOWING)]), &[&step]).remove(0);
         assert_eq!(parts_of_line(&rendered)[fitting..], ["full"]);
         assert_eq!(errors(&rendered), [("t0", FindingCode::UnsafeValue)]);
-        let Entries::Map { entries, .. } = &rendered.plan.files["maps/m.map"].entries else { panic!("not a map") };
+        let Entries::Map { entries, .. } = &rendered.plan.files["maps/m.map"].entries else {
+            panic!("not a map")
+        };
         assert!(entries.iter().all(|entry| entry.guard == (&*entry.key == "k")));
     }
 }
@@ -219,7 +289,10 @@ fn any_guard_with_a_higher_order_shadows_a_claim() {
         step(&["guard", "first"], &[]),
         step(&["first-guard"], &["first"]),
     ];
-    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    let rendered = history(
+        &Fixture::new(EACH, &[("unit", claim)]),
+        &steps.each_ref().map(Vec::as_slice),
+    );
     assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 1, 1, 0]));
 }
 
@@ -227,10 +300,21 @@ fn any_guard_with_a_higher_order_shadows_a_claim() {
 fn a_claim_after_another_with_its_condition_is_reported() {
     let claim = "{{ map_entry('m.map', key='k', value=item.value, join='^', condition=item.condition) }}";
     let step = |value: &str, condition: Value| {
-        things(&[json!({ "value": value, "condition": condition }), json!({ "value": "old", "condition": "a" })])
+        things(&[
+            json!({ "value": value, "condition": condition }),
+            json!({ "value": "old", "condition": "a" }),
+        ])
     };
-    let steps = [step("new", json!("b")), step("new", json!("a")), step("old", json!("a")), step("new", Value::Null)];
-    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    let steps = [
+        step("new", json!("b")),
+        step("new", json!("a")),
+        step("old", json!("a")),
+        step("new", Value::Null),
+    ];
+    let rendered = history(
+        &Fixture::new(EACH, &[("unit", claim)]),
+        &steps.each_ref().map(Vec::as_slice),
+    );
     assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 0, 0]));
     assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t0");
 }
@@ -250,7 +334,15 @@ fn a_conditional_finding_lasts_as_long_as_its_entry() {
         step(&["a"], &["a"])[..1].to_vec(),
         step(&["b"], &["a"]),
     ];
-    let rendered = history(&Fixture::new(EACH, &[("unit", unit)]), &steps.each_ref().map(Vec::as_slice));
-    assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 0, 1, 0, 0]));
+    let rendered = history(
+        &Fixture::new(EACH, &[("unit", unit)]),
+        &steps.each_ref().map(Vec::as_slice),
+    );
+    assert!(
+        rendered
+            .iter()
+            .map(|render| render.findings.len())
+            .eq([0, 1, 0, 1, 0, 0])
+    );
     assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t1");
 }

@@ -31,7 +31,10 @@ fn results_of_keeps_the_place_of_an_item_without_a_result() {
 
 #[test]
 fn neither_text_nor_a_value_is_lost_silently() {
-    for main in ["{% macro m() %}text{% endmacro %}{% set _ = result_of(m) %}", "{{ returns(1) }}"] {
+    for main in [
+        "{% macro m() %}text{% endmacro %}{% set _ = result_of(m) %}",
+        "{{ returns(1) }}",
+    ] {
         assert!(Fixture::new(main, &[]).failure("{}")[0].contains("result_of"), "{main}");
     }
 }

@@ -11,8 +11,11 @@ struct Constant;
 
 impl TemplateFilters for Constant {
     fn declared(&self) -> Vec<FilterDeclaration> {
-        let declare =
-            |name: &str| FilterDeclaration { name: name.to_owned(), plugin: "test".into(), doc: String::new() };
+        let declare = |name: &str| FilterDeclaration {
+            name: name.to_owned(),
+            plugin: "test".into(),
+            doc: String::new(),
+        };
         vec![declare("haptic_one"), declare("one")]
     }
 
@@ -35,7 +38,10 @@ fn many_large_calls_exhaust_a_unit_even_if_they_are_cached() {
         );
         let fixture = Fixture::new("global\n{{ render_each('unit', [1]) }}", &[("unit", &unit)]);
         let renderer = Renderer::compile(fixture.set.clone(), Arc::new(Constant)).unwrap();
-        let findings = renderer.render(&fixture.inputs("{}"), &mut Memo::default()).unwrap().findings;
+        let findings = renderer
+            .render(&fixture.inputs("{}"), &mut Memo::default())
+            .unwrap()
+            .findings;
         assert_eq!(
             findings.iter().any(|finding| finding.message.contains("out of fuel")),
             is_exhausted,

@@ -36,7 +36,15 @@ fn profile_server_lines_include_inherited_lines() {
     let rendered = Fixture::new(&format!("{core}{backend}"), &[]).render("{}");
     let profile = &rendered.plan.profiles[&rendered.plan.backends["b"].profile];
     let lines: Vec<&str> = profile.server_lines.iter().map(|line| &**line).collect();
-    assert_eq!(lines, ["default-server check", "balance source", "balance roundrobin", "hash-type consistent"]);
+    assert_eq!(
+        lines,
+        [
+            "default-server check",
+            "balance source",
+            "balance roundrobin",
+            "hash-type consistent"
+        ]
+    );
 }
 
 #[test]
@@ -66,7 +74,10 @@ fn invalid_server_skips_only_its_unit() {
         "server('a', '10.0.0.1', 80, inter='5s\n check')",
     ] {
         let unit = format!("{{% call backend('b') %}}{{{{ {call} }}}}{{% endcall %}}");
-        let fixture = Fixture::new(r#"{{ render_each("unit", resources.things.list()) }}"#, &[("unit", &unit)]);
+        let fixture = Fixture::new(
+            r#"{{ render_each("unit", resources.things.list()) }}"#,
+            &[("unit", &unit)],
+        );
         let rendered = fixture.render("things: [{metadata: {name: a, namespace: n}}]");
         assert_eq!(rendered.findings.len(), 1, "{call}");
         assert!(rendered.plan.backends.is_empty(), "{call}");
@@ -77,7 +88,10 @@ fn invalid_server_skips_only_its_unit() {
 fn computed_bind_line_is_an_error_with_its_line() {
     let fixture = Fixture::new("frontend x\n  {{ bind('x', 80) }}\n  bind :{{ 80 + 1 }}\n", &[]);
     let failure = fixture.failure("{}");
-    assert!(failure[0].starts_with("config main:3: ") && failure[0].contains("bind(…)"), "{failure:?}");
+    assert!(
+        failure[0].starts_with("config main:3: ") && failure[0].contains("bind(…)"),
+        "{failure:?}"
+    );
     let fixture = Fixture::new("frontend x\n  {{ bind('x', 80, address='::1', ssl=true) }}\n", &[]);
     let rendered = fixture.render("{}");
     assert_eq!(rendered.plan.binds.len(), 1);
@@ -92,14 +106,20 @@ fn transparent_bind_is_not_in_the_plan() {
     );
     let rendered = fixture.render("{}");
     assert!(text(&rendered, "haproxy.cfg").contains("bind 192.0.2.1:81 transparent"));
-    assert_eq!(rendered.plan.binds.iter().map(|bind| bind.port).collect::<Vec<_>>(), [80]);
+    assert_eq!(
+        rendered.plan.binds.iter().map(|bind| bind.port).collect::<Vec<_>>(),
+        [80]
+    );
 }
 
 #[test]
 fn map_merges_template_and_units_in_key_order() {
     let fixture = Fixture::new(
         r#"{{ render_each("unit", resources.things.list()) }}"#,
-        &[("unit", "{{ map_entry('m.map', key=item.key, value=item.metadata.name) }}")],
+        &[(
+            "unit",
+            "{{ map_entry('m.map', key=item.key, value=item.metadata.name) }}",
+        )],
     )
     .map("m.map", "# a comment\nzz last one\nb mine\n", false);
     let rendered = fixture.render(
@@ -107,8 +127,22 @@ fn map_merges_template_and_units_in_key_order() {
     );
     assert_eq!(text(&rendered, "maps/m.map"), "b mine\nc one\nzz last one\n");
     assert!(findings(&rendered)[0].starts_with("Thing n/two: `b` of maps/m.map is already taken by the configuration"));
-    assert!(matches!(rendered.plan.files["maps/m.map"].entries, Entries::Map { ordered: false, .. }));
-    assert_eq!(rendered.sources.origin("maps/m.map", 2).unwrap().object.as_ref().unwrap().name.as_ref(), "one");
+    assert!(matches!(
+        rendered.plan.files["maps/m.map"].entries,
+        Entries::Map { ordered: false, .. }
+    ));
+    assert_eq!(
+        rendered
+            .sources
+            .origin("maps/m.map", 2)
+            .unwrap()
+            .object
+            .as_ref()
+            .unwrap()
+            .name
+            .as_ref(),
+        "one"
+    );
 }
 
 #[test]
@@ -131,7 +165,10 @@ fn general_files_are_unescaped_and_keep_their_reload_flag() {
     let fixture = Fixture::new("global\n", &[]).file("503.http", "HTTP/1.0 503 {{ v }}\r\n\r\n# \"x\"\n");
     let fixture = fixture.context(serde_json::json!({"v": "Service Unavailable"}));
     let rendered = fixture.render("{}");
-    assert_eq!(text(&rendered, "general/503.http"), "HTTP/1.0 503 Service Unavailable\r\n\r\n# \"x\"\n");
+    assert_eq!(
+        text(&rendered, "general/503.http"),
+        "HTTP/1.0 503 Service Unavailable\r\n\r\n# \"x\"\n"
+    );
     assert!(rendered.plan.files["general/503.http"].reload_on_change);
 }
 
@@ -143,6 +180,17 @@ fn top_level_map_entry_is_not_attributed_to_the_preceding_object() {
     let things = "things: [{metadata: {namespace: n, name: a}}, {metadata: {namespace: n, name: z}}]";
     let rendered = Fixture::new(main, &[("unit", unit)]).render(things);
     assert_eq!(text(&rendered, "maps/m.map"), "a unit\nm main\nz unit\n");
-    let object = |line| rendered.sources.origin("maps/m.map", line).unwrap().object.as_ref().map(ToString::to_string);
-    assert_eq!([object(1), object(2), object(3)], [Some("Thing n/a".to_owned()), None, Some("Thing n/z".to_owned())]);
+    let object = |line| {
+        rendered
+            .sources
+            .origin("maps/m.map", line)
+            .unwrap()
+            .object
+            .as_ref()
+            .map(ToString::to_string)
+    };
+    assert_eq!(
+        [object(1), object(2), object(3)],
+        [Some("Thing n/a".to_owned()), None, Some("Thing n/z".to_owned())]
+    );
 }

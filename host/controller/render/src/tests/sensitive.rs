@@ -15,8 +15,18 @@ fn things(keys: &[&str]) -> String {
 }
 
 fn marked(rendered: &Rendered) -> Vec<&str> {
-    assert!(rendered.files.values().all(|file| file.sensitive == rendered.plan.files[&file.path].sensitive));
-    rendered.files.values().filter(|file| file.sensitive).map(|file| file.path.as_str()).collect()
+    assert!(
+        rendered
+            .files
+            .values()
+            .all(|file| file.sensitive == rendered.plan.files[&file.path].sensitive)
+    );
+    rendered
+        .files
+        .values()
+        .filter(|file| file.sensitive)
+        .map(|file| file.path.as_str())
+        .collect()
 }
 
 #[test]
@@ -24,14 +34,20 @@ fn any_declaration_marks_the_file_and_changes_the_plan() {
     let main = "global\n# {{ file('a', 'x') }} {{ file('a', 'x', sensitive=on) }} {{ map_file('m', sensitive=on) }} \
                 {{ map_file('m') }} {{ file('open', 'x') }}\n";
     let render = |on: bool| {
-        let mut fixture = Fixture::new(main, &[]).context(json!({ "on": on })).file("b", "x").map("n", "k v", false);
+        let mut fixture = Fixture::new(main, &[])
+            .context(json!({ "on": on }))
+            .file("b", "x")
+            .map("n", "k v", false);
         fixture.set.files.get_mut("b").unwrap().sensitive = on;
         fixture.set.maps.get_mut("n").unwrap().sensitive = on;
         fixture.render("{}")
     };
     let on = render(true);
     let off = render(false);
-    assert_eq!((marked(&on), marked(&off)), (vec!["general/a", "general/b", "maps/m", "maps/n"], vec![]));
+    assert_eq!(
+        (marked(&on), marked(&off)),
+        (vec!["general/a", "general/b", "maps/m", "maps/n"], vec![])
+    );
     assert_ne!(on.plan.id, off.plan.id);
 }
 
@@ -46,7 +62,11 @@ fn incremental_renders_follow_the_declarations_of_units() {
         let rendered = renderer.render(&fixture.inputs(&things(keys)), &mut memo).unwrap();
         assert_eq!(marked(&rendered).len(), keys.len() - 1, "{keys:?}");
         assert_eq!(rendered.plan, fixture.render(&things(keys)).plan);
-        assert!(!serde_json::to_string(&rendered.plan.without_sensitive_entries()).unwrap().contains("hunter2"));
+        assert!(
+            !serde_json::to_string(&rendered.plan.without_sensitive_entries())
+                .unwrap()
+                .contains("hunter2")
+        );
     }
 }
 
@@ -61,10 +81,17 @@ fn findings_do_not_quote_the_entries_of_a_sensitive_map() {
     let in_unit = Fixture::new(UNITS, &[("unit", &format!("{declare}{ENTRY}"))]);
     for fixture in [&in_field, &after_units, &in_unit] {
         let findings = findings(&fixture.render(&objects));
-        assert!(findings.len() == 3 && !findings.concat().contains("hunter2"), "{findings:?}");
+        assert!(
+            findings.len() == 3 && !findings.concat().contains("hunter2"),
+            "{findings:?}"
+        );
     }
     assert!(!findings(&in_unit.render(&things(&["a hunter2"])))[0].contains("hunter2"));
-    assert!(findings(&Fixture::new(UNITS, &[("unit", ENTRY)]).render(&objects)).concat().contains("hunter2"));
+    assert!(
+        findings(&Fixture::new(UNITS, &[("unit", ENTRY)]).render(&objects))
+            .concat()
+            .contains("hunter2")
+    );
 }
 
 #[test]

@@ -6,24 +6,46 @@ fn printed(value: &str) -> Result<String, Vec<String>> {
         &[("unit", "frontend x\n  http-request set-header X {{ item.value }}\n")],
     );
     let value = serde_json::to_string(value).unwrap();
-    let rendered = fixture.render(&format!("things: [{{metadata: {{name: a, namespace: n}}, value: {value}}}]"));
-    if rendered.findings.is_empty() { Ok(text(&rendered, "haproxy.cfg")) } else { Err(findings(&rendered)) }
+    let rendered = fixture.render(&format!(
+        "things: [{{metadata: {{name: a, namespace: n}}, value: {value}}}]"
+    ));
+    if rendered.findings.is_empty() {
+        Ok(text(&rendered, "haproxy.cfg"))
+    } else {
+        Err(findings(&rendered))
+    }
 }
 
 #[test]
 fn prints_plain_value_unchanged() {
-    assert_eq!(printed("abc/d.e:80").unwrap(), "frontend x\n  http-request set-header X abc/d.e:80\n");
+    assert_eq!(
+        printed("abc/d.e:80").unwrap(),
+        "frontend x\n  http-request set-header X abc/d.e:80\n"
+    );
 }
 
 #[test]
 fn escapes_value_as_exactly_one_word() {
     let line = printed("a b\"c'd#e\\f$HOME").unwrap();
-    assert_eq!(line, "frontend x\n  http-request set-header X a\\ b\\\"c\\'d\\#e\\\\f\\x24HOME\n");
+    assert_eq!(
+        line,
+        "frontend x\n  http-request set-header X a\\ b\\\"c\\'d\\#e\\\\f\\x24HOME\n"
+    );
 }
 
 #[test]
 fn rejects_possible_injection_and_names_the_object() {
-    for hostile in ["a\nmode tcp", "a\rb", "\u{0}", "%[env(HOME)]", "}", "{", "-f", "\u{1}7\u{1}", "or"] {
+    for hostile in [
+        "a\nmode tcp",
+        "a\rb",
+        "\u{0}",
+        "%[env(HOME)]",
+        "}",
+        "{",
+        "-f",
+        "\u{1}7\u{1}",
+        "or",
+    ] {
         let findings = printed(hostile).unwrap_err();
         assert_eq!(findings.len(), 1, "{hostile:?}");
         assert!(findings[0].starts_with("Thing n/a: snippet unit:2: "), "{findings:?}");
@@ -33,9 +55,15 @@ fn rejects_possible_injection_and_names_the_object() {
 
 #[test]
 fn log_format_doubles_percent_signs_and_literal_keeps_them() {
-    let fixture = Fixture::new("global\n  x {{ v | log_format }} {{ v | literal }} {{ v | regex_escape }}\n", &[])
-        .context(serde_json::json!({"v": "50%[x]"}));
-    assert_eq!(text(&fixture.render("{}"), "haproxy.cfg"), "global\n  x 50%%[x] 50%[x] 50%\\\\[x\\\\]\n");
+    let fixture = Fixture::new(
+        "global\n  x {{ v | log_format }} {{ v | literal }} {{ v | regex_escape }}\n",
+        &[],
+    )
+    .context(serde_json::json!({"v": "50%[x]"}));
+    assert_eq!(
+        text(&fixture.render("{}"), "haproxy.cfg"),
+        "global\n  x 50%%[x] 50%[x] 50%\\\\[x\\\\]\n"
+    );
 }
 
 #[test]
@@ -48,7 +76,10 @@ fn raw_filter_requires_opt_in() {
     let rejected = findings(&fixture.render(objects));
     assert!(rejected[0].contains("templating.rawText"), "{rejected:?}");
     fixture.set.raw_text = crate::RawText::Allowed;
-    assert_eq!(text(&fixture.render(objects), "haproxy.cfg"), "frontend x\n  mode http\n");
+    assert_eq!(
+        text(&fixture.render(objects), "haproxy.cfg"),
+        "frontend x\n  mode http\n"
+    );
 }
 
 #[test]
@@ -62,7 +93,13 @@ fn engine_filters_that_bypass_escaping_are_removed() {
 
 #[test]
 fn string_operations_do_not_bypass_escaping() {
-    for expression in ["v | upper", "v ~ 'x'", "v | replace('a', 'b')", "[v, v] | join(',')", "v | trim"] {
+    for expression in [
+        "v | upper",
+        "v ~ 'x'",
+        "v | replace('a', 'b')",
+        "[v, v] | join(',')",
+        "v | trim",
+    ] {
         let fixture =
             Fixture::new(&format!("global\n  {{{{ {expression} }}}}\n"), &[]).context(serde_json::json!({"v": "a\nb"}));
         assert!(fixture.failure("{}")[0].contains("control character"), "{expression}");
@@ -71,7 +108,14 @@ fn string_operations_do_not_bypass_escaping() {
 
 #[test]
 fn rejects_invalid_map_keys_and_values() {
-    for (key, value) in [("a b", "v"), ("#a", "v"), ("", "v"), ("k", "v\nw x"), ("k", " v"), ("k", "")] {
+    for (key, value) in [
+        ("a b", "v"),
+        ("#a", "v"),
+        ("", "v"),
+        ("k", "v\nw x"),
+        ("k", " v"),
+        ("k", ""),
+    ] {
         let key = serde_json::to_string(key).unwrap();
         let value = serde_json::to_string(value).unwrap();
         let fixture = Fixture::new(

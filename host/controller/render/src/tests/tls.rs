@@ -18,17 +18,28 @@ pub(super) fn pair(host: &str) -> (String, String) {
 
 fn openssl(script: &str) -> String {
     let output = Command::new("sh").args(["-ec", script]).output().unwrap();
-    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{script}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
 #[ignore = "make test"]
 fn matches_common_key_types_and_encodings_against_the_certificate() {
-    let kinds = ["rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256", "ec -pkeyopt ec_paramgen_curve:P-521", "ed25519"];
+    let kinds = [
+        "rsa:2048",
+        "ec -pkeyopt ec_paramgen_curve:P-256",
+        "ec -pkeyopt ec_paramgen_curve:P-521",
+        "ed25519",
+    ];
     for kind in kinds {
         let issue = || {
-            let both = openssl(&format!("openssl req -x509 -nodes -subj /CN=a -newkey {kind} -keyout /dev/stdout"));
+            let both = openssl(&format!(
+                "openssl req -x509 -nodes -subj /CN=a -newkey {kind} -keyout /dev/stdout"
+            ));
             let (key, certificate) = both.split_at(both.find("-----BEGIN CERTIFICATE").unwrap());
             (certificate.to_owned(), key.to_owned())
         };
@@ -46,7 +57,11 @@ fn matches_common_key_types_and_encodings_against_the_certificate() {
             );
         }
         let encrypted = convert("-aes256 -passout pass:secret");
-        assert_eq!(check_bundle(&format!("{certificate}{encrypted}")), Err(CertificateError::EncryptedKey), "{kind}");
+        assert_eq!(
+            check_bundle(&format!("{certificate}{encrypted}")),
+            Err(CertificateError::EncryptedKey),
+            "{kind}"
+        );
     }
 }
 
@@ -54,9 +69,18 @@ fn matches_common_key_types_and_encodings_against_the_certificate() {
 fn rejects_damaged_certificate_or_key() {
     let (certificate, key) = pair("a.example");
     let without_line = |pem: &str| pem.replace(&format!("{}\n", pem.lines().nth(2).unwrap()), "");
-    assert_eq!(check_bundle(&(without_line(&certificate) + &key)), Err(CertificateError::DamagedCertificate));
-    assert_eq!(check_bundle(&(certificate.clone() + &without_line(&key))), Err(CertificateError::DamagedKey));
-    assert_eq!(check_bundle(&(certificate.replace('M', "!") + &key)), Err(CertificateError::Encoding));
+    assert_eq!(
+        check_bundle(&(without_line(&certificate) + &key)),
+        Err(CertificateError::DamagedCertificate)
+    );
+    assert_eq!(
+        check_bundle(&(certificate.clone() + &without_line(&key))),
+        Err(CertificateError::DamagedKey)
+    );
+    assert_eq!(
+        check_bundle(&(certificate.replace('M', "!") + &key)),
+        Err(CertificateError::Encoding)
+    );
 }
 
 #[test]
@@ -94,7 +118,10 @@ fn keeps_last_valid_certificate_while_the_new_one_is_broken_or_rejected() {
     assert_eq!(harness.render(&[site("a", &second, &[])]).files, good.files);
 
     harness.render(&[]);
-    assert!(!harness.render(&mismatched).files.contains_key("ssl/a"), "the key of a deleted object must be dropped");
+    assert!(
+        !harness.render(&mismatched).files.contains_key("ssl/a"),
+        "the key of a deleted object must be dropped"
+    );
 }
 
 #[test]
@@ -111,10 +138,15 @@ fn entry_without_sni_claims_the_names_in_its_certificate() {
 
 #[test]
 fn splits_many_names_over_lines_and_repeats_the_exclusions() {
-    let mut names: Vec<_> = (0..2500).map(|n| format!("*.{}{n}.example", "x".repeat(n % 60))).collect();
+    let mut names: Vec<_> = (0..2500)
+        .map(|n| format!("*.{}{n}.example", "x".repeat(n % 60)))
+        .collect();
     names.push("!no.0.example".to_owned());
     let rendered = Harness::new(SITE, UnitFailure::LeaveOut).render(&[site("a", &pair("a.example"), &names)]);
     let list = text(&rendered, "ssl/l");
-    assert!(list.lines().all(|line| line.len() < 8100 && line.starts_with("ssl/a !no.0.example *.")));
+    assert!(
+        list.lines()
+            .all(|line| line.len() < 8100 && line.starts_with("ssl/a !no.0.example *."))
+    );
     assert_eq!(list.matches("*.").count(), 2500);
 }

@@ -11,7 +11,10 @@ fn records_nested_and_failed_templates_without_changing_the_output() {
         "  {% if true %}\nglobal\n{% endif %}\n{{ hook('h') }}",
         &[
             ("h/units", "{{ render_each('unit', resources.things.list()) }}"),
-            ("unit", "{% call try_part() %}{% include 'bad' %}{% endcall %}{% from 'm' import m %}# {{ m(item.v) }}\n"),
+            (
+                "unit",
+                "{% call try_part() %}{% include 'bad' %}{% endcall %}{% from 'm' import m %}# {{ m(item.v) }}\n",
+            ),
             ("bad", "{{ fail('no') }}"),
             ("m", "{% macro m(v) %}{{ v }}{% endmacro %}"),
         ],
@@ -24,7 +27,14 @@ fn records_nested_and_failed_templates_without_changing_the_output() {
     let spans = tracer.take();
     let outline: Vec<_> = spans
         .iter()
-        .map(|span| (span.depth, &*span.template, span.object.as_ref().map_or("", |object| &*object.name), span.failed))
+        .map(|span| {
+            (
+                span.depth,
+                &*span.template,
+                span.object.as_ref().map_or("", |object| &*object.name),
+                span.failed,
+            )
+        })
         .collect();
     let expected = [
         (0, "config main", "", false),

@@ -42,7 +42,11 @@ impl FilterSession for Scripted {
 fn fixture(filter: &str, input: &Value) -> (Fixture, Renderer) {
     let unit = format!("{{% do file('result', translate('{filter}', input) | tojson) %}}");
     let main = "global\n{{ emit('sizes', key=['a', 1], value={'n': 2}) }}{{ render_each('unit', [1]) }}";
-    let snippets = [("unit", &*unit), ("_lookup-double", "{{ returns([name, key[0] * 2]) }}"), ("words/a", "x y")];
+    let snippets = [
+        ("unit", &*unit),
+        ("_lookup-double", "{{ returns([name, key[0] * 2]) }}"),
+        ("words/a", "x y"),
+    ];
     let fixture = Fixture::new(main, &snippets).context(json!({ "input": input, "limits": { "rate": 3 } }));
     let renderer = Renderer::compile(fixture.set.clone(), Arc::new(Scripted)).unwrap();
     (fixture, renderer)
@@ -72,18 +76,29 @@ fn filter_gets_the_result_of_each_kind_of_lookup() {
         (json!(["translation", "other", ["{}"], []]), json!([])),
         (json!(["double", "n", [4], []]), json!(["n", 8])),
     ] {
-        let result = text(&render("once", &json!({ "lookups": [query] })).unwrap(), "general/result");
-        assert_eq!(serde_json::from_str::<Value>(&result).unwrap(), json!([expected]), "{query}");
+        let result = text(
+            &render("once", &json!({ "lookups": [query] })).unwrap(),
+            "general/result",
+        );
+        assert_eq!(
+            serde_json::from_str::<Value>(&result).unwrap(),
+            json!([expected]),
+            "{query}"
+        );
     }
 }
 
 #[test]
 fn unit_is_rendered_again_when_the_result_of_a_lookup_changes() {
-    let (fixture, renderer) =
-        fixture("once", &json!({ "lookups": [["object", "things", ["a", "b"], ["spec", "size"]]] }));
+    let (fixture, renderer) = fixture(
+        "once",
+        &json!({ "lookups": [["object", "things", ["a", "b"], ["spec", "size"]]] }),
+    );
     let mut memo = Memo::default();
     for size in ["7", "8"] {
-        let rendered = renderer.render(&fixture.inputs(&THINGS.replace('7', size)), &mut memo).unwrap();
+        let rendered = renderer
+            .render(&fixture.inputs(&THINGS.replace('7', size)), &mut memo)
+            .unwrap();
         assert_eq!(text(&rendered, "general/result"), format!("[{size}]"));
     }
 }
@@ -94,7 +109,10 @@ fn fallback_entries_of_a_filter_hold_only_after_a_failure() {
     for (last, expected) in [("warn", "k open\n"), ("fail", "k closed\n")] {
         let calls = json!([["on_failure", [entry("closed")], {}], entry("open"), [last, "bad", {}]]);
         let rendered = render("once", &json!({ "calls": calls })).unwrap();
-        assert_eq!((&*text(&rendered, "maps/m.map"), rendered.findings.len()), (expected, 1));
+        assert_eq!(
+            (&*text(&rendered, "maps/m.map"), rendered.findings.len()),
+            (expected, 1)
+        );
     }
 }
 
@@ -110,7 +128,10 @@ fn hook_can_skip_its_first_snippets_and_pass_variables() {
     let main = "global\n{{ hook('h', after='1') }}{{ hook('h', variables={'n': 5}) }}";
     let rendered = Fixture::new(main, &[("h/1", "maxconn 1"), ("h/2", "nbthread {{ n | default(2) }}")]).render("{}");
     let config = text(&rendered, "haproxy.cfg");
-    assert_eq!(config.split_whitespace().collect::<Vec<_>>().join(" "), "global nbthread 2 maxconn 1 nbthread 5");
+    assert_eq!(
+        config.split_whitespace().collect::<Vec<_>>().join(" "),
+        "global nbthread 2 maxconn 1 nbthread 5"
+    );
 }
 
 #[test]
@@ -119,7 +140,10 @@ fn directives_of_a_part_of_a_hook_include_those_of_its_units() {
         "global\n  # {{ hook('h', after='1', before='3') | directives(['acl', 'log']) | map('join', '+') | words }}";
     let snippets = [
         ("h/1", "log first"),
-        ("h/2", "# log comment\n  log 'a b' # c\nlog-format d\n{{ render_each('unit', ['e']) }}"),
+        (
+            "h/2",
+            "# log comment\n  log 'a b' # c\nlog-format d\n{{ render_each('unit', ['e']) }}",
+        ),
         ("h/3", "log last"),
         ("unit", "acl {{ item }}\n"),
     ];

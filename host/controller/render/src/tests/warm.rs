@@ -48,7 +48,10 @@ fn ingress(name: &str, service: usize, path: usize, (annotation, age): (usize, u
 }
 
 fn slice(name: &str, addresses: &[u8]) -> Value {
-    let endpoints: Vec<_> = addresses.iter().map(|n| json!({ "addresses": [format!("10.0.0.{n}")] })).collect();
+    let endpoints: Vec<_> = addresses
+        .iter()
+        .map(|n| json!({ "addresses": [format!("10.0.0.{n}")] }))
+        .collect();
     json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
         "metadata": { "name": name, "namespace": "n", "labels": { "kubernetes.io/service-name": name } },
@@ -68,21 +71,46 @@ fn worlds() -> impl Strategy<Value = Vec<World>> {
     let addresses = vec(vec(1..5_u8, 0..3), 4);
     let some = || subsequence(vec![0_usize, 1, 2, 3], 0..=4);
     // Most steps keep most of the previous state, as in a real cluster.
-    let step = (some(), ingresses, some(), addresses, subsequence(NAMES.to_vec(), 0..=1), 0..5_usize);
+    let step = (
+        some(),
+        ingresses,
+        some(),
+        addresses,
+        subsequence(NAMES.to_vec(), 0..=1),
+        0..5_usize,
+    );
     vec(step, 2..8).prop_map(|steps| {
         let mut worlds: Vec<World> = Vec::new();
         for (present, specs, served, addresses, quarantined, change_kind) in steps {
             let next = World {
-                ingresses: present.iter().map(|i| ingress(NAMES[*i], specs[*i].0, specs[*i].1, specs[*i].2)).collect(),
+                ingresses: present
+                    .iter()
+                    .map(|i| ingress(NAMES[*i], specs[*i].0, specs[*i].1, specs[*i].2))
+                    .collect(),
                 services: served.iter().map(|i| service(NAMES[*i])).collect(),
                 slices: served.iter().map(|i| slice(NAMES[*i], &addresses[*i])).collect(),
-                quarantined: quarantined.iter().map(|name| format!("ingress/Ingress/n/{name}").into()).collect(),
+                quarantined: quarantined
+                    .iter()
+                    .map(|name| format!("ingress/Ingress/n/{name}").into())
+                    .collect(),
                 broken: change_kind == 4,
             };
             let world = match (change_kind, worlds.last()) {
-                (0, Some(last)) => World { slices: next.slices, broken: false, ..last.clone() },
-                (1, Some(last)) => World { ingresses: next.ingresses, broken: false, ..last.clone() },
-                (2, Some(last)) => World { quarantined: next.quarantined, broken: false, ..last.clone() },
+                (0, Some(last)) => World {
+                    slices: next.slices,
+                    broken: false,
+                    ..last.clone()
+                },
+                (1, Some(last)) => World {
+                    ingresses: next.ingresses,
+                    broken: false,
+                    ..last.clone()
+                },
+                (2, Some(last)) => World {
+                    quarantined: next.quarantined,
+                    broken: false,
+                    ..last.clone()
+                },
                 _ => next,
             };
             worlds.push(world);
@@ -92,9 +120,18 @@ fn worlds() -> impl Strategy<Value = Vec<World>> {
 }
 
 pub(super) fn put(store: &mut Store, resource: &str, objects: &[Value]) {
-    let location = || SourceLocation { file: "world.yaml".into(), line: 1, column: 1 };
-    let namespace =
-        |object: &Value| object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or("").to_owned();
+    let location = || SourceLocation {
+        file: "world.yaml".into(),
+        line: 1,
+        column: 1,
+    };
+    let namespace = |object: &Value| {
+        object
+            .pointer("/metadata/namespace")
+            .and_then(Value::as_str)
+            .unwrap_or("")
+            .to_owned()
+    };
     let raw: Vec<_> = objects
         .iter()
         .map(|object| Arc::new(RawObject::new(object, &namespace(object), location()).unwrap()))
@@ -120,7 +157,10 @@ fn both(renderer: &Renderer, inputs: &Inputs, memo: &mut Memo) -> Rendered {
 fn check_history(worlds: &[World]) {
     let mut fixture = Fixture::libraries();
     let text = "{{ resources.services.get_single('n', 'broken') is none or fail('broken') }}";
-    let broken = Template { name: "units/90-broken".into(), source: text.into() };
+    let broken = Template {
+        name: "units/90-broken".into(),
+        source: text.into(),
+    };
     fixture.set.snippets.insert("units/90-broken".to_owned(), broken);
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
@@ -133,10 +173,21 @@ fn check_history(worlds: &[World]) {
     for world in worlds {
         put(&mut store, "ingresses", &world.ingresses);
         let broken = world.broken.then(|| service("broken"));
-        put(&mut store, "services", &world.services.iter().cloned().chain(broken).collect::<Vec<_>>());
+        put(
+            &mut store,
+            "services",
+            &world.services.iter().cloned().chain(broken).collect::<Vec<_>>(),
+        );
         put(&mut store, "endpointslices", &world.slices);
-        let quarantined = Quarantined { units: world.quarantined.clone(), ..Quarantined::default() };
-        let inputs = Inputs { snapshot: store.snapshot(), quarantined, haproxy: MinorVersion::new(3, 4) };
+        let quarantined = Quarantined {
+            units: world.quarantined.clone(),
+            ..Quarantined::default()
+        };
+        let inputs = Inputs {
+            snapshot: store.snapshot(),
+            quarantined,
+            haproxy: MinorVersion::new(3, 4),
+        };
         if world.broken {
             renderer.render(&inputs, &mut memo).unwrap_err();
         } else {
@@ -148,18 +199,32 @@ fn check_history(worlds: &[World]) {
 
 /// Renders proposed changes and their reversal with a clone of the memo, as admission does.
 fn propose(renderer: &Renderer, store: &mut Store, inputs: &Inputs, memo: &Memo, world: &World) {
-    let nowhere = || SourceLocation { file: "".into(), line: 0, column: 0 };
+    let nowhere = || SourceLocation {
+        file: "".into(),
+        line: 0,
+        column: 0,
+    };
     let raw = |object: &Value| RawObject::new(object, "n", nowhere()).unwrap();
     let without = |objects: &[Value]| objects.first().map(|object| RawChange::Delete(raw(object).key()));
     let changes = [
-        Some(("ingresses", RawChange::Upsert(Arc::new(raw(&ingress("e", 0, 0, (0, 0))))))),
+        Some((
+            "ingresses",
+            RawChange::Upsert(Arc::new(raw(&ingress("e", 0, 0, (0, 0))))),
+        )),
         without(&world.ingresses).map(|change| ("ingresses", change)),
         without(&world.services).map(|change| ("services", change)),
     ];
     let mut cloned_memo = memo.clone();
     for (resource, change) in changes.into_iter().flatten() {
         let snapshot = store.overlay(&[(resource.into(), change)]).unwrap().snapshot;
-        both(renderer, &Inputs { snapshot, ..inputs.clone() }, &mut cloned_memo);
+        both(
+            renderer,
+            &Inputs {
+                snapshot,
+                ..inputs.clone()
+            },
+            &mut cloned_memo,
+        );
         both(renderer, inputs, &mut cloned_memo);
     }
 }
@@ -187,8 +252,14 @@ fn hooks() -> Fixture {
                 "second/10",
                 "{{ render_each('line', resources.things.list() | selectattr('kind_of', 'eq', 'line') | list) }}",
             ),
-            ("second/20", "# {{ resources.things.get_single('n', 'extra') | default('none', true) | length }} extras"),
-            ("note", "{% call backend(item.metadata.name) %}{{ server('s', item.address, 80) }}{% endcall %}"),
+            (
+                "second/20",
+                "# {{ resources.things.get_single('n', 'extra') | default('none', true) | length }} extras",
+            ),
+            (
+                "note",
+                "{% call backend(item.metadata.name) %}{{ server('s', item.address, 80) }}{% endcall %}",
+            ),
             (
                 "line",
                 "# {{ item.metadata.name }} {{ (resources.things.get_single('n', item.friend) or {}) | dig('address') or 'alone' }}",
@@ -225,7 +296,11 @@ fn rerenders_only_units_whose_reads_changed() {
     };
     put(&mut store, "things", &things("10.0.0.3"));
     let first = both(&renderer, &inputs(&store), &mut memo);
-    assert!(text(&first, "haproxy.cfg").contains("# b 10.0.0.3\n"), "{}", text(&first, "haproxy.cfg"));
+    assert!(
+        text(&first, "haproxy.cfg").contains("# b 10.0.0.3\n"),
+        "{}",
+        text(&first, "haproxy.cfg")
+    );
     both(&renderer, &inputs(&store), &mut memo);
     assert_eq!(memo.hits_and_misses(), (4, 0));
     put(&mut store, "things", &things("10.0.0.33"));
@@ -247,7 +322,10 @@ fn rejects_unit_emitted_by_two_hooks_with_warm_or_cold_memo() {
         "{{ hook('first') }}{{ hook('second') }}",
         &[
             ("first/10", "{{ render_each('unit', resources.things.list()) }}"),
-            ("second/10", "{{ render_each('unit', resources.things.fetch('other')) }}"),
+            (
+                "second/10",
+                "{{ render_each('unit', resources.things.fetch('other')) }}",
+            ),
             ("unit", "x"),
         ],
     );
@@ -266,7 +344,10 @@ fn rejects_unit_emitted_by_two_hooks_with_warm_or_cold_memo() {
     put(&mut store, "things", &[thing("a", "note", "", ""), other]);
     for memo in [&mut memo, &mut Memo::default()] {
         let error = renderer.render(&inputs(&store), memo).unwrap_err();
-        assert!(error.to_string().contains("was given `unit/Thing/other/z` twice"), "{error}");
+        assert!(
+            error.to_string().contains("was given `unit/Thing/other/z` twice"),
+            "{error}"
+        );
     }
 }
 
@@ -293,7 +374,10 @@ pub(super) fn history(fixture: &Fixture, steps: &[&[Value]]) -> Vec<Rendered> {
 fn unit_that_returns_is_not_reused_with_stale_reads() {
     let fixture = Fixture::new(
         "{% if resources.things.get_single('n', 'flag') %}{{ render_each('unit', ['k']) }}{% endif %}",
-        &[("unit", "# {{ (resources.things.get_single('n', 'x') or {}) | dig('address') or 'alone' }}")],
+        &[(
+            "unit",
+            "# {{ (resources.things.get_single('n', 'x') or {}) | dig('address') or 'alone' }}",
+        )],
     );
     let both = [thing("flag", "", "", ""), thing("x", "", "there", "")];
     let rendered = history(&fixture, &[&both[..1], &both[1..], &both]);
@@ -319,8 +403,17 @@ fn removes_profile_that_all_units_stop_using_at_once() {
             thing("shared", "", balance, ""),
         ]
     };
-    let rendered = history(&fixture, &[&things("roundrobin"), &things("leastconn"), &things("random")]);
-    assert_eq!(rendered.iter().map(|rendered| rendered.plan.profiles.len()).collect::<Vec<_>>(), [2, 1, 2]);
+    let rendered = history(
+        &fixture,
+        &[&things("roundrobin"), &things("leastconn"), &things("random")],
+    );
+    assert_eq!(
+        rendered
+            .iter()
+            .map(|rendered| rendered.plan.profiles.len())
+            .collect::<Vec<_>>(),
+        [2, 1, 2]
+    );
 }
 
 #[test]
@@ -328,7 +421,10 @@ fn handles_bulk_changes_to_units_and_selections() {
     let fixture = Fixture::new(
         "global\n{{ hook('all') }}",
         &[
-            ("all/10", "{{ render_each('unit', resources.things.select('kind_of', ['unit', 'noisy'])) }}"),
+            (
+                "all/10",
+                "{{ render_each('unit', resources.things.select('kind_of', ['unit', 'noisy'])) }}",
+            ),
             (
                 "unit",
                 "{{ map_entry('m.map', key=item.metadata.name, value=item.address) }}\
@@ -352,8 +448,9 @@ fn handles_bulk_changes_to_units_and_selections() {
             .collect()
     };
     // Most objects change their kind from one round to the next.
-    let steps: Vec<_> =
-        [(0, 1), (0, 1), (9, 1), (9, 40), (18, 1), (19, 2), (19, 40), (0, 1)].map(|(a, b)| step(a, b)).into();
+    let steps: Vec<_> = [(0, 1), (0, 1), (9, 1), (9, 40), (18, 1), (19, 2), (19, 40), (0, 1)]
+        .map(|(a, b)| step(a, b))
+        .into();
     let steps: Vec<&[Value]> = steps.iter().map(Vec::as_slice).collect();
     let rendered = history(&fixture, &steps);
     let is_nontrivial = |rendered: &Rendered| rendered.plan.backends.len() > 20 && rendered.findings.len() > 2;
@@ -372,6 +469,12 @@ fn recreated_object_loses_its_claim_to_the_older_one() {
         thing["metadata"]["creationTimestamp"] = format!("2026-01-{day:02}T00:00:00Z").into();
         thing
     };
-    let rendered = history(&fixture, &[&[created("a", 1), created("b", 2)], &[created("a", 3), created("b", 2)]]);
-    assert_eq!([text(&rendered[0], "maps/m.map"), text(&rendered[1], "maps/m.map")], ["k a\n", "k b\n"]);
+    let rendered = history(
+        &fixture,
+        &[&[created("a", 1), created("b", 2)], &[created("a", 3), created("b", 2)]],
+    );
+    assert_eq!(
+        [text(&rendered[0], "maps/m.map"), text(&rendered[1], "maps/m.map")],
+        ["k a\n", "k b\n"]
+    );
 }

@@ -18,10 +18,18 @@ type Keywords = BTreeMap<String, Value>;
 pub(super) fn perform(state: &mut State, action: Action<'_>) -> Result<Value, Error> {
     match action {
         Action::MapEntries { keys, keywords } => map_entries(state, keys, &keywords),
-        Action::Backend { name, keywords, lines, servers } => backend(state, name, &keywords, lines, servers),
+        Action::Backend {
+            name,
+            keywords,
+            lines,
+            servers,
+        } => backend(state, name, &keywords, lines, servers),
         Action::EmitItem { collection, key } => {
             let key = key.iter().map(String::as_str).collect();
-            values::emit(collection.into(), Kwargs::from_iter([("key", key), ("value", item(state))]))
+            values::emit(
+                collection.into(),
+                Kwargs::from_iter([("key", key), ("value", item(state))]),
+            )
         }
         Action::KeepResources { snippet } => {
             let arguments = [snippet.into(), item(state)];
@@ -66,7 +74,13 @@ fn backend(state: &mut State, name: &str, keywords: &Json, lines: &str, servers:
     let keywords = read_keywords(state, keywords)?;
 
     blocks::declare_backend(state, name, &keywords.into_iter().collect(), |state| {
-        for Server { name, address, port, keywords } in servers {
+        for Server {
+            name,
+            address,
+            port,
+            keywords,
+        } in servers
+        {
             let keywords = read_keywords(state, &keywords)?;
             server(state, &name, &address, &convert(&port)?, keywords.into_iter().collect())?;
         }
@@ -79,7 +93,10 @@ fn include(state: &mut State, snippet: &str, variables: &Json) -> Result<Value, 
     let mut variables = read_keywords(state, variables)?;
     variables.insert("item".to_owned(), item(state));
 
-    let rendered = state.env().get_template(snippet)?.render_captured(Value::from(variables))?;
+    let rendered = state
+        .env()
+        .get_template(snippet)?
+        .render_captured(Value::from(variables))?;
     state.consume_fuel(rendered.state().fuel_levels().map_or(0, |(consumed, _)| consumed))?;
     Ok(safe(rendered.output()))
 }
@@ -88,13 +105,20 @@ fn include(state: &mut State, snippet: &str, variables: &Json) -> Result<Value, 
 fn resolve(state: &mut State, items: Items<'_>) -> Result<Option<Value>, Error> {
     match items {
         Items::Objects { resource } => read_resource(state, resource, "list", &[]),
-        Items::Selected { resource, field, values } => {
-            read_resource(state, resource, "select", &[field.into(), values.into()])
-        }
+        Items::Selected {
+            resource,
+            field,
+            values,
+        } => read_resource(state, resource, "select", &[field.into(), values.into()]),
         Items::Named(names) => {
             let mut objects = Vec::new();
             for (resource, namespace, name) in names {
-                objects.extend(read_resource(state, &resource, "get_single", &[namespace.into(), name.into()])?);
+                objects.extend(read_resource(
+                    state,
+                    &resource,
+                    "get_single",
+                    &[namespace.into(), name.into()],
+                )?);
             }
             Ok(Some(objects.into()))
         }

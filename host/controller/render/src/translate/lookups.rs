@@ -21,7 +21,12 @@ const FUEL: u64 = 50;
 
 /// A kind of lookup, the name of a resource or collection, a key, and the path of the wanted field.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Query(pub(super) String, pub(super) String, pub(super) Vec<Value>, pub(super) Vec<Value>);
+pub(super) struct Query(
+    pub(super) String,
+    pub(super) String,
+    pub(super) Vec<Value>,
+    pub(super) Vec<Value>,
+);
 
 impl Query {
     pub(super) fn perform(&self, state: &mut State, nesting: usize) -> Result<Value, Error> {
@@ -29,25 +34,37 @@ impl Query {
         state.consume_fuel(FUEL)?;
         let resource = || Value::from_object(Resources).get_attr(name);
         let collected = || values::collected(Arc::from(&**name), Rest(key.clone()));
-        let setting =
-            |state: &State| dig(&dig(&state.lookup("extraContext").unwrap_or_default(), &[name.into()]), path);
+        let setting = |state: &State| {
+            dig(
+                &dig(&state.lookup("extraContext").unwrap_or_default(), &[name.into()]),
+                path,
+            )
+        };
         Ok(match kind.as_str() {
             "object" | "objects" if resource()?.is_undefined() => Value::from(()),
             "object" => dig(&resource()?.call_method(state, "get_single", key)?, path),
-            "objects" => {
-                resource()?.call_method(state, "fetch", key)?.try_iter()?.map(|object| dig(&object, path)).collect()
-            }
+            "objects" => resource()?
+                .call_method(state, "fetch", key)?
+                .try_iter()?
+                .map(|object| dig(&object, path))
+                .collect(),
             "collected" => collected()?,
             "first" => dig(&collected()?.get_item_by_index(0)?, path),
             "count" => collected()?.len().into(),
             "keys" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?,
-            "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?.len().into(),
+            "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?
+                .len()
+                .into(),
             "is-watched" => (!resource()?.is_undefined()).into(),
             "is-blank" => with(|session| session.names.is_blank(name))?.into(),
             "item-list" => {
                 let list = dig(&state.lookup("item").unwrap_or_default(), key);
                 let elements = list.try_iter().ok().filter(|_| list.kind() == ValueKind::Seq);
-                elements.into_iter().flatten().map(|element| dig(&element, path)).collect()
+                elements
+                    .into_iter()
+                    .flatten()
+                    .map(|element| dig(&element, path))
+                    .collect()
             }
             "item" | "installation" => dig(&state.lookup(kind).unwrap_or_default(), path),
             "haproxy" => Value::from_object(Haproxy).get_attr("version")?,

@@ -50,7 +50,12 @@ pub(super) fn run(
     charge(state, input.len())?;
     let input = str::from_utf8(input).expect("JSON is UTF-8");
 
-    let mut host = Host { state, blocks: Vec::new(), error: None, text: String::new() };
+    let mut host = Host {
+        state,
+        blocks: Vec::new(),
+        error: None,
+        text: String::new(),
+    };
     let result = catch_unwind(AssertUnwindSafe(|| translator.run(function, input, &mut host)));
     let output = match result {
         Ok(Ok(output)) => output,
@@ -59,7 +64,10 @@ pub(super) fn run(
         }
         Ok(Err(TranslationError::Aborted)) | Err(_) => {
             // The message of a panic may quote a Secret.
-            let cause = Cause::data(FindingCode::TemplateFailed, format!("{function} has failed on this object"));
+            let cause = Cause::data(
+                FindingCode::TemplateFailed,
+                format!("{function} has failed on this object"),
+            );
             return Err(host.unwind(cause.hint("this is a bug in haptic; report it with the object")));
         }
     };
@@ -80,7 +88,9 @@ pub(super) fn run(
 pub(super) fn charge(state: &State, bytes: usize) -> Result<(), Error> {
     if bytes > MAX_JSON_BYTES {
         let message = format!("the object needs a value of {bytes} bytes, over the limit of {MAX_JSON_BYTES}");
-        return Err(Cause::data(FindingCode::InvalidValue, message).hint("split the object").into());
+        return Err(Cause::data(FindingCode::InvalidValue, message)
+            .hint("split the object")
+            .into());
     }
     state.consume_fuel((bytes / METERED_BYTES_PER_FUEL) as u64)
 }
@@ -144,7 +154,11 @@ impl TranslationHost for Host<'_, '_, '_> {
             write_json(&found, &mut text, 0)?;
             charge(state, text.len())?;
             serde_json::from_slice(&text).map_err(|error| {
-                Cause::data(FindingCode::InvalidValue, format!("cannot read from {}: {error}", lookup.name)).into()
+                Cause::data(
+                    FindingCode::InvalidValue,
+                    format!("cannot read from {}: {error}", lookup.name),
+                )
+                .into()
             })
         })
     }
@@ -170,9 +184,9 @@ impl TranslationHost for Host<'_, '_, '_> {
     fn open(&mut self, block: Block) -> Result<(), Aborted> {
         let opened = self.attempt(|_| match block {
             Block::OnFailure => OpenFallback::open().map(OpenBlock::Fallback),
-            Block::Part { field, at, severity } => {
-                Ok(OpenBlock::Part(OpenPart::open(Some(field), severity, false)?.at(at.map(Into::into))))
-            }
+            Block::Part { field, at, severity } => Ok(OpenBlock::Part(
+                OpenPart::open(Some(field), severity, false)?.at(at.map(Into::into)),
+            )),
             Block::RejectablePart => OpenPart::open(None, Severity::Error, true).map(OpenBlock::Part),
         })?;
         self.blocks.push(opened);

@@ -76,7 +76,11 @@ impl UnitList {
             return None;
         }
         let touched = self.touched(session.memo.changes_for(self.id)?, &session.memo.values);
-        let again = |position| Change { position, removes: true, item: Some(self.unit(position).item.clone()) };
+        let again = |position| Change {
+            position,
+            removes: true,
+            item: Some(self.unit(position).item.clone()),
+        };
         changes.extend(touched.into_iter().map(again));
         // The sort is stable, so the change of an item remains, and not the repetition of the old one.
         changes.sort_by_key(|change| (change.position, change.removes));
@@ -96,15 +100,24 @@ impl UnitList {
         };
         let change = |difference| {
             Some(match difference {
-                Difference::Added { item, after: None } => {
-                    Change { position: 0, removes: false, item: Some(value(item)) }
-                }
-                Difference::Added { item, after: Some(after) } => {
-                    Change { position: position(after)? + 1, removes: false, item: Some(value(item)) }
-                }
-                Difference::Replaced { before, now } => {
-                    Change { position: position(before)?, removes: true, item: now.map(&value) }
-                }
+                Difference::Added { item, after: None } => Change {
+                    position: 0,
+                    removes: false,
+                    item: Some(value(item)),
+                },
+                Difference::Added {
+                    item,
+                    after: Some(after),
+                } => Change {
+                    position: position(after)? + 1,
+                    removes: false,
+                    item: Some(value(item)),
+                },
+                Difference::Replaced { before, now } => Change {
+                    position: position(before)?,
+                    removes: true,
+                    item: now.map(&value),
+                },
             })
         };
         differences.into_iter().map(change).collect()
@@ -112,14 +125,25 @@ impl UnitList {
 
     /// Compares every item. Only objects and keys are recognized without converting them.
     fn compare(&self, session: &mut Session, items: &Value, limit: usize) -> Option<Vec<Change>> {
-        let removal = |position| Change { position, removes: true, item: None };
+        let removal = |position| Change {
+            position,
+            removes: true,
+            item: None,
+        };
         let mut changes = Vec::new();
         let mut next = 0;
         for item in items.try_iter().ok()? {
             session.memo.visited += 1;
-            match (next..self.order.len()).take(SEARCH_WINDOW).find(|old| is_same(&self.unit(*old).item, &item)) {
+            match (next..self.order.len())
+                .take(SEARCH_WINDOW)
+                .find(|old| is_same(&self.unit(*old).item, &item))
+            {
                 Some(found) => changes.extend((std::mem::replace(&mut next, found + 1)..found).map(removal)),
-                None => changes.push(Change { position: next, removes: false, item: Some(item) }),
+                None => changes.push(Change {
+                    position: next,
+                    removes: false,
+                    item: Some(item),
+                }),
             }
             if changes.len() > limit {
                 return None;

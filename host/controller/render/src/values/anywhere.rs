@@ -13,7 +13,12 @@ const COMPANION_PREFIX: &str = "@anywhere/";
 
 /// Returns whether the collection has a value at the end of the render.
 pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
-    Ok(read(&format!("{COMPANION_PREFIX}{collection}").into(), CollectionView::Keys, &[])?.is_true())
+    Ok(read(
+        &format!("{COMPANION_PREFIX}{collection}").into(),
+        CollectionView::Keys,
+        &[],
+    )?
+    .is_true())
 }
 
 impl Collections {
@@ -23,12 +28,18 @@ impl Collections {
         let mut assumed = Vec::new();
         let mut wrong = None;
         for companion in self.ids().map(|id| self.get(id)) {
-            let Some(name) = companion.name.strip_prefix(COMPANION_PREFIX) else { continue };
+            let Some(name) = companion.name.strip_prefix(COMPANION_PREFIX) else {
+                continue;
+            };
             let is_emitted = self.find(name).is_some_and(|collection| !collection.values.is_empty());
             if is_emitted {
                 let data = EmittedValue::copy(&Value::from(true)).expect("a Boolean is plain data");
                 let key = Arc::new(Key(Box::default()));
-                assumed.push(Emission { collection: Arc::clone(&companion.name), key, data });
+                assumed.push(Emission {
+                    collection: Arc::clone(&companion.name),
+                    key,
+                    data,
+                });
             }
             if is_emitted == companion.values.is_empty() {
                 wrong = Some(name.into());

@@ -89,7 +89,10 @@ struct Extent {
 
 impl Collection {
     pub(super) fn new(name: Arc<str>) -> Self {
-        Self { name, ..Self::default() }
+        Self {
+            name,
+            ..Self::default()
+        }
     }
 
     pub(super) fn version(&self, read: &ValueRead) -> u64 {
@@ -126,7 +129,14 @@ impl Collection {
 
     pub(super) fn insert<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
         for (index, Emission { key, data, .. }) in emissions.enumerate() {
-            self.edited.insert(ValueSlot { key: Arc::clone(key), emitter: emitter.cloned(), index }, data.clone());
+            self.edited.insert(
+                ValueSlot {
+                    key: Arc::clone(key),
+                    emitter: emitter.cloned(),
+                    index,
+                },
+                data.clone(),
+            );
             *self.edited_keys.entry(Arc::clone(key)).or_default() += 1;
         }
     }
@@ -134,7 +144,11 @@ impl Collection {
     /// Reverts an `insert` with the same arguments.
     pub(super) fn remove<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
         for (index, Emission { key, .. }) in emissions.enumerate() {
-            self.edited.remove(&ValueSlot { key: Arc::clone(key), emitter: emitter.cloned(), index });
+            self.edited.remove(&ValueSlot {
+                key: Arc::clone(key),
+                emitter: emitter.cloned(),
+                index,
+            });
             *self.edited_keys.entry(Arc::clone(key)).or_default() -= 1;
         }
     }
@@ -163,7 +177,11 @@ impl Collection {
         for (key, growth) in std::mem::take(&mut self.edited_keys) {
             let before = self.keys.get(&key).copied().unwrap_or(0);
             let now = before.saturating_add_signed(growth);
-            if growth == 0 && starting_at(&self.values, &key).take(now).eq(starting_at(&self.edited, &key).take(now)) {
+            if growth == 0
+                && starting_at(&self.values, &key)
+                    .take(now)
+                    .eq(starting_at(&self.edited, &key).take(now))
+            {
                 continue;
             }
             self.summarize(id, &key, growth, isize::from(now > 0) - isize::from(before > 0));
@@ -196,9 +214,16 @@ impl Collection {
             let summary = self.summaries.entry(prefix).or_default();
             let mut update = |extent: &mut Extent, view, growth| {
                 if extent.version != self.last_version {
-                    self.changed.push(ValueRead { collection: id, view, prefix });
+                    self.changed.push(ValueRead {
+                        collection: id,
+                        view,
+                        prefix,
+                    });
                 }
-                *extent = Extent { length: extent.length.saturating_add_signed(growth), version: self.last_version };
+                *extent = Extent {
+                    length: extent.length.saturating_add_signed(growth),
+                    version: self.last_version,
+                };
             };
             update(&mut summary.values, CollectionView::Values, value_growth);
             if key_growth != 0 {
@@ -213,5 +238,13 @@ impl Collection {
 
 /// Iterates from the first value whose key is not less than `key` to the end of the collection.
 pub(super) fn starting_at<'a>(values: &'a Values, key: &Arc<Key>) -> impl Iterator<Item = &'a EmittedValue> + use<'a> {
-    values.range(ValueSlot { key: Arc::clone(key), emitter: None, index: 0 }..).map(|(_, data)| data)
+    values
+        .range(
+            ValueSlot {
+                key: Arc::clone(key),
+                emitter: None,
+                index: 0,
+            }..,
+        )
+        .map(|(_, data)| data)
 }

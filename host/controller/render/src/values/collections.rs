@@ -150,14 +150,28 @@ impl Collections {
         let unit = version.key();
         let output = &version.output;
         let before = self.writers.remove(unit);
-        let access = version.access().map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
+        let access = version
+            .access()
+            .map(|id| &self.accesses[id])
+            .filter(|access| !access.writes.is_empty());
         let now = access.map(|access| {
-            let emitter =
-                before.as_ref().map(|writer| &writer.emitter).filter(|emitter| emitter.precedence == output.precedence);
-            let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
+            let emitter = before
+                .as_ref()
+                .map(|writer| &writer.emitter)
+                .filter(|emitter| emitter.precedence == output.precedence);
+            let new = || {
+                Arc::new(Emitter {
+                    precedence: output.precedence.clone(),
+                    unit: Arc::clone(unit),
+                })
+            };
             let access = Arc::clone(access);
             let emissions = Arc::clone(&output.emissions);
-            EmittingUnit { emitter: emitter.map_or_else(new, Arc::clone), access, emissions }
+            EmittingUnit {
+                emitter: emitter.map_or_else(new, Arc::clone),
+                access,
+                emissions,
+            }
         });
         if let Some(before) = &before {
             before.withdraw(&mut self.list, now.as_ref());
@@ -189,7 +203,11 @@ impl Collections {
             });
         }
         let collection = &mut list[id];
-        debug_assert_eq!(collection.present, collection.writers, "every writer of `{}` is counted", collection.name);
+        debug_assert_eq!(
+            collection.present, collection.writers,
+            "every writer of `{}` is counted",
+            collection.name
+        );
         let name = Arc::clone(&collection.name);
         collection.set_top_level(top_level.filter(|emission| emission.collection == name));
         collection.commit(id);
@@ -207,7 +225,9 @@ impl Replay {
 
     /// Returns true if no unit reads what another one emits, and the emissions of the last render are still in place.
     pub(super) fn is_order_irrelevant(&self, collections: &Collections) -> bool {
-        self.writes.iter().all(|id| collections.get(*id).phase == CollectionPhase::Open && !self.reads.contains(id))
+        self.writes
+            .iter()
+            .all(|id| collections.get(*id).phase == CollectionPhase::Open && !self.reads.contains(id))
     }
 }
 
@@ -243,6 +263,8 @@ impl EmittingUnit {
     }
 
     fn collection_emissions(&self, collection: &str) -> impl Iterator<Item = &Emission> {
-        self.emissions.iter().filter(move |emission| *emission.collection == *collection)
+        self.emissions
+            .iter()
+            .filter(move |emission| *emission.collection == *collection)
     }
 }

@@ -45,7 +45,10 @@ impl Contests {
                 DiffItem::Remove(slot, _) => self.edit(&mut values, slot, None),
                 DiffItem::Update { new: (slot, data), .. } => {
                     values.insert(slot.clone(), data.clone());
-                    if self.contested.contains_key(&(slot.emitter.clone(), Arc::clone(&slot.key), slot.index)) {
+                    if self
+                        .contested
+                        .contains_key(&(slot.emitter.clone(), Arc::clone(&slot.key), slot.index))
+                    {
                         self.set(slot, Some(data));
                     }
                 }
@@ -71,7 +74,11 @@ impl Contests {
                 return self.set(slot, data.filter(|_| was_contested));
             }
         }
-        let outermost = keys.into_iter().flatten().min().expect("the value is in one of the two states");
+        let outermost = keys
+            .into_iter()
+            .flatten()
+            .min()
+            .expect("the value is in one of the two states");
         for (slot, _) in starting_with(&before, &outermost) {
             self.groups.remove(&slot.key);
             self.set(slot, None);
@@ -107,8 +114,15 @@ impl Contests {
             None if self.contested.remove(&position).is_none() => return,
             None => {}
         }
-        let slot = ValueSlot { key: Arc::default(), emitter: emitter.clone(), index: 0 };
-        let first = self.contested.range((emitter.clone(), Arc::clone(&slot.key), 0)..).next();
+        let slot = ValueSlot {
+            key: Arc::default(),
+            emitter: emitter.clone(),
+            index: 0,
+        };
+        let first = self
+            .contested
+            .range((emitter.clone(), Arc::clone(&slot.key), 0)..)
+            .next();
         match first.filter(|((unit, ..), _)| unit == emitter) {
             Some((_, first)) => self.first_values.insert(slot, first.clone()),
             None => self.first_values.remove(&slot),
@@ -119,11 +133,19 @@ impl Contests {
 /// Returns the key of the group that `key` belongs to: the shortest key in the collection that is a prefix of it.
 fn find_group(values: &Values, key: &Key) -> Option<Arc<Key>> {
     let mut prefixes = (0..=key.0.len()).map(|length| Arc::new(Key(key.0[..length].into())));
-    prefixes.find(|prefix| starting_with(values, prefix).next().is_some_and(|(slot, _)| slot.key == *prefix))
+    prefixes.find(|prefix| {
+        starting_with(values, prefix)
+            .next()
+            .is_some_and(|(slot, _)| slot.key == *prefix)
+    })
 }
 
 fn count(namespaces: &mut BTreeMap<Arc<str>, usize>, slot: &ValueSlot, is_added: bool) {
-    let namespace = slot.emitter.as_ref().map(|emitter| Arc::clone(&emitter.precedence.namespace)).unwrap_or_default();
+    let namespace = slot
+        .emitter
+        .as_ref()
+        .map(|emitter| Arc::clone(&emitter.precedence.namespace))
+        .unwrap_or_default();
     match namespaces.entry(namespace) {
         entry if is_added => *entry.or_default() += 1,
         Entry::Occupied(entry) if *entry.get() == 1 => drop(entry.remove()),
@@ -139,6 +161,12 @@ fn starting_with<'a>(
     values: &'a Values,
     prefix: &'a Arc<Key>,
 ) -> impl Iterator<Item = (&'a ValueSlot, &'a EmittedValue)> {
-    let from = values.range(ValueSlot { key: Arc::clone(prefix), emitter: None, index: 0 }..);
+    let from = values.range(
+        ValueSlot {
+            key: Arc::clone(prefix),
+            emitter: None,
+            index: 0,
+        }..,
+    );
     from.take_while(|(slot, _)| slot.key.0.starts_with(&prefix.0))
 }

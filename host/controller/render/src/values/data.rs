@@ -50,8 +50,10 @@ impl EmittedValue {
         }
         let mut copier = ValueCopier::default();
         let value = copier.copy(value, 0)?;
-        Ok(exact(&value)
-            .map_or_else(|| Self::Other(Arc::new((value, copier.framer.finish()))), |plain| Self::pack(&plain)))
+        Ok(exact(&value).map_or_else(
+            || Self::Other(Arc::new((value, copier.framer.finish()))),
+            |plain| Self::pack(&plain),
+        ))
     }
 
     fn pack(json: &Json) -> Self {
@@ -86,7 +88,10 @@ fn exact_json(value: &Value, depth: usize, budget: &mut Range<usize>) -> Option<
     budget.next().filter(|_| depth <= MAX_DEPTH)?;
     let mut child = |child: &Value| exact_json(child, depth + 1, budget);
     let text = |value: &Value| {
-        value.as_str().filter(|text| !value.is_safe() && text.len() <= MAX_PACKED_STRING).map(str::to_owned)
+        value
+            .as_str()
+            .filter(|text| !value.is_safe() && text.len() <= MAX_PACKED_STRING)
+            .map(str::to_owned)
     };
     match value.kind() {
         ValueKind::None => Some(Json::Null),
@@ -94,9 +99,11 @@ fn exact_json(value: &Value, depth: usize, budget: &mut Range<usize>) -> Option<
         ValueKind::Number if value.is_integer() => value.as_i64().map(Json::from),
         ValueKind::String => text(value).map(Json::from),
         ValueKind::Seq => value.try_iter().ok()?.map(|element| child(&element)).collect(),
-        ValueKind::Map if Object::from_value(value).is_none() => {
-            value.as_object()?.try_iter_pairs()?.map(|(name, field)| Some((text(&name)?, child(&field)?))).collect()
-        }
+        ValueKind::Map if Object::from_value(value).is_none() => value
+            .as_object()?
+            .try_iter_pairs()?
+            .map(|(name, field)| Some((text(&name)?, child(&field)?)))
+            .collect(),
         _ => None,
     }
 }
@@ -108,7 +115,9 @@ impl ValueCopier {
         self.elements += 1;
         if depth > MAX_DEPTH || self.elements > MAX_ELEMENTS {
             let message = format!("an emitted value is limited to {MAX_DEPTH} levels and {MAX_ELEMENTS} elements");
-            return Err(Cause::data(FindingCode::InvalidValue, message).hint("emit only what readers need").into());
+            return Err(Cause::data(FindingCode::InvalidValue, message)
+                .hint("emit only what readers need")
+                .into());
         }
         // A watched object is immutable, and `render_each` must still recognize it.
         if let Some(object) = Object::from_value(value) {
@@ -117,7 +126,9 @@ impl ValueCopier {
         }
         match value.kind() {
             ValueKind::None | ValueKind::Bool | ValueKind::Number => {
-                self.framer.field(if value.is_integer() { "integer" } else { "scalar" }).field(value.to_string());
+                self.framer
+                    .field(if value.is_integer() { "integer" } else { "scalar" })
+                    .field(value.to_string());
                 Ok(value.clone())
             }
             ValueKind::String => {
@@ -127,7 +138,9 @@ impl ValueCopier {
                         .hint("emit from inside the units instead")
                         .into());
                 }
-                self.framer.field(if value.is_safe() { "safe" } else { "string" }).field(text);
+                self.framer
+                    .field(if value.is_safe() { "safe" } else { "string" })
+                    .field(text);
                 Ok(value.clone())
             }
             ValueKind::Seq | ValueKind::Iterable => {
@@ -141,7 +154,10 @@ impl ValueCopier {
                 self.framer.field("map");
                 let mut pairs = Vec::new();
                 for name in value.try_iter()? {
-                    pairs.push((self.copy(&name, depth + 1)?, self.copy(&value.get_item(&name)?, depth + 1)?));
+                    pairs.push((
+                        self.copy(&name, depth + 1)?,
+                        self.copy(&value.get_item(&name)?, depth + 1)?,
+                    ));
                 }
                 self.framer.field("end");
                 Ok(Value::from_pairs(pairs))
@@ -164,7 +180,11 @@ mod tests {
     fn emissions_share_a_long_string() {
         let long: Arc<str> = "x".repeat(100_000).into();
         let value = Value::from(vec![Value::from(1), Value::from(Arc::clone(&long))]);
-        let kept = EmittedValue::copy(&value).unwrap().value().get_item_by_index(1).unwrap();
+        let kept = EmittedValue::copy(&value)
+            .unwrap()
+            .value()
+            .get_item_by_index(1)
+            .unwrap();
         assert_eq!(kept.as_str().unwrap().as_ptr(), long.as_ptr());
     }
 }

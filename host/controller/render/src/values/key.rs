@@ -60,7 +60,11 @@ fn convert(arguments: &[Value], part: impl Fn(&Value) -> Result<Part, Error>) ->
 }
 
 fn invalid(rule: &str, value: &Value) -> Error {
-    let found = if value.kind() == ValueKind::Number { value.to_string() } else { value.kind().to_string() };
+    let found = if value.kind() == ValueKind::Number {
+        value.to_string()
+    } else {
+        value.kind().to_string()
+    };
     Cause::data(FindingCode::InvalidValue, format!("{rule}, not {found}"))
         .hint("convert the value, or give a default with `| default(…, true)`")
         .into()
@@ -83,7 +87,11 @@ impl Part {
 impl PrefixHash {
     pub(super) fn from_parts(parts: &[Part]) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-        if parts.is_empty() { Self::default() } else { Self([0_u8, 1].map(|half| HASHER.hash_one((half, parts)))) }
+        if parts.is_empty() {
+            Self::default()
+        } else {
+            Self([0_u8, 1].map(|half| HASHER.hash_one((half, parts))))
+        }
     }
 }
 

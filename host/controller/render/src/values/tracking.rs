@@ -75,8 +75,15 @@ impl ValueUse {
     }
 
     pub(super) fn has_read(&self, id: CollectionId) -> bool {
-        let first = ValueRead { collection: id, view: CollectionView::Values, prefix: PrefixHash::default() };
-        self.reads.range(first..).next().is_some_and(|(read, _)| read.collection == id)
+        let first = ValueRead {
+            collection: id,
+            view: CollectionView::Values,
+            prefix: PrefixHash::default(),
+        };
+        self.reads
+            .range(first..)
+            .next()
+            .is_some_and(|(read, _)| read.collection == id)
     }
 
     pub(super) fn is_tentative(&self, id: CollectionId) -> bool {
@@ -97,24 +104,45 @@ impl ValueUse {
     /// Converts the reads and writes into the form that is cached with a unit. With `KeepLast`, `output` may have
     /// emissions from an earlier render.
     pub(crate) fn into_unit(mut self, output: &UnitOutput, collections: &mut Collections) -> Option<UnitValues> {
-        self.writes.extend(output.emissions.iter().map(|emission| collections.id(&emission.collection)));
+        self.writes.extend(
+            output
+                .emissions
+                .iter()
+                .map(|emission| collections.id(&emission.collection)),
+        );
         if self.reads.is_empty() && self.writes.is_empty() {
             return None;
         }
         let mut reads: Vec<_> = self.reads.keys().map(|read| read.collection).collect();
         reads.dedup();
-        let access = collections.intern(CollectionAccess { reads, writes: self.writes.into_iter().collect() });
-        Some(UnitValues { access, reads: self.reads.into_iter().collect() })
+        let access = collections.intern(CollectionAccess {
+            reads,
+            writes: self.writes.into_iter().collect(),
+        });
+        Some(UnitValues {
+            access,
+            reads: self.reads.into_iter().collect(),
+        })
     }
 
     pub(crate) fn into_snippet(self, collections: &Collections) -> SnippetValues {
-        let Self { reads: own_reads, mut writes, units, .. } = self;
+        let Self {
+            reads: own_reads,
+            mut writes,
+            units,
+            ..
+        } = self;
         let mut reads: BTreeSet<_> = own_reads.keys().map(|read| read.collection).collect();
         for access in units.keys().map(|id| collections.access(*id)) {
             reads.extend(&access.reads);
             writes.extend(&access.writes);
         }
-        SnippetValues { own_reads, reads, writes, units }
+        SnippetValues {
+            own_reads,
+            reads,
+            writes,
+            units,
+        }
     }
 }
 
@@ -135,7 +163,11 @@ impl UnitValues {
 
 impl Session {
     fn settle(&mut self, id: CollectionId) {
-        let top_level = self.frames.iter().filter(|frame| !frame.is_unit).flat_map(|frame| &frame.records.emissions);
+        let top_level = self
+            .frames
+            .iter()
+            .filter(|frame| !frame.is_unit)
+            .flat_map(|frame| &frame.records.emissions);
         self.memo.settle(id, top_level);
     }
 
@@ -166,7 +198,9 @@ impl Session {
 
     /// Returns true if the collections do not prevent the reuse of a unit's cached output.
     pub(crate) fn values_allow_recall(&mut self, unit: &Unit) -> bool {
-        let Some(UnitValues { access, reads }) = &unit.values else { return true };
+        let Some(UnitValues { access, reads }) = &unit.values else {
+            return true;
+        };
         let values = &self.memo.values;
         !values.access(*access).writes.iter().any(|id| values.is_sealed(*id))
             && reads.iter().all(|(read, version)| self.has_version(read, *version))
@@ -187,7 +221,10 @@ impl Session {
     pub(crate) fn add_values(&mut self, unit: &Unit) -> Result<(), Cause> {
         let collections = &self.memo.values;
         if let Some(access) = unit.access().map(|access| collections.access(access))
-            && let Some(id) = access.writes.iter().find(|id| collections.is_sealed(**id) || access.reads.contains(id))
+            && let Some(id) = access
+                .writes
+                .iter()
+                .find(|id| collections.is_sealed(**id) || access.reads.contains(id))
         {
             return Err(emitted_after_read(&collections.get(*id).name));
         }
@@ -215,7 +252,9 @@ impl Session {
     /// updated in place.
     pub(crate) fn extend_replay(&mut self, access: Option<AccessId>) -> bool {
         let values = &mut self.memo.values;
-        let Some(mut replay) = values.replay.take() else { return false };
+        let Some(mut replay) = values.replay.take() else {
+            return false;
+        };
         if let Some(access) = access {
             replay.add(values.access(access));
         }
@@ -226,14 +265,24 @@ impl Session {
 
     /// Settles the collections that a cached snippet only reads. Returns false if the snippet must run.
     pub(crate) fn settle_reads(&mut self, snippet: &SnippetValues) -> bool {
-        if snippet.writes.iter().any(|id| self.memo.values.get(*id).phase != CollectionPhase::Open) {
+        if snippet
+            .writes
+            .iter()
+            .any(|id| self.memo.values.get(*id).phase != CollectionPhase::Open)
+        {
             return false;
         }
-        let mut external = snippet.own_reads.iter().filter(|(read, _)| !snippet.writes.contains(&read.collection));
+        let mut external = snippet
+            .own_reads
+            .iter()
+            .filter(|(read, _)| !snippet.writes.contains(&read.collection));
         if !external.all(|(read, version)| self.has_version(read, *version)) {
             return false;
         }
-        snippet.reads.difference(&snippet.writes).for_each(|id| self.settle(*id));
+        snippet
+            .reads
+            .difference(&snippet.writes)
+            .for_each(|id| self.settle(*id));
         true
     }
 
@@ -245,15 +294,25 @@ impl Session {
         if !internal.all(|id| !is_touched && self.stays_unchanged(*id, snippet, emissions)) {
             return false;
         }
-        self.memo.values.replay = Some(Replay { writes: snippet.writes.clone(), ..Replay::default() });
+        self.memo.values.replay = Some(Replay {
+            writes: snippet.writes.clone(),
+            ..Replay::default()
+        });
         true
     }
 
     /// Returns true if a collection has the content of the last render once the snippet has repeated its emissions.
     fn stays_unchanged(&self, id: CollectionId, snippet: &SnippetValues, emissions: &[Emission]) -> bool {
         let values = &self.memo.values;
-        let writers = snippet.units.iter().filter(|(access, _)| values.access(**access).writes.contains(&id));
-        let top_level = self.frames.iter().flat_map(|frame| &frame.records.emissions).chain(emissions);
+        let writers = snippet
+            .units
+            .iter()
+            .filter(|(access, _)| values.access(**access).writes.contains(&id));
+        let top_level = self
+            .frames
+            .iter()
+            .flat_map(|frame| &frame.records.emissions)
+            .chain(emissions);
         let collection = values.get(id);
         collection.present + writers.map(|(_, count)| count).sum::<usize>() == collection.writers
             && collection.is_unedited(top_level.filter(|emission| emission.collection == collection.name))

@@ -40,7 +40,11 @@ fn exactly(length: usize, mut values: impl Iterator<Item = Value>) -> impl Itera
 
 impl CollectedValues {
     pub(super) fn new(values: Values, prefix: Key, length: usize) -> Self {
-        Self { values, prefix: Arc::new(prefix), length }
+        Self {
+            values,
+            prefix: Arc::new(prefix),
+            length,
+        }
     }
 
     pub(crate) fn has_same_prefix(&self, other: &Self) -> bool {
@@ -51,20 +55,34 @@ impl CollectedValues {
     /// more than `limit`.
     pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Value>>> {
         let is_listed = |slot: &ValueSlot| slot.key.0.starts_with(&self.prefix.0);
-        let differences = earlier.values.diff(&self.values).filter_map(|difference| match difference {
-            DiffItem::Add(slot, data) if is_listed(slot) => {
-                let after =
-                    earlier.values.get_prev(slot).filter(|(slot, _)| is_listed(slot)).map(|(_, data)| data.value());
-                Some(Difference::Added { item: data.value(), after })
-            }
-            DiffItem::Update { old: (slot, before), new: (_, now) } if is_listed(slot) => {
-                Some(Difference::Replaced { before: before.value(), now: Some(now.value()) })
-            }
-            DiffItem::Remove(slot, data) if is_listed(slot) => {
-                Some(Difference::Replaced { before: data.value(), now: None })
-            }
-            _ => None,
-        });
+        let differences = earlier
+            .values
+            .diff(&self.values)
+            .filter_map(|difference| match difference {
+                DiffItem::Add(slot, data) if is_listed(slot) => {
+                    let after = earlier
+                        .values
+                        .get_prev(slot)
+                        .filter(|(slot, _)| is_listed(slot))
+                        .map(|(_, data)| data.value());
+                    Some(Difference::Added {
+                        item: data.value(),
+                        after,
+                    })
+                }
+                DiffItem::Update {
+                    old: (slot, before),
+                    new: (_, now),
+                } if is_listed(slot) => Some(Difference::Replaced {
+                    before: before.value(),
+                    now: Some(now.value()),
+                }),
+                DiffItem::Remove(slot, data) if is_listed(slot) => Some(Difference::Replaced {
+                    before: data.value(),
+                    now: None,
+                }),
+                _ => None,
+            });
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
@@ -95,7 +113,11 @@ impl Object for CollectedValues {
 
 impl CollectedKeys {
     pub(super) fn new(collection: &Collection, prefix: Key, length: usize) -> Self {
-        Self { keys: collection.keys.clone(), prefix: Arc::new(prefix), length }
+        Self {
+            keys: collection.keys.clone(),
+            prefix: Arc::new(prefix),
+            length,
+        }
     }
 
     pub(crate) fn has_same_prefix(&self, other: &Self) -> bool {
@@ -108,19 +130,31 @@ impl CollectedKeys {
         let is_listed = |key: &&Arc<Key>| key.0.starts_with(&self.prefix.0);
         let differences = earlier.keys.diff(&self.keys).filter_map(|difference| match difference {
             DiffItem::Add(key, _) if is_listed(&key) => {
-                let after = earlier.keys.get_prev(key).map(|(key, _)| key).filter(is_listed).cloned();
-                Some(Difference::Added { item: Arc::clone(key), after })
+                let after = earlier
+                    .keys
+                    .get_prev(key)
+                    .map(|(key, _)| key)
+                    .filter(is_listed)
+                    .cloned();
+                Some(Difference::Added {
+                    item: Arc::clone(key),
+                    after,
+                })
             }
-            DiffItem::Remove(key, _) if is_listed(&key) => {
-                Some(Difference::Replaced { before: Arc::clone(key), now: None })
-            }
+            DiffItem::Remove(key, _) if is_listed(&key) => Some(Difference::Replaced {
+                before: Arc::clone(key),
+                now: None,
+            }),
             _ => None,
         });
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
     fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
-        self.keys.range(Arc::clone(&self.prefix)..).take(self.length).map(|(key, _)| key)
+        self.keys
+            .range(Arc::clone(&self.prefix)..)
+            .take(self.length)
+            .map(|(key, _)| key)
     }
 }
 

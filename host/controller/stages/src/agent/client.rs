@@ -48,7 +48,12 @@ pub fn connect(identity: Option<Arc<ClientIdentity>>) -> Connect {
     let latest = Arc::new(Mutex::new(LatestDocument::default()));
     let keys = Arc::new(FleetKeys::default());
     Arc::new(move |endpoint: &Endpoint| {
-        Arc::new(WireAgent::new(endpoint, identity.as_ref(), latest.clone(), keys.clone())) as Arc<dyn Agent>
+        Arc::new(WireAgent::new(
+            endpoint,
+            identity.as_ref(),
+            latest.clone(),
+            keys.clone(),
+        )) as Arc<dyn Agent>
     })
 }
 
@@ -65,11 +70,21 @@ impl WireAgent {
             Endpoint::Unix(socket) => Ok(AgentClient::unix(socket)),
             Endpoint::Tls(address) => Ok(AgentClient::tls(*address, identity.ok_or(NoIdentity)?.clone())),
         };
-        let clients = client().and_then(|calls| Ok(Clients { calls, documents: Arc::new(client()?) }));
+        let clients = client().and_then(|calls| {
+            Ok(Clients {
+                calls,
+                documents: Arc::new(client()?),
+            })
+        });
         if let Ok(clients) = &clients {
             keys.register(endpoint, &clients.documents);
         }
-        Self { name: endpoint.to_string().into(), clients, latest, keys }
+        Self {
+            name: endpoint.to_string().into(),
+            clients,
+            latest,
+            keys,
+        }
     }
 
     async fn document(&self, plan: Arc<Plan>) -> Result<Bytes, AgentError> {
@@ -90,7 +105,11 @@ impl WireAgent {
     }
 
     fn error(&self, operation: &'static str, source: impl std::error::Error + Send + Sync + 'static) -> AgentError {
-        AgentError { operation, pod: self.name.clone(), source: Arc::new(source) }
+        AgentError {
+            operation,
+            pod: self.name.clone(),
+            source: Arc::new(source),
+        }
     }
 }
 
@@ -110,9 +129,13 @@ impl Agent for WireAgent {
 
     fn serving(&self) -> BoxFuture<'_, Result<Serving, AgentError>> {
         const OPERATION: &str = "reading the active plan";
-        Box::pin(
-            async move { self.clients(OPERATION)?.calls.serving().await.map_err(|error| self.error(OPERATION, error)) },
-        )
+        Box::pin(async move {
+            self.clients(OPERATION)?
+                .calls
+                .serving()
+                .await
+                .map_err(|error| self.error(OPERATION, error))
+        })
     }
 
     fn apply(&self, manifest: ApplyManifest, parts: Vec<Bytes>) -> BoxFuture<'_, Result<ApplyResponse, AgentError>> {
@@ -133,8 +156,14 @@ impl Agent for WireAgent {
             let bytes = document.len();
             let operation = "storing a plan document";
             match self.clients(operation)?.documents.put_plan(id, document).await {
-                Ok(true) => Ok(PlanUploaded { outcome: PlanStored::Stored, bytes }),
-                Ok(false) => Ok(PlanUploaded { outcome: PlanStored::Superseded, bytes }),
+                Ok(true) => Ok(PlanUploaded {
+                    outcome: PlanStored::Stored,
+                    bytes,
+                }),
+                Ok(false) => Ok(PlanUploaded {
+                    outcome: PlanStored::Superseded,
+                    bytes,
+                }),
                 Err(error) => Err(self.error(operation, error)),
             }
         })
@@ -151,14 +180,21 @@ impl Agent for WireAgent {
             {
                 tracing::info!(%error, module = digest.short(), "the pod has no compiled image, and compiles the module");
             }
-            clients.calls.put_module(digest, module.wasm).await.map_err(|error| self.error(OPERATION, error))
+            clients
+                .calls
+                .put_module(digest, module.wasm)
+                .await
+                .map_err(|error| self.error(OPERATION, error))
         })
     }
 
     fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
         const OPERATION: &str = "exchanging the keys of identity providers";
         Box::pin(async move {
-            self.keys.exchange(&self.clients(OPERATION)?.documents).await.map_err(|error| self.error(OPERATION, error))
+            self.keys
+                .exchange(&self.clients(OPERATION)?.documents)
+                .await
+                .map_err(|error| self.error(OPERATION, error))
         })
     }
 
@@ -172,14 +208,22 @@ impl Agent for WireAgent {
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>> {
         const OPERATION: &str = "reading the decisions of checks";
         Box::pin(async move {
-            self.clients(OPERATION)?.calls.check_totals().await.map_err(|error| self.error(OPERATION, error))
+            self.clients(OPERATION)?
+                .calls
+                .check_totals()
+                .await
+                .map_err(|error| self.error(OPERATION, error))
         })
     }
 
     fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
         const OPERATION: &str = "reading the traffic of backends";
         Box::pin(async move {
-            self.clients(OPERATION)?.calls.backend_traffic(&names).await.map_err(|error| self.error(OPERATION, error))
+            self.clients(OPERATION)?
+                .calls
+                .backend_traffic(&names)
+                .await
+                .map_err(|error| self.error(OPERATION, error))
         })
     }
 }
@@ -190,7 +234,10 @@ impl LatestDocument {
     /// Returns the cell for the document of `plan`.
     fn for_plan(&mut self, plan: PlanId) -> Arc<OnceCell<Bytes>> {
         if self.plan != Some(plan) {
-            *self = Self { plan: Some(plan), document: Arc::default() };
+            *self = Self {
+                plan: Some(plan),
+                document: Arc::default(),
+            };
         }
         self.document.clone()
     }

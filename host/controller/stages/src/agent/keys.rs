@@ -37,7 +37,9 @@ impl FleetKeys {
     /// Exchanges keys with every pod.
     pub(super) async fn collect(self: &Arc<Self>) {
         let registered = self.clients.lock().clone();
-        let live = registered.into_iter().filter_map(|(endpoint, client)| Some((endpoint, client.upgrade()?)));
+        let live = registered
+            .into_iter()
+            .filter_map(|(endpoint, client)| Some((endpoint, client.upgrade()?)));
         let mut exchanges = JoinSet::new();
         for (pod, client) in live.collect::<HashMap<_, _>>() {
             let fleet = self.clone();

@@ -80,7 +80,9 @@ impl Collector for BusTotals {
             MetricType::Gauge,
         )?;
         for (component, depth) in depths {
-            family.encode_family(&[("component", component)])?.encode_gauge(&(depth as u64))?;
+            family
+                .encode_family(&[("component", component)])?
+                .encode_gauge(&(depth as u64))?;
         }
         let mut family = encoder.encode_descriptor(
             "haptic_event_subscribers",

@@ -28,7 +28,11 @@ pub(crate) struct KeyRelay {
 
 impl KeyRelay {
     pub(crate) fn new(bus: &Arc<EventBus>, connect: Connect) -> Self {
-        Self { events: bus.subscribe("KeyRelay", &[EventKind::HAProxyPodsDiscovered]), connect, agents: HashMap::new() }
+        Self {
+            events: bus.subscribe("KeyRelay", &[EventKind::HAProxyPodsDiscovered]),
+            connect,
+            agents: HashMap::new(),
+        }
     }
 
     /// Runs until the bus is closed.

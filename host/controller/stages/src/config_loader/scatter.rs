@@ -30,27 +30,42 @@ pub(super) async fn scatter(
     let mut responses = scope.0.subscribe("LoadGate", &[EventKind::ConfigValidationResponse]);
     let request_id = bus.correlate();
     let started = Instant::now();
-    bus.publish(Event::ConfigValidationRequest { correlation: request_id, request: request.clone() });
+    bus.publish(Event::ConfigValidationRequest {
+        correlation: request_id,
+        request: request.clone(),
+    });
 
     let mut results: BTreeMap<ConfigValidator, Vec<Finding>> = BTreeMap::new();
     let mut incomplete = false;
     while !incomplete {
-        let pending: Vec<_> =
-            ConfigValidator::ALL.into_iter().filter(|validator| !results.contains_key(validator)).collect();
-        let Some(limit) = pending.iter().map(|validator| timeout(request, *validator)).min() else { break };
+        let pending: Vec<_> = ConfigValidator::ALL
+            .into_iter()
+            .filter(|validator| !results.contains_key(validator))
+            .collect();
+        let Some(limit) = pending.iter().map(|validator| timeout(request, *validator)).min() else {
+            break;
+        };
         match timeout_at(started + limit, responses.next()).await {
-            Ok(Some(Event::ConfigValidationResponse { correlation, validator, findings }))
-                if correlation == request_id =>
-            {
+            Ok(Some(Event::ConfigValidationResponse {
+                correlation,
+                validator,
+                findings,
+            })) if correlation == request_id => {
                 results.insert(validator, findings.to_vec());
             }
             Ok(Some(_)) => {}
             Ok(None) => {
-                results.extend(pending.into_iter().map(|validator| (validator, vec![validator.stopped()])));
+                results.extend(
+                    pending
+                        .into_iter()
+                        .map(|validator| (validator, vec![validator.stopped()])),
+                );
                 incomplete = true;
             }
             Err(_) => {
-                let late = pending.into_iter().filter(|validator| timeout(request, *validator) == limit);
+                let late = pending
+                    .into_iter()
+                    .filter(|validator| timeout(request, *validator) == limit);
                 results.extend(late.map(|validator| (validator, vec![timed_out(request, validator)])));
                 incomplete = true;
             }
@@ -70,8 +85,17 @@ pub(super) async fn scatter(
 }
 
 fn timeout(request: &ConfigValidationRequest, validator: ConfigValidator) -> Duration {
-    let tests = if validator == ConfigValidator::ValidationTests { request.candidate.tests.len() } else { 0 };
-    let checks = request.candidate.settings.check_budget.time.saturating_mul(u32::try_from(tests).unwrap_or(u32::MAX));
+    let tests = if validator == ConfigValidator::ValidationTests {
+        request.candidate.tests.len()
+    } else {
+        0
+    };
+    let checks = request
+        .candidate
+        .settings
+        .check_budget
+        .time
+        .saturating_mul(u32::try_from(tests).unwrap_or(u32::MAX));
     RESPONSE_TIMEOUT + checks.min(Duration::from_hours(1))
 }
 

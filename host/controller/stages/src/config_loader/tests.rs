@@ -50,13 +50,22 @@ fn bus_with(validators: impl IntoIterator<Item = ConfigValidator>) -> Arc<EventB
 async fn all_four_validators_respond_to_one_request_before_the_bus_starts() {
     let bus = bus_with(ConfigValidator::ALL);
     let mut events = bus.observe("test", &EventKind::ALL);
-    bus.publish(Event::IndexSynchronized { correlation: bus.correlate() });
+    bus.publish(Event::IndexSynchronized {
+        correlation: bus.correlate(),
+    });
     assert!(scatter(&request(expecting("global")), &bus).await.is_ok());
 
-    let Some(Event::ConfigValidationRequest { correlation: own, .. }) = events.try_next() else { panic!("no request") };
+    let Some(Event::ConfigValidationRequest { correlation: own, .. }) = events.try_next() else {
+        panic!("no request")
+    };
     let mut responded = Vec::new();
     while let Some(event) = events.try_next() {
-        let Event::ConfigValidationResponse { correlation, validator, findings } = event else {
+        let Event::ConfigValidationResponse {
+            correlation,
+            validator,
+            findings,
+        } = event
+        else {
             panic!("other events must stay buffered until the start: {event:?}")
         };
         assert_eq!((correlation, findings.len()), (own, 0));
@@ -73,8 +82,13 @@ async fn one_attempt_reports_the_findings_of_several_validators() {
     spec["haproxyConfig"]["template"] = "{{ broken".into();
     spec["watchedResources"] =
         json!({ "services": { "apiVersion": "v1", "resources": "services", "indexBy": ["a["] } });
-    let rejection = scatter(&request(spec), &bus_with(ConfigValidator::ALL)).await.err().unwrap();
-    let [template, jsonpath] = &rejection.findings[..] else { panic!("{rejection:?}") };
+    let rejection = scatter(&request(spec), &bus_with(ConfigValidator::ALL))
+        .await
+        .err()
+        .unwrap();
+    let [template, jsonpath] = &rejection.findings[..] else {
+        panic!("{rejection:?}")
+    };
     assert!(template.to_string().contains("haproxyConfig"), "{template}");
     assert!(jsonpath.to_string().contains("a["), "{jsonpath}");
     assert!(!rejection.may_pass_later);
@@ -88,13 +102,20 @@ async fn concurrent_requests_get_their_own_responses() {
     let (good, bad) = tokio::join!(scatter(&good, &bus), scatter(&bad, &bus));
     assert!(good.is_ok());
     let findings = bad.err().unwrap().findings;
-    assert!(findings.len() == 1 && findings[0].message.contains("first"), "{findings:?}");
+    assert!(
+        findings.len() == 1 && findings[0].message.contains("first"),
+        "{findings:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn timeout_names_the_unresponsive_validator() {
     for silent in ConfigValidator::ALL {
-        let bus = bus_with(ConfigValidator::ALL.into_iter().filter(|validator| *validator != silent));
+        let bus = bus_with(
+            ConfigValidator::ALL
+                .into_iter()
+                .filter(|validator| *validator != silent),
+        );
         let request = request(expecting("global"));
         let started = Instant::now();
         let rejection = scatter(&request, &bus).await.err().unwrap();
@@ -104,9 +125,18 @@ async fn timeout_names_the_unresponsive_validator() {
             limit += request.candidate.settings.check_budget.time;
         }
         assert_eq!(started.elapsed().as_secs(), limit.as_secs());
-        let [finding] = &rejection.findings[..] else { panic!("{rejection:?}") };
-        let expected = format!("the validator {} did not respond within {} s", silent.name(), limit.as_secs());
-        assert!(finding.message.contains(&expected) && finding.hint.is_some(), "{finding}");
+        let [finding] = &rejection.findings[..] else {
+            panic!("{rejection:?}")
+        };
+        let expected = format!(
+            "the validator {} did not respond within {} s",
+            silent.name(),
+            limit.as_secs()
+        );
+        assert!(
+            finding.message.contains(&expected) && finding.hint.is_some(),
+            "{finding}"
+        );
         assert!(rejection.may_pass_later && request.is_cancelled());
     }
 }
@@ -116,5 +146,8 @@ async fn closed_bus_rejects_candidate() {
     let bus = bus_with(ConfigValidator::ALL);
     bus.close();
     let rejection = scatter(&request(expecting("global")), &bus).await.err().unwrap();
-    assert!(rejection.may_pass_later && rejection.findings.len() == 4, "{rejection:?}");
+    assert!(
+        rejection.may_pass_later && rejection.findings.len() == 4,
+        "{rejection:?}"
+    );
 }

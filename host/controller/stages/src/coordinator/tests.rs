@@ -28,12 +28,24 @@ const COUNT: &str = "# {{ resources.services.list() | length }} services\nglobal
 async fn defers_trigger_until_leader() {
     let (bus, mut events, _) = fixture(COUNT);
     bus.publish(triggered(1, trigger()));
-    bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(9) });
+    bus.publish(Event::DriftPreventionTriggered {
+        correlation: Correlation(9),
+    });
     tokio::task::yield_now().await;
     assert_eq!(events.depth(), 0);
-    bus.publish(Event::BecameLeader { correlation: Correlation(2), epoch: 1 });
-    assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { correlation: Correlation(1) }));
-    let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(2),
+        epoch: 1,
+    });
+    assert!(matches!(
+        next(&mut events).await,
+        Event::ReconciliationStarted {
+            correlation: Correlation(1)
+        }
+    ));
+    let Event::TemplateRendered { render, .. } = next(&mut events).await else {
+        panic!()
+    };
     assert_eq!((render.seq, render.correlation), (1, Correlation(1)));
 }
 
@@ -41,10 +53,15 @@ async fn defers_trigger_until_leader() {
 async fn reports_phase_of_failed_render_and_recovers() {
     let text = "global\n{{ resources.services.get_single('shop') .nothing.here }}\n";
     let (bus, mut events, compiled) = fixture(text);
-    bus.publish(Event::BecameLeader { correlation: Correlation(1), epoch: 1 });
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(1),
+        epoch: 1,
+    });
     bus.publish(triggered(2, trigger()));
     assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
-    let Event::ReconciliationFailed { error, .. } = next(&mut events).await else { panic!() };
+    let Event::ReconciliationFailed { error, .. } = next(&mut events).await else {
+        panic!()
+    };
     assert_eq!(error.phase, Phase::Render);
     assert!(error.to_string().starts_with("render: "), "{error}");
     compiled.replace(Arc::new(haptic_pipeline::testing::compile(COUNT)));
@@ -56,7 +73,10 @@ async fn reports_phase_of_failed_render_and_recovers() {
 #[tokio::test]
 async fn completes_once_for_deployment_and_superseded_renders() {
     let (bus, mut events, compiled) = fixture(COUNT);
-    bus.publish(Event::BecameLeader { correlation: Correlation(1), epoch: 1 });
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(1),
+        epoch: 1,
+    });
     let mut newest = None;
     for correlation in 2..4 {
         let service = json!({
@@ -66,16 +86,24 @@ async fn completes_once_for_deployment_and_superseded_renders() {
         compiled.get().store.lock().sync(&[RawChange::Upsert(raw(&service))]);
         bus.publish(triggered(correlation, trigger()));
         assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
-        let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
+        let Event::TemplateRendered { render, .. } = next(&mut events).await else {
+            panic!()
+        };
         newest = Some(render);
     }
     let render = newest.unwrap();
     for _ in 0..2 {
         let correlation = render.correlation;
         let render = render.clone();
-        bus.publish(Event::DeploymentCompleted { correlation, render, reports: [].into() });
+        bus.publish(Event::DeploymentCompleted {
+            correlation,
+            render,
+            reports: [].into(),
+        });
     }
-    let Event::ReconciliationCompleted { correlation, .. } = next(&mut events).await else { panic!() };
+    let Event::ReconciliationCompleted { correlation, .. } = next(&mut events).await else {
+        panic!()
+    };
     assert_eq!(correlation, Correlation(3));
     bus.publish(triggered(4, trigger()));
     assert!(
@@ -88,15 +116,27 @@ async fn completes_once_for_deployment_and_superseded_renders() {
 async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
     let mut candidate = candidate("global\n{{ hook('units') }}");
     for (name, source) in [
-        ("units/1", "{{ render_each('offer', resources.services.select('metadata.name', ['a'])) }}"),
+        (
+            "units/1",
+            "{{ render_each('offer', resources.services.select('metadata.name', ['a'])) }}",
+        ),
         ("units/2", "{{ render_each('use', resources.services.list()) }}"),
-        ("offer", "{{ emit('versions', key=[item.metadata.namespace], value=item.spec.version) }}"),
+        (
+            "offer",
+            "{{ emit('versions', key=[item.metadata.namespace], value=item.spec.version) }}",
+        ),
         (
             "use",
             "# {{ item.metadata.name }} {{ collected('versions', item.metadata.namespace) | first or item.spec.version }}\n",
         ),
     ] {
-        candidate.templates.snippets.insert(name.to_owned(), Template { name: name.into(), source: source.into() });
+        candidate.templates.snippets.insert(
+            name.to_owned(),
+            Template {
+                name: name.into(),
+                source: source.into(),
+            },
+        );
     }
     // Without a budget, a namespace may render one unit while others wait.
     let (bus, mut events, active) = fixture_with(compile_candidate(&candidate), Duration::ZERO);
@@ -108,21 +148,37 @@ async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
                 json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "version": version } });
             compiled.store.lock().sync(&[RawChange::Upsert(raw(&service))]);
         }
-        bus.publish(triggered(2, Trigger::new(Cause::Resource(change("services", "a")), trigger().since)));
+        bus.publish(triggered(
+            2,
+            Trigger::new(Cause::Resource(change("services", "a")), trigger().since),
+        ));
     };
     let mut rendered = async || -> (String, Arc<Render>) {
         assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
-        let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
+        let Event::TemplateRendered { render, .. } = next(&mut events).await else {
+            panic!()
+        };
         let haproxy = MinorVersion::new(3, 2);
         let now = WallClock::fixed(0).now();
-        let cold =
-            compiled.pipeline.execute(&render.snapshot, haproxy, Exclusions::default(), &mut Memo::default(), now);
+        let cold = compiled.pipeline.execute(
+            &render.snapshot,
+            haproxy,
+            Exclusions::default(),
+            &mut Memo::default(),
+            now,
+        );
         assert_eq!(cold.unwrap().rendered.plan.id, render.plan());
         let text =
             String::from_utf8_lossy(&render.output.rendered.files.get(CONFIG_PATH).unwrap().content).into_owned();
-        (text.split('#').skip(1).map(str::trim).collect::<Vec<_>>().join(", "), render)
+        (
+            text.split('#').skip(1).map(str::trim).collect::<Vec<_>>().join(", "),
+            render,
+        )
     };
-    bus.publish(Event::BecameLeader { correlation: Correlation(1), epoch: 1 });
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(1),
+        epoch: 1,
+    });
     store(&[("shop", "a", 1), ("shop", "b", 1), ("web", "x", 1)]);
     assert_eq!(rendered().await.0, "a 1, b 1, x 1");
     store(&[("shop", "a", 2)]);
@@ -130,11 +186,17 @@ async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
 
     store(&[("shop", "a", 3), ("shop", "c", 1), ("web", "x", 2)]);
     let (text, render) = rendered().await;
-    assert_eq!((text.as_str(), render.output.timing.units_rendered), ("a 2, b 2, x 2", 1));
+    assert_eq!(
+        (text.as_str(), render.output.timing.units_rendered),
+        ("a 2, b 2, x 2", 1)
+    );
     assert_eq!(render.deferred.join(" "), "shop");
     assert_eq!(render.trigger.to_string(), "deferral of namespace shop");
     let (text, render) = rendered().await;
-    assert_eq!((text.as_str(), render.output.timing.units_rendered), ("a 3, b 3, c 3, x 2", 0));
+    assert_eq!(
+        (text.as_str(), render.output.timing.units_rendered),
+        ("a 3, b 3, c 3, x 2", 0)
+    );
     assert!(render.deferred.is_empty());
     assert_eq!(render.trigger.to_string(), "deferred changes of namespace shop");
 }
@@ -166,5 +228,8 @@ fn fixture_with(compiled: CompiledConfig, budget: Duration) -> (Arc<EventBus>, S
 }
 
 fn triggered(correlation: u64, trigger: Trigger) -> Event {
-    Event::ReconciliationTriggered { correlation: Correlation(correlation), trigger }
+    Event::ReconciliationTriggered {
+        correlation: Correlation(correlation),
+        trigger,
+    }
 }

@@ -35,9 +35,13 @@ pub(super) struct Drift {
 /// render.
 pub(super) async fn repair_from_stored_plan(pod: &str, agent: &dyn Agent, token: Token) -> Result<(), AgentError> {
     let state = agent.state(StateQuery::Verified).await?;
-    let Some((audit, audited)) = state.audit.zip(state.applied_plan) else { return Ok(()) };
+    let Some((audit, audited)) = state.audit.zip(state.applied_plan) else {
+        return Ok(());
+    };
     let baseline = PodBaseline::from_state(agent.state(StateQuery::WithPlan).await?, &[]);
-    let Some(plan) = baseline.running.as_ref().filter(|plan| plan.id == audited) else { return Ok(()) };
+    let Some(plan) = baseline.running.as_ref().filter(|plan| plan.id == audited) else {
+        return Ok(());
+    };
     let drift = Drift::find(&audit, plan);
     if drift.is_empty() {
         return Ok(());
@@ -59,13 +63,20 @@ impl Drift {
         let mut drift = Self::default();
         for path in &audit.differing {
             // With `reloadOnChange: false`, a file may be newer than the version that the worker loaded.
-            let file = plan.files.get(path).filter(|file| file.kind != FileKind::General || file.reload_on_change);
+            let file = plan
+                .files
+                .get(path)
+                .filter(|file| file.kind != FileKind::General || file.reload_on_change);
             if let Some(file) = file {
                 drift.add_file(path, file.kind, "has different content");
             }
         }
         for path in &audit.reordered {
-            if plan.files.get(path).is_some_and(|file| matches!(file.entries, Entries::Map { ordered: true, .. })) {
+            if plan
+                .files
+                .get(path)
+                .is_some_and(|file| matches!(file.entries, Entries::Map { ordered: true, .. }))
+            {
                 drift.add_file(path, FileKind::Map, "has its entries in a different order");
             }
         }
@@ -115,7 +126,11 @@ impl Drift {
 
     pub(super) fn reasons(&self, code: ReasonCode) -> Vec<Reason> {
         let reason = |difference| Reason::new(code, format!("drift in the worker: {difference}"));
-        self.differences.iter().take(MAX_REPORTED_DIFFERENCES).map(reason).collect()
+        self.differences
+            .iter()
+            .take(MAX_REPORTED_DIFFERENCES)
+            .map(reason)
+            .collect()
     }
 
     fn add(&mut self, difference: String, repair: Option<Op>) {
@@ -129,7 +144,9 @@ impl Drift {
             FileKind::Map => Some(Op::MapReplace { map: path.clone() }),
             // An audit compares a general file only if the worker has loaded it as patterns.
             FileKind::General => Some(Op::PatternReplace { file: path.clone() }),
-            FileKind::Cert => Some(Op::CertSet { certificate: path.clone() }),
+            FileKind::Cert => Some(Op::CertSet {
+                certificate: path.clone(),
+            }),
             _ => None,
         };
         self.repaired_files.push(path.clone());
@@ -139,7 +156,10 @@ impl Drift {
     fn compare_backend(&mut self, backend: &BackendRecord, settings: &BackendLines<'_>, live: &LiveBackend) {
         let name = &backend.name;
         if live.unpublished && !settings.has_directive("be-unpublished") {
-            self.add(format!("backend {name} is unpublished"), Some(Op::BackendPublish { name: name.clone() }));
+            self.add(
+                format!("backend {name} is unpublished"),
+                Some(Op::BackendPublish { name: name.clone() }),
+            );
         }
         let mut undeclared = live.servers.clone();
         for server in &backend.servers {
@@ -170,9 +190,16 @@ impl Drift {
         if let ServerAddress::Ip(address) = record.address
             && (live.address.map(|live| live.to_canonical()), live.port) != (Some(address.to_canonical()), record.port)
         {
-            let repair =
-                Op::ServerSetAddr { backend: backend.clone(), server: server.clone(), address, port: record.port };
-            self.add(format!("server {backend}/{server} has a different address or port"), Some(repair));
+            let repair = Op::ServerSetAddr {
+                backend: backend.clone(),
+                server: server.clone(),
+                address,
+                port: record.port,
+            };
+            self.add(
+                format!("server {backend}/{server} has a different address or port"),
+                Some(repair),
+            );
         }
         // An agent check sets the weight and state.
         if settings.has_keyword(record, "agent-check") {
@@ -180,13 +207,37 @@ impl Drift {
         }
         let weight = record.weight;
         if matches!(record.address, ServerAddress::Ip(_)) && live.weight != weight {
-            let repair = Op::ServerSetWeight { backend: backend.clone(), server: server.clone(), weight };
-            self.add(format!("server {backend}/{server} has weight {} instead of {weight}", live.weight), Some(repair));
+            let repair = Op::ServerSetWeight {
+                backend: backend.clone(),
+                server: server.clone(),
+                weight,
+            };
+            self.add(
+                format!(
+                    "server {backend}/{server} has weight {} instead of {weight}",
+                    live.weight
+                ),
+                Some(repair),
+            );
         }
-        let state = if record.disabled { ServerState::Maint } else { ServerState::Ready };
+        let state = if record.disabled {
+            ServerState::Maint
+        } else {
+            ServerState::Ready
+        };
         if live.state != state && !settings.has_keyword(record, "disabled") {
-            let repair = Op::ServerSetState { backend: backend.clone(), server: server.clone(), state };
-            self.add(format!("server {backend}/{server} is in state {} instead of {state}", live.state), Some(repair));
+            let repair = Op::ServerSetState {
+                backend: backend.clone(),
+                server: server.clone(),
+                state,
+            };
+            self.add(
+                format!(
+                    "server {backend}/{server} is in state {} instead of {state}",
+                    live.state
+                ),
+                Some(repair),
+            );
         }
     }
 }
@@ -198,7 +249,11 @@ struct BackendLines<'a>(Vec<&'a str>);
 
 impl<'a> BackendLines<'a> {
     fn from_plan(plan: &'a Plan, backend: &'a BackendRecord) -> Self {
-        let inherited = plan.profiles.get(&backend.profile).into_iter().flat_map(|profile| &profile.server_lines);
+        let inherited = plan
+            .profiles
+            .get(&backend.profile)
+            .into_iter()
+            .flat_map(|profile| &profile.server_lines);
         Self(inherited.map(|line| &**line).chain(backend.body.lines()).collect())
     }
 
@@ -207,7 +262,10 @@ impl<'a> BackendLines<'a> {
     }
 
     fn has_keyword(&self, server: &ServerRecord, name: &str) -> bool {
-        let mut defaults = self.0.iter().filter(|line| line.trim_start().starts_with("default-server"));
+        let mut defaults = self
+            .0
+            .iter()
+            .filter(|line| line.trim_start().starts_with("default-server"));
         server.keywords.iter().any(|keyword| &*keyword.name == name)
             || defaults.any(|line| line.split_whitespace().any(|word| word == name))
     }
@@ -234,7 +292,14 @@ mod tests {
     /// Counts the differences between these live servers and a backend that has `body` and declares the server `a`.
     fn count(body: &str, servers: &[(&str, LiveServer)]) -> usize {
         let address = ServerAddress::Ip(LIVE.address.unwrap());
-        let server = ServerRecord { name: "a".into(), address, port: 80, weight: 1, disabled: false, keywords: vec![] };
+        let server = ServerRecord {
+            name: "a".into(),
+            address,
+            port: 80,
+            weight: 1,
+            disabled: false,
+            keywords: vec![],
+        };
         let name = Arc::<str>::from("web");
         let profile = "p".into();
         let backend = BackendRecord {
@@ -247,17 +312,54 @@ mod tests {
         let mut plan = Plan::clone(&render(1, "").output.rendered.plan);
         plan.backends.insert(name, Arc::new(backend));
         let servers = servers.iter().map(|(name, live)| ((*name).to_owned(), *live)).collect();
-        let backends = [("web".to_owned(), LiveBackend { unpublished: false, servers })].into();
-        Drift::find(&WorkerAudit { backends, ..WorkerAudit::default() }, &plan).differences.len()
+        let backends = [(
+            "web".to_owned(),
+            LiveBackend {
+                unpublished: false,
+                servers,
+            },
+        )]
+        .into();
+        Drift::find(
+            &WorkerAudit {
+                backends,
+                ..WorkerAudit::default()
+            },
+            &plan,
+        )
+        .differences
+        .len()
     }
 
     #[test]
     fn state_caused_by_the_configuration_is_not_drift() {
-        let drained = LiveServer { weight: 7, state: ServerState::Drain, ..LIVE };
+        let drained = LiveServer {
+            weight: 7,
+            state: ServerState::Drain,
+            ..LIVE
+        };
         assert_eq!(count("", &[("a", drained)]), 2);
         assert_eq!(count("default-server agent-check agent-port 9", &[("a", drained)]), 0);
         assert_eq!(count("timeout server 1s", &[("a", LIVE), ("b", LIVE)]), 1);
-        assert_eq!(count("server-template b 1 web.test:80", &[("a", LIVE), ("b1", LIVE)]), 0);
-        assert_eq!(count("", &[("a", LIVE), ("removed", LiveServer { state: ServerState::Maint, ..LIVE })]), 0);
+        assert_eq!(
+            count("server-template b 1 web.test:80", &[("a", LIVE), ("b1", LIVE)]),
+            0
+        );
+        assert_eq!(
+            count(
+                "",
+                &[
+                    ("a", LIVE),
+                    (
+                        "removed",
+                        LiveServer {
+                            state: ServerState::Maint,
+                            ..LIVE
+                        }
+                    )
+                ]
+            ),
+            0
+        );
     }
 }

@@ -101,7 +101,9 @@ impl PodBaseline {
 
     /// Returns the plan that the next manifest may be a delta from.
     pub(super) fn delta_base(&self) -> Option<&Arc<Plan>> {
-        self.acknowledged.as_ref().filter(|plan| self.api_version == API_VERSION && Some(plan.id) == self.applied)
+        self.acknowledged
+            .as_ref()
+            .filter(|plan| self.api_version == API_VERSION && Some(plan.id) == self.applied)
     }
 
     /// Returns why the pod must not get `files`.
@@ -185,7 +187,11 @@ impl PodBaseline {
             _ => self.pending_deletes.extend(ops.iter().filter_map(deleted_name)),
         }
         let Some(before) = self.acknowledged.replace(plan.clone()) else {
-            self.files = plan.files.iter().map(|(path, file)| (path.clone(), file.digest)).collect();
+            self.files = plan
+                .files
+                .iter()
+                .map(|(path, file)| (path.clone(), file.digest))
+                .collect();
             return;
         };
         for difference in before.files.diff(&plan.files) {
@@ -213,7 +219,10 @@ impl PodBaseline {
 
 /// Returns whether an operation changes the pending deletions or the inventory.
 pub(super) fn is_tracked(op: &Op) -> bool {
-    matches!(op, Op::ServerDel { .. } | Op::BackendDel { .. } | Op::CertNew { .. } | Op::CertDel { .. })
+    matches!(
+        op,
+        Op::ServerDel { .. } | Op::BackendDel { .. } | Op::CertNew { .. } | Op::CertDel { .. }
+    )
 }
 
 /// Returns the name that an operation deletes, which stays in use until the deletion finishes.

@@ -28,7 +28,9 @@ impl SharedLimit {
     /// Returns the shared limit for `max`, where 0 means unlimited.
     pub(super) fn get(&mut self, max: u32) -> ConcurrencyLimit {
         if max != self.max {
-            let permits = usize::try_from(max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
+            let permits = usize::try_from(max)
+                .unwrap_or(Semaphore::MAX_PERMITS)
+                .min(Semaphore::MAX_PERMITS);
             let limit = ConcurrencyLimit((max > 0).then(|| Arc::new(Semaphore::new(permits))));
             *self = Self { max, limit };
         }
@@ -38,7 +40,10 @@ impl SharedLimit {
 
 impl Default for SharedLimit {
     fn default() -> Self {
-        Self { max: 0, limit: ConcurrencyLimit(None) }
+        Self {
+            max: 0,
+            limit: ConcurrencyLimit(None),
+        }
     }
 }
 
@@ -49,9 +54,12 @@ impl ConcurrencyLimit {
     pub(super) async fn acquire(&self) -> Permit {
         match &self.0 {
             None => Permit(None),
-            Some(limit) => {
-                Permit(Some(Arc::clone(limit).acquire_owned().await.expect("the semaphore is never closed")))
-            }
+            Some(limit) => Permit(Some(
+                Arc::clone(limit)
+                    .acquire_owned()
+                    .await
+                    .expect("the semaphore is never closed"),
+            )),
         }
     }
 
@@ -59,7 +67,10 @@ impl ConcurrencyLimit {
     pub(super) fn try_acquire(&self) -> Option<Permit> {
         match &self.0 {
             None => Some(Permit(None)),
-            Some(limit) => Arc::clone(limit).try_acquire_owned().ok().map(|permit| Permit(Some(permit))),
+            Some(limit) => Arc::clone(limit)
+                .try_acquire_owned()
+                .ok()
+                .map(|permit| Permit(Some(permit))),
         }
     }
 }

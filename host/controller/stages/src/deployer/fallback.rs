@@ -66,19 +66,34 @@ impl Fallback {
 
     /// Returns the render for a pod whose HAProxy has failed to load `render`, if there is a safer one.
     pub(super) fn after_failed_load(&self, render: &Render) -> Option<Arc<Render>> {
-        let reverted =
-            self.is_rejected.then(|| self.reverted()).flatten().filter(|reverted| reverted.plan() != render.plan())?;
-        self.target().filter(|target| target.plan() != render.plan()).or(Some(reverted))
+        let reverted = self
+            .is_rejected
+            .then(|| self.reverted())
+            .flatten()
+            .filter(|reverted| reverted.plan() != render.plan())?;
+        self.target()
+            .filter(|target| target.plan() != render.plan())
+            .or(Some(reverted))
     }
 
     /// Returns the render to deploy in place of `scheduled`, which is the last one that passed if a pod is new.
     pub(super) fn at_least_acknowledged(&self, scheduled: &Arc<Render>) -> Arc<Render> {
-        let is_behind = self.acknowledged.as_ref().is_some_and(|acknowledged| acknowledged.seq > scheduled.seq);
-        is_behind.then(|| self.target()).flatten().unwrap_or_else(|| scheduled.clone())
+        let is_behind = self
+            .acknowledged
+            .as_ref()
+            .is_some_and(|acknowledged| acknowledged.seq > scheduled.seq);
+        is_behind
+            .then(|| self.target())
+            .flatten()
+            .unwrap_or_else(|| scheduled.clone())
     }
 
     fn target(&self) -> Option<Arc<Render>> {
-        let newest = self.acknowledged.iter().chain(&self.verified).max_by_key(|render| render.seq)?;
+        let newest = self
+            .acknowledged
+            .iter()
+            .chain(&self.verified)
+            .max_by_key(|render| render.seq)?;
         if self.reverted_since.is_some_and(|since| since <= newest.seq) {
             self.reverted()
         } else {
@@ -97,7 +112,10 @@ impl Fallback {
         let Some(rendered) = with_runtime_files(&verified.output.rendered, &acknowledged.output.rendered) else {
             return Some(acknowledged.clone());
         };
-        let mut render = Render { seq: acknowledged.seq, ..Render::clone(verified) };
+        let mut render = Render {
+            seq: acknowledged.seq,
+            ..Render::clone(verified)
+        };
         render.output.rendered = rendered;
         Some(Arc::new(render))
     }
@@ -107,18 +125,28 @@ impl Fallback {
 /// is closed. Returns `None` if the rules differ, because those of `old` might not enforce these files.
 fn with_runtime_files(old: &Rendered, new: &Rendered) -> Option<Rendered> {
     let has_other_settings = old.plan.backends.diff(&new.plan.backends).any(|item| match item {
-        DiffItem::Update { old: (_, old), new: (_, new) } => (&old.profile, &old.body) != (&new.profile, &new.body),
+        DiffItem::Update {
+            old: (_, old),
+            new: (_, new),
+        } => (&old.profile, &old.body) != (&new.profile, &new.body),
         DiffItem::Add(..) | DiffItem::Remove(..) => false,
     });
     if has_other_settings || guard_changes(Some(&old.plan), &new.plan).rules_changed {
         return None;
     }
     // The origins of `old` would blame the wrong objects for lines of the new files.
-    let mut mixed = Rendered { sources: Arc::default(), owners: None, ..old.clone() };
+    let mut mixed = Rendered {
+        sources: Arc::default(),
+        owners: None,
+        ..old.clone()
+    };
     let plan = Arc::make_mut(&mut mixed.plan);
     let files = Arc::make_mut(&mut mixed.files);
     for item in old.plan.files.diff(&new.plan.files) {
-        if let DiffItem::Add(path, record) | DiffItem::Update { new: (path, record), .. } = item
+        if let DiffItem::Add(path, record)
+        | DiffItem::Update {
+            new: (path, record), ..
+        } = item
             && is_read_at_run_time(path, record)
         {
             plan.files.insert(path.clone(), record.clone());

@@ -48,7 +48,10 @@ pub(super) struct Validated {
 
 impl Inbox {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self { pending: Mutex::new(PendingWork::default()), arrived: Notify::new() })
+        Arc::new(Self {
+            pending: Mutex::new(PendingWork::default()),
+            arrived: Notify::new(),
+        })
     }
 
     /// Queues an assignment and returns the one it replaces.
@@ -80,7 +83,12 @@ impl Inbox {
 
     /// Waits for a permit for the queued assignment, or forever if there is none. Cancel safe.
     pub(super) async fn permit(&self) -> Permit {
-        let limit = self.pending.lock().assignment.as_ref().map(|assignment| assignment.limit.clone());
+        let limit = self
+            .pending
+            .lock()
+            .assignment
+            .as_ref()
+            .map(|assignment| assignment.limit.clone());
         match limit {
             Some(limit) => limit.acquire().await,
             None => std::future::pending().await,
@@ -96,8 +104,15 @@ impl Inbox {
     pub(super) fn take(&self, permit: Option<&Permit>) -> PendingWork {
         let mut pending = self.pending.lock();
         let assignment = pending.assignment.take_if(|_| permit.is_none());
-        let remaining = PendingWork { assignment, closed: pending.closed, ..PendingWork::default() };
+        let remaining = PendingWork {
+            assignment,
+            closed: pending.closed,
+            ..PendingWork::default()
+        };
         let assignment_deferred = remaining.assignment.is_some();
-        PendingWork { assignment_deferred, ..std::mem::replace(&mut *pending, remaining) }
+        PendingWork {
+            assignment_deferred,
+            ..std::mem::replace(&mut *pending, remaining)
+        }
     }
 }

@@ -22,9 +22,22 @@ pub(super) fn patch(base: Digest, old: &Content, new: &Content) -> Option<Patch>
         replaced: range.len() as u64,
         length: text.len() as u64,
     });
-    let PatchRange { offset, replaced, length } = ranges.next()?;
-    let first = FilePatch { base, offset, replaced, length };
-    Some(Patch { first, further_ranges: ranges.collect(), part: texts.concat().into() })
+    let PatchRange {
+        offset,
+        replaced,
+        length,
+    } = ranges.next()?;
+    let first = FilePatch {
+        base,
+        offset,
+        replaced,
+        length,
+    };
+    Some(Patch {
+        first,
+        further_ranges: ranges.collect(),
+        part: texts.concat().into(),
+    })
 }
 
 #[cfg(test)]

@@ -38,7 +38,13 @@ pub(super) struct PlanUpload {
 
 impl PlanUpload {
     pub(super) fn new(agent: Arc<dyn Agent>, pause: UploadPause) -> Self {
-        Self { pause, agent, next: None, stored: None, running: JoinSet::new() }
+        Self {
+            pause,
+            agent,
+            next: None,
+            stored: None,
+            running: JoinSet::new(),
+        }
     }
 
     pub(super) fn enqueue(&mut self, plan: &Arc<Plan>) {
@@ -48,7 +54,10 @@ impl PlanUpload {
 
     /// Returns when [`Self::start`] should next be called.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.next.as_ref().filter(|_| self.running.is_empty()).map(|(_, due)| *due)
+        self.next
+            .as_ref()
+            .filter(|_| self.running.is_empty())
+            .map(|(_, due)| *due)
     }
 
     pub(super) fn start(&mut self) {
@@ -124,7 +133,9 @@ impl UploadPause {
     /// Extends the pause after an upload. It lasts at most a second per megabyte, because a small document that took
     /// long was only waiting for a busy agent.
     fn extend(&self, took: Duration, bytes: usize) {
-        let pause = (took * PAUSE_FACTOR).min(Duration::from_micros(bytes as u64)).min(MAX_PAUSE);
+        let pause = (took * PAUSE_FACTOR)
+            .min(Duration::from_micros(bytes as u64))
+            .min(MAX_PAUSE);
         let mut end = self.0.lock();
         *end = (*end).max(Some(Instant::now() + pause));
     }

@@ -127,7 +127,10 @@ impl PodActor {
                 return ActorExit::Retired;
             }
             if let Err(message) = self.process(inbox_work).await {
-                return ActorExit::Fenced { pod: self.pod.name.clone(), message };
+                return ActorExit::Fenced {
+                    pod: self.pod.name.clone(),
+                    message,
+                };
             }
             self.upload.start();
         }
@@ -177,7 +180,9 @@ impl PodActor {
         if self.needs_verification {
             return self.record(PodEvent::Diverged);
         }
-        let Some(baseline) = self.baseline.as_ref().filter(|_| !self.state.is_polling()) else { return };
+        let Some(baseline) = self.baseline.as_ref().filter(|_| !self.state.is_polling()) else {
+            return;
+        };
         match self.agent.serving().await {
             Ok(now) if baseline.matches(&now) && now.failed_checks == self.reported_checks => {}
             Ok(now) if baseline.matches(&now) => {
@@ -196,7 +201,12 @@ impl PodActor {
             tracing::warn!(pod = %self.pod.name, %correlation, ?running_plan, "the pod's worker changed; deploying again");
             if running_plan != Some(desired.render.plan()) {
                 let error = Some("the HAProxy worker restarted or is unresponsive; deploying again".to_owned());
-                let report = PodReport { applied_plan, running_plan, error, ..self.new_report(&desired.render) };
+                let report = PodReport {
+                    applied_plan,
+                    running_plan,
+                    error,
+                    ..self.new_report(&desired.render)
+                };
                 self.report(&desired, report).await;
             }
             self.record(PodEvent::Diverged);
@@ -232,16 +242,23 @@ impl PodActor {
     /// effect.
     fn timed_out(&self, render: &Render) -> DeployError {
         let limit = render.pacing.timeout;
-        let error = Some(format!("the deployment timed out after {limit:?} (deployment.deploymentTimeout)"));
+        let error = Some(format!(
+            "the deployment timed out after {limit:?} (deployment.deploymentTimeout)"
+        ));
         DeployError::Failed {
-            report: Box::new(PodReport { error, ..self.new_report(render) }),
+            report: Box::new(PodReport {
+                error,
+                ..self.new_report(render)
+            }),
             failure: Failure::Transient,
         }
     }
 
     /// Repairs drift with the acknowledged render, because HAProxy rejects the reload of a newer one.
     async fn repair_drift(&mut self) {
-        let Some(acknowledged) = self.state.acknowledged().filter(|_| !self.drift.is_empty()).cloned() else { return };
+        let Some(acknowledged) = self.state.acknowledged().filter(|_| !self.drift.is_empty()).cloned() else {
+            return;
+        };
         let repaired = timeout(acknowledged.render.pacing.timeout, self.deploy(&acknowledged)).await;
         if !matches!(repaired, Ok(Ok(_))) {
             tracing::warn!(pod = %self.pod.name, "failed to repair drift with the acknowledged render");
@@ -255,9 +272,15 @@ impl PodActor {
     async fn poll_pending_work(&mut self) {
         let pending = self.baseline.as_ref().is_some_and(|baseline| baseline.reload_pending);
         // The summary usually suffices for deletions, and unlike the state it does not list every file.
-        if let Some(baseline) =
-            self.baseline.as_mut().filter(|baseline| !pending && baseline.haproxy != UNKNOWN_VERSION)
-            && self.agent.serving().await.is_ok_and(|now| baseline.update_deletions(&now))
+        if let Some(baseline) = self
+            .baseline
+            .as_mut()
+            .filter(|baseline| !pending && baseline.haproxy != UNKNOWN_VERSION)
+            && self
+                .agent
+                .serving()
+                .await
+                .is_ok_and(|now| baseline.update_deletions(&now))
         {
             let delay = baseline.has_pending_work().then_some(POLL_INTERVAL);
             return self.record(PodEvent::PollAfter(delay));
@@ -303,9 +326,15 @@ impl PodActor {
             report.error = None;
         } else {
             // HAProxy rejected the render, or the agent restored another set. Deploy it again.
-            let failure = if report.error.is_some() { Failure::RejectedByHaproxy } else { Failure::Transient };
+            let failure = if report.error.is_some() {
+                Failure::RejectedByHaproxy
+            } else {
+                Failure::Transient
+            };
             self.record(PodEvent::ReloadFailed(failure));
-            report.error.get_or_insert_with(|| "the scheduled reload did not load this render".to_owned());
+            report
+                .error
+                .get_or_insert_with(|| "the scheduled reload did not load this render".to_owned());
         }
         self.report(&last, report).await;
     }
@@ -314,9 +343,20 @@ impl PodActor {
     /// catches up through runtime commands.
     fn update_plan_cache(&mut self) {
         let Some(baseline) = &self.baseline else { return };
-        let validated = self.state.validated().map(|validated| &validated.render.output.rendered.plan);
-        let last_known_good = self.cached_plans.iter().find(|plan| Some(plan.id) == baseline.last_known_good);
-        self.cached_plans = baseline.plans().chain(validated).chain(last_known_good).cloned().collect();
+        let validated = self
+            .state
+            .validated()
+            .map(|validated| &validated.render.output.rendered.plan);
+        let last_known_good = self
+            .cached_plans
+            .iter()
+            .find(|plan| Some(plan.id) == baseline.last_known_good);
+        self.cached_plans = baseline
+            .plans()
+            .chain(validated)
+            .chain(last_known_good)
+            .cloned()
+            .collect();
     }
 
     fn invalidate_baseline(&mut self) {
@@ -332,7 +372,10 @@ impl PodActor {
             mode: None,
             applied_plan: None,
             running_plan: None,
-            haproxy: self.baseline.as_ref().and_then(|baseline| baseline.haproxy_version.clone()),
+            haproxy: self
+                .baseline
+                .as_ref()
+                .and_then(|baseline| baseline.haproxy_version.clone()),
             reasons: Vec::new(),
             ops_run: 0,
             error: None,
@@ -358,13 +401,22 @@ impl PodActor {
             self.reported_checks = FailedCheck::digest(&baseline.failed_checks);
             report.failed_checks = baseline.failed_checks.iter().map(checks::finding).collect();
         }
-        let done = PodResult { deployment: assignment.deployment, render: assignment.render.clone(), report };
+        let done = PodResult {
+            deployment: assignment.deployment,
+            render: assignment.render.clone(),
+            report,
+        };
         // The receiver is dropped only when the Deployer stops.
         let _ = self.results.send(done).await;
     }
 }
 
 fn bind_records(plan: &Plan, addresses: &[BindAddress]) -> Vec<BindRecord> {
-    let is_listed = |bind: &&BindRecord| addresses.contains(&BindAddress { address: bind.address, port: bind.port });
+    let is_listed = |bind: &&BindRecord| {
+        addresses.contains(&BindAddress {
+            address: bind.address,
+            port: bind.port,
+        })
+    };
     plan.binds.iter().filter(is_listed).cloned().collect()
 }

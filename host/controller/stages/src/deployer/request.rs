@@ -50,7 +50,10 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     }
     manifest.reasons = diff.reasons;
 
-    let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
+    let listed = manifest
+        .delta
+        .as_mut()
+        .map_or(&mut manifest.files, |delta| &mut delta.changed);
     let mut absent: Vec<_> = listed
         .iter_mut()
         .filter(|file| baseline.files.get(&file.path) != Some(&file.digest) || inputs.missing.contains(&file.path))
@@ -60,8 +63,15 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     let mut content = Vec::with_capacity(absent.len());
     for entry in absent {
         manifest.parts.push(entry.path.clone());
-        let Some(file) = render.output.rendered.files.get(&entry.path) else { continue };
-        if let Some(Patch { first, further_ranges, part }) = inputs.file_patch(file, baseline) {
+        let Some(file) = render.output.rendered.files.get(&entry.path) else {
+            continue;
+        };
+        if let Some(Patch {
+            first,
+            further_ranges,
+            part,
+        }) = inputs.file_patch(file, baseline)
+        {
             entry.patch = Some(first);
             entry.further_ranges = further_ranges;
             content.push(part);
@@ -87,8 +97,14 @@ pub(super) fn unchanged(plan: &Plan, baseline: &PodBaseline, token: Token, valid
 }
 
 fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_plan: Option<PlanId>) -> ApplyManifest {
-    let mut binds: Vec<_> =
-        plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect();
+    let mut binds: Vec<_> = plan
+        .binds
+        .iter()
+        .map(|bind| BindAddress {
+            address: bind.address,
+            port: bind.port,
+        })
+        .collect();
     binds.sort();
     binds.dedup();
     ApplyManifest {
@@ -116,7 +132,10 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
 impl ApplyInputs<'_> {
     /// Returns a patch against the agent's copy of the file, if that is smaller than the file.
     fn file_patch(&self, file: &File, baseline: &PodBaseline) -> Option<Patch> {
-        let on_disk = baseline.files.get(&file.path).filter(|_| !self.missing.contains(&file.path))?;
+        let on_disk = baseline
+            .files
+            .get(&file.path)
+            .filter(|_| !self.missing.contains(&file.path))?;
         let earlier = &self.previous?.output.rendered.files;
         let old = earlier.get(&file.path).filter(|old| old.digest == *on_disk)?;
         patch(*on_disk, &old.content, &file.content)
@@ -124,7 +143,10 @@ impl ApplyInputs<'_> {
 }
 
 fn all_files(plan: &Plan) -> Vec<ManifestFile> {
-    plan.files.iter().map(|(path, file)| manifest_file(path, file)).collect()
+    plan.files
+        .iter()
+        .map(|(path, file)| manifest_file(path, file))
+        .collect()
 }
 
 fn delta(base: &Plan, plan: &Plan) -> FileDelta {
@@ -141,6 +163,20 @@ fn delta(base: &Plan, plan: &Plan) -> FileDelta {
 }
 
 fn manifest_file(path: &FilePath, file: &FileRecord) -> ManifestFile {
-    let FileRecord { digest, size, kind, sensitive, .. } = *file;
-    ManifestFile { path: path.clone(), digest, size, kind, sensitive, patch: None, further_ranges: Vec::new() }
+    let FileRecord {
+        digest,
+        size,
+        kind,
+        sensitive,
+        ..
+    } = *file;
+    ManifestFile {
+        path: path.clone(),
+        digest,
+        size,
+        kind,
+        sensitive,
+        patch: None,
+        further_ranges: Vec::new(),
+    }
 }

@@ -16,7 +16,11 @@ async fn count_triggers(interval: Duration) -> usize {
         let mut ticks = tokio::time::interval(Duration::from_secs(5));
         loop {
             ticks.tick().await;
-            bus.publish(Event::ConfigValidated { correlation: bus.correlate(), name: "a".into(), warnings: [].into() });
+            bus.publish(Event::ConfigValidated {
+                correlation: bus.correlate(),
+                name: "a".into(),
+                warnings: [].into(),
+            });
         }
     });
     let ended = tokio::time::timeout(Duration::from_mins(10), monitor.run()).await;

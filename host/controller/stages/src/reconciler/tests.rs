@@ -23,16 +23,30 @@ async fn triggers_immediately_except_during_initial_sync() {
 
     let mut initial = change("services", "a");
     initial.initial_sync = true;
-    bus.publish(Event::ResourceIndexUpdated { correlation: Correlation(1), change: initial });
-    bus.publish(Event::IndexSynchronized { correlation: Correlation(2) });
+    bus.publish(Event::ResourceIndexUpdated {
+        correlation: Correlation(1),
+        change: initial,
+    });
+    bus.publish(Event::IndexSynchronized {
+        correlation: Correlation(2),
+    });
     let first = next(&mut triggers).await;
-    assert_eq!(first.correlation(), Correlation(2), "changes during the initial sync do not trigger");
+    assert_eq!(
+        first.correlation(),
+        Correlation(2),
+        "changes during the initial sync do not trigger"
+    );
 
     for correlation in 3..=5 {
         bus.publish(match correlation {
             3 => index_updated(3, "services", "b"),
-            4 => Event::DriftPreventionTriggered { correlation: Correlation(4) },
-            _ => Event::BecameLeader { correlation: Correlation(5), epoch: 1 },
+            4 => Event::DriftPreventionTriggered {
+                correlation: Correlation(4),
+            },
+            _ => Event::BecameLeader {
+                correlation: Correlation(5),
+                epoch: 1,
+            },
         });
         assert_eq!(next(&mut triggers).await.correlation(), Correlation(correlation));
     }
@@ -48,10 +62,17 @@ async fn retries_api_read_failure_with_backoff_until_rendered() {
     let reconciler = tokio::spawn(Reconciler::new(&bus).run());
     bus.start();
     let fail = |code| {
-        let error = PipelineError { phase: Phase::Render, findings: vec![Finding::error(code, "no answer")] };
+        let error = PipelineError {
+            phase: Phase::Render,
+            findings: vec![Finding::error(code, "no answer")],
+        };
         let correlation = Correlation(7);
         let error = Arc::new(error);
-        bus.publish(Event::ReconciliationFailed { correlation, error, trigger: trigger() });
+        bus.publish(Event::ReconciliationFailed {
+            correlation,
+            error,
+            trigger: trigger(),
+        });
     };
     let mut delays = Vec::new();
     for _ in 0..4 {
@@ -65,7 +86,10 @@ async fn retries_api_read_failure_with_backoff_until_rendered() {
     for rendered in [true, false] {
         fail(FindingCode::ReadFailed);
         if rendered {
-            bus.publish(Event::TemplateRendered { correlation: Correlation(8), render: render(1, "global") });
+            bus.publish(Event::TemplateRendered {
+                correlation: Correlation(8),
+                render: render(1, "global"),
+            });
         } else {
             fail(FindingCode::TemplateFailed);
         }

@@ -59,7 +59,11 @@ type Pair = (String, String);
 fn pair() -> Pair {
     let key = KeyPair::generate().unwrap();
     (
-        CertificateParams::new(vec!["a.example".to_owned()]).unwrap().self_signed(&key).unwrap().pem(),
+        CertificateParams::new(vec!["a.example".to_owned()])
+            .unwrap()
+            .self_signed(&key)
+            .unwrap()
+            .pem(),
         key.serialize_pem(),
     )
 }
@@ -149,8 +153,19 @@ fn about<'a>(findings: &'a [Finding], object: &str) -> Vec<&'a Finding> {
 fn strict_validation_excludes_only_users_of_bad_certificate() {
     let own = pair();
     let other = pair();
-    let cut = own.0.lines().enumerate().filter(|(number, _)| *number != 3).map(|(_, line)| format!("{line}\n"));
-    let mangled = own.0.lines().map(|line| if line.len() == 64 { line.replace('M', "!") } else { line.to_owned() });
+    let cut = own
+        .0
+        .lines()
+        .enumerate()
+        .filter(|(number, _)| *number != 3)
+        .map(|(_, line)| format!("{line}\n"));
+    let mangled = own.0.lines().map(|line| {
+        if line.len() == 64 {
+            line.replace('M', "!")
+        } else {
+            line.to_owned()
+        }
+    });
     let header = "PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00112233445566778899AABBCCDDEEFF\n\n";
     let encrypted = own.1.replacen("PRIVATE KEY-----\n", header, 1);
     let bad = [
@@ -160,8 +175,12 @@ fn strict_validation_excludes_only_users_of_bad_certificate() {
         ("encrypted", (own.0.clone(), encrypted)),
         ("off-curve", off_curve()),
     ];
-    let mut objects =
-        vec![secret("good", &own), site("a-good", "good"), secret("old", &expired()), site("b-old", "old")];
+    let mut objects = vec![
+        secret("good", &own),
+        site("a-good", "good"),
+        secret("old", &expired()),
+        site("b-old", "old"),
+    ];
     for (name, pair) in &bad {
         objects.extend([secret(name, pair), site(name, name), site(&format!("{name}-too"), name)]);
     }
@@ -171,19 +190,32 @@ fn strict_validation_excludes_only_users_of_bad_certificate() {
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
-            .execute_strict(&snapshot, haproxy, &checker, Now(0), &mut Memo::default(), &Cancellation::new())
+            .execute_strict(
+                &snapshot,
+                haproxy,
+                &checker,
+                Now(0),
+                &mut Memo::default(),
+                &Cancellation::new(),
+            )
             .unwrap_or_else(|error| panic!("{version}: {error}"));
         assert_eq!(
             backend_names(&output.rendered),
             ["a-good", "b-old"],
             "{version}: an expired certificate is accepted"
         );
-        for name in bad.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("{name}-too")]) {
+        for name in bad
+            .iter()
+            .flat_map(|(name, _)| [(*name).to_owned(), format!("{name}-too")])
+        {
             let reported = about(&output.findings, &format!("Service shop/{name}"));
             assert_eq!(reported.len(), 1, "{version} {name}: {reported:?}");
             let text = reported[0].to_string();
             let file = format!("ssl/{}.pem", name.trim_end_matches("-too"));
-            assert!(text.contains(&file) && text.contains("next step: store a certificate"), "{version}: {text}");
+            assert!(
+                text.contains(&file) && text.contains("next step: store a certificate"),
+                "{version}: {text}"
+            );
             let others = text.replace(&file, "");
             assert!(
                 !others.contains("ssl/") && !others.contains("line "),
@@ -212,14 +244,18 @@ fn strict_validation_excludes_many_certificates_that_haproxy_rejects() {
         &Cancellation::new(),
     );
     let output = output.unwrap();
-    assert_eq!((backend_names(&output.rendered), output.rejected.len()), (vec!["good"], 200));
+    assert_eq!(
+        (backend_names(&output.rendered), output.rejected.len()),
+        (vec!["good"], 200)
+    );
 }
 
 #[test]
 #[ignore = "make test"]
 fn rejected_options_exclude_only_their_crt_list_entry() {
-    for (version, options) in
-        VERSIONS.into_iter().flat_map(|version| [(version, "nonsense"), (version, "ciphers nonsense")])
+    for (version, options) in VERSIONS
+        .into_iter()
+        .flat_map(|version| [(version, "nonsense"), (version, "ciphers nonsense")])
     {
         let mut bad = site("bad", "good");
         bad["spec"]["options"] = options.into();
@@ -228,7 +264,14 @@ fn rejected_options_exclude_only_their_crt_list_entry() {
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
-            .execute_strict(&snapshot, haproxy, &checker, Now(0), &mut Memo::default(), &Cancellation::new())
+            .execute_strict(
+                &snapshot,
+                haproxy,
+                &checker,
+                Now(0),
+                &mut Memo::default(),
+                &Cancellation::new(),
+            )
             .unwrap_or_else(|error| panic!("{version}: {error}"));
         assert_eq!(backend_names(&output.rendered), ["good"], "{version} {options}");
     }
@@ -248,18 +291,36 @@ async fn gate_quarantines_users_of_bad_certificate_until_secret_is_fixed() {
             der[version + 2] = 4;
         }),
     );
-    for (version, bad) in VERSIONS.into_iter().flat_map(|version| [(version, &wrong_key), (version, &invalid_ca)]) {
-        let objects = [secret("good", &own), bad.clone(), site("good", "good"), site("bad", "bad")];
+    for (version, bad) in VERSIONS
+        .into_iter()
+        .flat_map(|version| [(version, &wrong_key), (version, &invalid_ca)])
+    {
+        let objects = [
+            secret("good", &own),
+            bad.clone(),
+            site("good", "good"),
+            site("bad", "bad"),
+        ];
         let mut fixture = Fixture::new(compiled(&objects), version);
         let (render, outcome) = fixture.render_and_check(1).await;
         assert_eq!(backend_names(&render.output.rendered), ["bad", "good"]);
-        let GateVerdict::Rejected { findings } = &outcome.verdict else { panic!("{version}: {outcome:?}") };
-        assert_eq!((outcome.quarantined, about(findings, "Service shop/bad").len()), (1, 1), "{version}: {findings:?}");
+        let GateVerdict::Rejected { findings } = &outcome.verdict else {
+            panic!("{version}: {outcome:?}")
+        };
+        assert_eq!(
+            (outcome.quarantined, about(findings, "Service shop/bad").len()),
+            (1, 1),
+            "{version}: {findings:?}"
+        );
 
         let (render, outcome) = fixture.render_and_check(2).await;
         assert_eq!(outcome.verdict, GateVerdict::Passed, "{version}");
         assert_eq!(backend_names(&render.output.rendered), ["good"]);
-        assert_eq!(about(&render.output.findings, "Service shop/bad").len(), 1, "the quarantined object has a finding");
+        assert_eq!(
+            about(&render.output.findings, "Service shop/bad").len(),
+            1,
+            "the quarantined object has a finding"
+        );
 
         // Only the Secret changes, not the Service.
         put(&fixture.compiled.get(), &[with_ca(secret("bad", &other), &own.0)]);
@@ -278,7 +339,10 @@ async fn gate_quarantines_unit_with_bad_map_entry() {
     // A path quoted from an entry must not implicate another unit.
     bad["spec"]["group"] = "'ssl/good.pem'".into();
     for version in VERSIONS {
-        let mut fixture = Fixture::new(compiled(&[secret("good", &own), site("good", "good"), bad.clone()]), version);
+        let mut fixture = Fixture::new(
+            compiled(&[secret("good", &own), site("good", "good"), bad.clone()]),
+            version,
+        );
         let (_, outcome) = fixture.render_and_check(1).await;
         assert_eq!(outcome.quarantined, 1, "{version}: {outcome:?}");
         let (render, outcome) = fixture.render_and_check(2).await;
@@ -304,12 +368,33 @@ impl Fixture {
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         let stop = CancellationToken::new();
         tokio::spawn(
-            RenderGate::new(&bus, compiled.clone(), Arc::new(checker), quarantine.clone(), haproxy, stop).run(),
+            RenderGate::new(
+                &bus,
+                compiled.clone(),
+                Arc::new(checker),
+                quarantine.clone(),
+                haproxy,
+                stop,
+            )
+            .run(),
         );
         bus.start();
-        let pods = [Pod { haproxy: Some(haproxy), ..pod("a") }].into();
-        bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods });
-        Self { bus, verdicts, compiled, quarantine, haproxy }
+        let pods = [Pod {
+            haproxy: Some(haproxy),
+            ..pod("a")
+        }]
+        .into();
+        bus.publish(Event::HAProxyPodsDiscovered {
+            correlation: Correlation(0),
+            pods,
+        });
+        Self {
+            bus,
+            verdicts,
+            compiled,
+            quarantine,
+            haproxy,
+        }
     }
 
     /// Renders the current state and returns the render with the gate's outcome.
@@ -317,10 +402,23 @@ impl Fixture {
         let compiled = self.compiled.get();
         let quarantine = self.quarantine.clone();
         let correlation = Correlation(seq);
-        let render = render_once(compiled, quarantine, WallClock::fixed(0), seq, self.haproxy, correlation, trigger());
+        let render = render_once(
+            compiled,
+            quarantine,
+            WallClock::fixed(0),
+            seq,
+            self.haproxy,
+            correlation,
+            trigger(),
+        );
         let render = Arc::new(render().unwrap());
-        self.bus.publish(Event::TemplateRendered { correlation, render: render.clone() });
-        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else { panic!() };
+        self.bus.publish(Event::TemplateRendered {
+            correlation,
+            render: render.clone(),
+        });
+        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else {
+            panic!()
+        };
         (render, outcome)
     }
 }

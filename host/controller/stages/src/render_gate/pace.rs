@@ -36,12 +36,19 @@ pub(super) struct FullCheckPause {
 impl FullCheckPause {
     /// Starts the pause after `render` has passed a full check. A small output has none.
     pub(super) fn after(render: &Arc<Render>, duration: Duration) -> Option<Self> {
-        render.is_large().then(|| Self { end: end_after(duration), verified: render.clone(), unverified: None })
+        render.is_large().then(|| Self {
+            end: end_after(duration),
+            verified: render.clone(),
+            unverified: None,
+        })
     }
 
     /// Continues the scoped checks after a full check has not finished.
     pub(super) fn extended(self, duration: Duration) -> Self {
-        Self { end: end_after(duration), ..self }
+        Self {
+            end: end_after(duration),
+            ..self
+        }
     }
 
     /// Returns the render with which the next scoped check compares, or `None` if the pause is over.

@@ -105,7 +105,10 @@ async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
     }
     let checks = fixture.checks();
     let count = |kind| checks.iter().filter(|check| **check == kind).count();
-    assert!(count(ConfigCheckKind::Full) == 2 && (10..=13).contains(&count(ConfigCheckKind::Scoped)), "{checks:?}");
+    assert!(
+        count(ConfigCheckKind::Full) == 2 && (10..=13).contains(&count(ConfigCheckKind::Scoped)),
+        "{checks:?}"
+    );
     for _ in 0..2 {
         assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
     }
@@ -181,7 +184,10 @@ async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
     }
     let outcome = fixture.verdict().await;
     assert_eq!((outcome.seq, outcome.quarantined), (3, 1), "{outcome:?}");
-    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped, ConfigCheckKind::Full]);
+    assert_eq!(
+        fixture.checks(),
+        [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped, ConfigCheckKind::Full]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -200,11 +206,17 @@ async fn scoped_check_covers_every_user_of_a_changed_backend() {
     let before = fixture.rendered();
     set("site-9", "server", "two");
     let after = fixture.rendered();
-    let request = ConfigCheckRequest { haproxy: fixture.haproxy, budget: ConfigCheckBudget::default() };
+    let request = ConfigCheckRequest {
+        haproxy: fixture.haproxy,
+        budget: ConfigCheckBudget::default(),
+    };
     let check = |files: &FileSet| fixture.checker.haproxy.check(files, request, &Cancellation::new());
     let renderer = &fixture.compiled.get().pipeline.renderer;
     let result = scope::check_change(&before.output.rendered, &after.output.rendered, renderer, check);
-    assert!(matches!(check(&before.output.rendered.files), ConfigCheckResult::Passed { .. }));
+    assert!(matches!(
+        check(&before.output.rendered.files),
+        ConfigCheckResult::Passed { .. }
+    ));
     assert!(!matches!(result, Some(ConfigCheckResult::Passed { .. })), "{result:?}");
 }
 
@@ -221,10 +233,19 @@ async fn rejected_reload_quarantines_at_once_or_else_ends_the_pause() {
         let render = fixture.rendered();
         let config = String::from_utf8_lossy(&render.output.rendered.files[CONFIG_PATH].content).into_owned();
         let line = config[..config.rfind("id 1000").unwrap()].matches('\n').count() + 1;
-        let place = if is_attributed { format!("parsing [/etc/haproxy/haproxy.cfg:{line}] : ") } else { String::new() };
-        let error = Some(format!("[ALERT]    (7) : config : {place}'id' : backend 'site-20' reuses same custom id"));
-        let report =
-            PodReport { mode: Some(Mode::Rejected), error, ..pod_report("a", render.plan(), PodOutcome::Failed) };
+        let place = if is_attributed {
+            format!("parsing [/etc/haproxy/haproxy.cfg:{line}] : ")
+        } else {
+            String::new()
+        };
+        let error = Some(format!(
+            "[ALERT]    (7) : config : {place}'id' : backend 'site-20' reuses same custom id"
+        ));
+        let report = PodReport {
+            mode: Some(Mode::Rejected),
+            error,
+            ..pod_report("a", render.plan(), PodOutcome::Failed)
+        };
         let started = Instant::now();
         fixture.bus.publish(Event::DeploymentCompleted {
             correlation: Correlation(0),
@@ -242,7 +263,10 @@ async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     fixture.checker.times_out.store(true, Ordering::Relaxed);
     fixture.change("site-10", "retries", "2");
-    assert!(matches!(fixture.verdict().await.verdict, GateVerdict::Unfinished { .. }));
+    assert!(matches!(
+        fixture.verdict().await.verdict,
+        GateVerdict::Unfinished { .. }
+    ));
     fixture.checks();
     fixture.change("site-20", "http-request", "nonsense");
     assert_eq!(fixture.verdict().await.quarantined, 1);
@@ -253,23 +277,42 @@ async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
 #[ignore = "make test"]
 async fn new_haproxy_version_ends_the_pause() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
-    let pods = [Pod { haproxy: Some(MinorVersion::new(3, 0)), ..pod("b") }].into();
-    fixture.bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods });
+    let pods = [Pod {
+        haproxy: Some(MinorVersion::new(3, 0)),
+        ..pod("b")
+    }]
+    .into();
+    fixture.bus.publish(Event::HAProxyPodsDiscovered {
+        correlation: Correlation(0),
+        pods,
+    });
     let started = Instant::now();
     fixture.verdict().await;
-    assert_eq!((fixture.checks(), started.elapsed().as_secs()), (vec![ConfigCheckKind::Full], 1));
+    assert_eq!(
+        (fixture.checks(), started.elapsed().as_secs()),
+        (vec![ConfigCheckKind::Full], 1)
+    );
 }
 
 impl ConfigCheck for CountingChecker {
     fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
-        let is_full = String::from_utf8_lossy(&files[CONFIG_PATH].content).matches("\nbackend ").count() >= SITES;
+        let is_full = String::from_utf8_lossy(&files[CONFIG_PATH].content)
+            .matches("\nbackend ")
+            .count()
+            >= SITES;
         let result = self.haproxy.check(files, request, cancelled);
-        self.checks.lock().push(if is_full { ConfigCheckKind::Full } else { ConfigCheckKind::Scoped });
+        self.checks.lock().push(if is_full {
+            ConfigCheckKind::Full
+        } else {
+            ConfigCheckKind::Scoped
+        });
         if is_full {
             Handle::current().block_on(advance(self.full_duration));
         }
         if is_full && self.times_out.load(Ordering::Relaxed) {
-            return ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "timed out") };
+            return ConfigCheckResult::Unfinished {
+                reason: Reason::new(ReasonCode::Note, "timed out"),
+            };
         }
         result
     }
@@ -303,9 +346,27 @@ impl Fixture {
         let quarantine = Arc::new(Quarantine::default());
         let stop = CancellationToken::new();
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
-        tokio::spawn(RenderGate::new(&bus, compiled.clone(), checker.clone(), quarantine.clone(), haproxy, stop).run());
+        tokio::spawn(
+            RenderGate::new(
+                &bus,
+                compiled.clone(),
+                checker.clone(),
+                quarantine.clone(),
+                haproxy,
+                stop,
+            )
+            .run(),
+        );
         bus.start();
-        let mut fixture = Self { bus, verdicts, compiled, quarantine, checker, haproxy, seq: 0 };
+        let mut fixture = Self {
+            bus,
+            verdicts,
+            compiled,
+            quarantine,
+            checker,
+            haproxy,
+            seq: 0,
+        };
 
         let issued = rcgen::generate_simple_self_signed(["site.example".to_owned()]).unwrap();
         let crt = issued.cert.pem();
@@ -315,7 +376,10 @@ impl Fixture {
             &json!({ "certificates": certificates, "crt": crt, "key": key, "keyword": "retries", "value": "1" }),
         );
         for number in 0..SITES {
-            fixture.put(&format!("site-{number}"), &json!({ "certificates": 0, "keyword": "retries", "value": "1" }));
+            fixture.put(
+                &format!("site-{number}"),
+                &json!({ "certificates": 0, "keyword": "retries", "value": "1" }),
+            );
         }
         fixture.render();
         assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
@@ -338,7 +402,10 @@ impl Fixture {
     fn render(&mut self) {
         self.seq += 1;
         let render = self.rendered();
-        self.bus.publish(Event::TemplateRendered { correlation: render.correlation, render });
+        self.bus.publish(Event::TemplateRendered {
+            correlation: render.correlation,
+            render,
+        });
     }
 
     fn rendered(&self) -> Arc<Render> {
@@ -346,11 +413,24 @@ impl Fixture {
         let quarantine = self.quarantine.clone();
         let correlation = Correlation(self.seq);
         let clock = WallClock::fixed(0);
-        Arc::new(render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger())().unwrap())
+        Arc::new(
+            render_once(
+                compiled,
+                quarantine,
+                clock,
+                self.seq,
+                self.haproxy,
+                correlation,
+                trigger(),
+            )()
+            .unwrap(),
+        )
     }
 
     async fn verdict(&mut self) -> Arc<GateOutcome> {
-        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else { panic!() };
+        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else {
+            panic!()
+        };
         outcome
     }
 

@@ -32,7 +32,10 @@ async fn checks_first_render_immediately_and_paces_later_ones() {
     fixture.render(&render(1, "a"));
     let first = fixture.verdict().await;
     assert_eq!((first.seq, started.elapsed()), (1, Duration::ZERO));
-    assert_eq!(first.passed_by.iter().copied().collect::<Vec<_>>(), [MinorVersion::new(3, 2)]);
+    assert_eq!(
+        first.passed_by.iter().copied().collect::<Vec<_>>(),
+        [MinorVersion::new(3, 2)]
+    );
     for seq in 2..6 {
         fixture.render(&render(seq, &format!("text {seq}")));
     }
@@ -60,9 +63,15 @@ async fn quarantines_unit_of_rejected_line_and_names_object() {
     fixture.render(&Arc::new(with_unit(1)));
     let outcome = fixture.verdict().await;
     assert_eq!(outcome.quarantined, 1);
-    let GateVerdict::Rejected { findings } = &outcome.verdict else { panic!("{outcome:?}") };
+    let GateVerdict::Rejected { findings } = &outcome.verdict else {
+        panic!("{outcome:?}")
+    };
     assert!(findings[0].to_string().contains("Ingress shop/web"), "{}", findings[0]);
-    assert!(findings[0].to_string().contains("unknown keyword `bogus`"), "{}", findings[0]);
+    assert!(
+        findings[0].to_string().contains("unknown keyword `bogus`"),
+        "{}",
+        findings[0]
+    );
     assert!(fixture.quarantine.all().units.contains("ingress/shop/web"));
 }
 
@@ -84,18 +93,40 @@ impl Fixture {
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
         let checker = ScriptedChecker::new(results);
         let stop = CancellationToken::new();
-        tokio::spawn(RenderGate::new(&bus, compiled, checker, quarantine.clone(), MinorVersion::new(3, 2), stop).run());
+        tokio::spawn(
+            RenderGate::new(
+                &bus,
+                compiled,
+                checker,
+                quarantine.clone(),
+                MinorVersion::new(3, 2),
+                stop,
+            )
+            .run(),
+        );
         bus.start();
-        bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods: [pod("a")].into() });
-        Self { bus, verdicts, quarantine }
+        bus.publish(Event::HAProxyPodsDiscovered {
+            correlation: Correlation(0),
+            pods: [pod("a")].into(),
+        });
+        Self {
+            bus,
+            verdicts,
+            quarantine,
+        }
     }
 
     fn render(&self, render: &Arc<Render>) {
-        self.bus.publish(Event::TemplateRendered { correlation: render.correlation, render: render.clone() });
+        self.bus.publish(Event::TemplateRendered {
+            correlation: render.correlation,
+            render: render.clone(),
+        });
     }
 
     async fn verdict(&mut self) -> Arc<GateOutcome> {
-        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else { panic!() };
+        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else {
+            panic!()
+        };
         outcome
     }
 }

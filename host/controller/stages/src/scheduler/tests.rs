@@ -31,7 +31,9 @@ async fn schedules_once_render_has_passed_and_pods_exist() {
     settle().await;
     assert_eq!(scheduled.depth(), 0, "no pods yet");
     discovered(&bus, &["a"]);
-    let Event::DeploymentScheduled { render, pods, .. } = next(&mut scheduled).await else { panic!() };
+    let Event::DeploymentScheduled { render, pods, .. } = next(&mut scheduled).await else {
+        panic!()
+    };
     assert_eq!((render.seq, pods.len()), (1, 1));
 }
 
@@ -86,11 +88,21 @@ async fn schedules_only_passed_renders_until_latch_opens() {
     let (bus, mut scheduled) = fixture();
     let (requests, mut received) = mpsc::channel(8);
     let (respond, results) = std::sync::mpsc::channel();
-    let checker = Arc::new(SlowChecker { requests, results: Mutex::new(results) });
+    let checker = Arc::new(SlowChecker {
+        requests,
+        results: Mutex::new(results),
+    });
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     tokio::spawn(
-        RenderGate::new(&bus, compiled, checker, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new())
-            .run(),
+        RenderGate::new(
+            &bus,
+            compiled,
+            checker,
+            Arc::default(),
+            MinorVersion::new(3, 2),
+            CancellationToken::new(),
+        )
+        .run(),
     );
     discovered(&bus, &["a"]);
     let started = Instant::now();
@@ -106,16 +118,26 @@ async fn schedules_only_passed_renders_until_latch_opens() {
             settle().await;
         }
         respond.send(passed()).unwrap();
-        let Event::DeploymentScheduled { render, .. } = next(&mut scheduled).await else { panic!() };
+        let Event::DeploymentScheduled { render, .. } = next(&mut scheduled).await else {
+            panic!()
+        };
         let scheduled = render.output.rendered.files[CONFIG_PATH].content.bytes();
         assert_eq!(*scheduled, text, "the checked render is scheduled");
         assert!(render.seq > last, "{} after {last}", render.seq);
         last = render.seq;
     }
-    assert_eq!((last, started.elapsed()), (16, Duration::ZERO), "the checks run back to back");
+    assert_eq!(
+        (last, started.elapsed()),
+        (16, Duration::ZERO),
+        "the checks run back to back"
+    );
     settle().await;
     change();
-    assert_eq!(next_scheduled(&mut scheduled).await.0, 17, "scheduled in parallel with its check");
+    assert_eq!(
+        next_scheduled(&mut scheduled).await.0,
+        17,
+        "scheduled in parallel with its check"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -138,13 +160,22 @@ async fn unfinished_check_releases_nothing_and_is_retried() {
     let (bus, mut scheduled) = fixture();
     let mut verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
     let checker = ScriptedChecker::new([
-        ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "too long") },
+        ConfigCheckResult::Unfinished {
+            reason: Reason::new(ReasonCode::Note, "too long"),
+        },
         passed(),
     ]);
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     tokio::spawn(
-        RenderGate::new(&bus, compiled, checker, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new())
-            .run(),
+        RenderGate::new(
+            &bus,
+            compiled,
+            checker,
+            Arc::default(),
+            MinorVersion::new(3, 2),
+            CancellationToken::new(),
+        )
+        .run(),
     );
     discovered(&bus, &["a"]);
     rendered(&bus, &render(1, "a"));
@@ -177,24 +208,36 @@ fn fixture() -> (Arc<EventBus>, Subscription) {
 }
 
 fn rendered(bus: &EventBus, render: &Arc<Render>) {
-    bus.publish(Event::TemplateRendered { correlation: render.correlation, render: render.clone() });
+    bus.publish(Event::TemplateRendered {
+        correlation: render.correlation,
+        render: render.clone(),
+    });
 }
 
 fn discovered(bus: &EventBus, pods: &[&str]) {
     let pods = pods.iter().map(|name| pod(name)).collect();
-    bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(9), pods });
+    bus.publish(Event::HAProxyPodsDiscovered {
+        correlation: Correlation(9),
+        pods,
+    });
 }
 
 fn deployed(bus: &EventBus, render: &Arc<Render>, pod: &str) {
     let report = pod_report(pod, render.plan(), PodOutcome::Serving);
     let correlation = render.correlation;
     let render = render.clone();
-    bus.publish(Event::DeploymentCompleted { correlation, render, reports: [report].into() });
+    bus.publish(Event::DeploymentCompleted {
+        correlation,
+        render,
+        reports: [report].into(),
+    });
 }
 
 /// Returns the sequence number and pods of the next scheduled render.
 async fn next_scheduled(scheduled: &mut Subscription) -> (u64, Vec<String>) {
-    let Event::DeploymentScheduled { render, pods, .. } = next(scheduled).await else { panic!() };
+    let Event::DeploymentScheduled { render, pods, .. } = next(scheduled).await else {
+        panic!()
+    };
     (render.seq, pods.iter().map(|pod| pod.name.to_string()).collect())
 }
 
@@ -211,7 +254,11 @@ fn checked(bus: &EventBus, render: &Arc<Render>, verdict: GateVerdict) {
     let correlation = render.correlation;
     let outcome = Arc::new(outcome);
     let render = render.clone();
-    bus.publish(Event::RenderGateCompleted { correlation, outcome, render });
+    bus.publish(Event::RenderGateCompleted {
+        correlation,
+        outcome,
+        render,
+    });
 }
 
 /// Lets all ready tasks run without advancing the clock.

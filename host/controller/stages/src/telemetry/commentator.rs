@@ -61,7 +61,13 @@ pub struct Commentator {
 impl Commentator {
     pub fn new(bus: &Arc<EventBus>, clock: WallClock, history: History) -> Self {
         let events = bus.observe("Commentator", &EventKind::ALL);
-        Self { events, clock, history, deployed: BTreeMap::new(), warnings: HashSet::new() }
+        Self {
+            events,
+            clock,
+            history,
+            deployed: BTreeMap::new(),
+            warnings: HashSet::new(),
+        }
     }
 
     /// Runs until the bus is closed.
@@ -87,7 +93,12 @@ impl Commentator {
                 // A pod that becomes ready gets the same render again, and that no-op must not hide its reload.
                 let mode = |reports: &[PodReport]| reports.iter().filter_map(|report| report.mode).max();
                 let failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
-                if failed || self.deployed.get(&correlation).is_none_or(|earlier| mode(earlier) <= mode(&reports)) {
+                if failed
+                    || self
+                        .deployed
+                        .get(&correlation)
+                        .is_none_or(|earlier| mode(earlier) <= mode(&reports))
+                {
                     self.deployed.insert(correlation, reports);
                 }
             }
@@ -180,7 +191,10 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
     let line = line(duration, render, reports);
     let verdict = reports.iter().filter_map(|report| report.mode).max();
     let findings = &render.output.findings;
-    let failed = reports.iter().filter(|report| report.outcome == PodOutcome::Failed).count();
+    let failed = reports
+        .iter()
+        .filter(|report| report.outcome == PodOutcome::Failed)
+        .count();
     let fields = tracing::field::display(verdict.map_or_else(|| "none".to_owned(), |mode| mode.to_string()));
     let plan = render.plan().0.short();
     let seq = render.seq;
@@ -231,7 +245,10 @@ fn cause(trigger: &Trigger) -> String {
 
 /// Describes the most disruptive outcome among the pods, with its reasons.
 pub fn describe_result(reports: &[PodReport]) -> String {
-    let Some(worst) = reports.iter().max_by_key(|report| (report.outcome == PodOutcome::Failed, report.mode)) else {
+    let Some(worst) = reports
+        .iter()
+        .max_by_key(|report| (report.outcome == PodOutcome::Failed, report.mode))
+    else {
         return "no pod".to_owned();
     };
     let mut text = match (worst.outcome, worst.mode) {
@@ -243,7 +260,12 @@ pub fn describe_result(reports: &[PodReport]) -> String {
         (_, None) => "nothing".to_owned(),
     };
     if matches!(worst.mode, Some(Mode::Reload | Mode::Scheduled)) && !worst.reasons.is_empty() {
-        let listed: Vec<_> = worst.reasons.iter().take(MAX_LISTED_REASONS).map(ToString::to_string).collect();
+        let listed: Vec<_> = worst
+            .reasons
+            .iter()
+            .take(MAX_LISTED_REASONS)
+            .map(ToString::to_string)
+            .collect();
         let _ = write!(text, " because {}", listed.join("; "));
         if worst.reasons.len() > MAX_LISTED_REASONS {
             let _ = write!(text, " and {} more reasons", worst.reasons.len() - MAX_LISTED_REASONS);
@@ -266,7 +288,9 @@ fn detail(event: &Event) -> String {
             format!("{} plan {}", outcome.verdict.label(), outcome.plan.0.short())
         }
         Event::ConfigValidationRequest { request, .. } => request.candidate.name.to_string(),
-        Event::ConfigValidationResponse { validator, findings, .. } => {
+        Event::ConfigValidationResponse {
+            validator, findings, ..
+        } => {
             format!("validator {}, findings: {}", validator.name(), findings.len())
         }
         Event::InstanceDeploymentFailed { report, .. } => format!("pod {}", report.pod),

@@ -38,8 +38,9 @@ use crate::{
 };
 
 /// Histogram buckets in seconds, from 0.5 ms to 8 s.
-pub(crate) const BUCKETS: [f64; 15] =
-    [0.0005, 0.001, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 8.0];
+pub(crate) const BUCKETS: [f64; 15] = [
+    0.0005, 0.001, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 8.0,
+];
 
 /// The capacities of the controller's queues and buffers, by their `name` label.
 const LIMITS: [(&str, usize); 4] = [
@@ -91,7 +92,11 @@ impl Metrics {
         metrics.register_renders(registry);
         metrics.register_deployments(registry);
         metrics.http.register(registry);
-        registry.register("haptic_haproxy_checks", "Render gate checks, by verdict", metrics.checks.clone());
+        registry.register(
+            "haptic_haproxy_checks",
+            "Render gate checks, by verdict",
+            metrics.checks.clone(),
+        );
         registry.register(
             "haptic_haproxy_check_duration_seconds",
             "Duration of a render gate check across all HAProxy versions in the fleet",
@@ -111,7 +116,11 @@ impl Metrics {
         for (name, capacity) in LIMITS {
             limits.get_or_create(&NameLabel { name }).set(capacity as u64);
         }
-        registry.register("haptic_limit", "Capacities of the controller's internal queues and buffers", limits);
+        registry.register(
+            "haptic_limit",
+            "Capacities of the controller's internal queues and buffers",
+            limits,
+        );
         metrics.initialize_series();
         metrics
     }
@@ -182,21 +191,41 @@ impl Metrics {
             self.queue_wait_seconds.clone(),
         );
         registry.register("haptic_render", "Renders, by cache state", self.renders.clone());
-        registry.register("haptic_render_duration_seconds", "Duration of a render", self.render_seconds.clone());
+        registry.register(
+            "haptic_render_duration_seconds",
+            "Duration of a render",
+            self.render_seconds.clone(),
+        );
         registry.register(
             "haptic_render_units",
             "Units per render that were reused from the cache or rendered again",
             self.units.clone(),
         );
-        registry.register("haptic_render_profiles", "Profiles in the latest render", self.profiles.clone());
-        registry.register("haptic_render_output_files", "Files in the latest render", self.output_files.clone());
+        registry.register(
+            "haptic_render_profiles",
+            "Profiles in the latest render",
+            self.profiles.clone(),
+        );
+        registry.register(
+            "haptic_render_output_files",
+            "Files in the latest render",
+            self.output_files.clone(),
+        );
         registry.register(
             "haptic_render_output_bytes",
             "Total size in bytes of the files in the latest render",
             self.output_bytes.clone(),
         );
-        registry.register("haptic_renders_in_flight", "Renders in progress (0 or 1)", self.in_flight.clone());
-        registry.register("haptic_findings", "Findings of the latest render, by code", self.findings.clone());
+        registry.register(
+            "haptic_renders_in_flight",
+            "Renders in progress (0 or 1)",
+            self.in_flight.clone(),
+        );
+        registry.register(
+            "haptic_findings",
+            "Findings of the latest render, by code",
+            self.findings.clone(),
+        );
         registry.register(
             "haptic_rejected_watched_inputs",
             "Objects that are fully or partly excluded from the latest render",
@@ -215,7 +244,11 @@ impl Metrics {
             "Time to diff and apply on the slowest pod of a deployment",
             self.deployment_seconds.clone(),
         );
-        registry.register("haptic_deploy_apply", "Applies, by pod and mode", AlwaysListed(self.applies.clone()));
+        registry.register(
+            "haptic_deploy_apply",
+            "Applies, by pod and mode",
+            AlwaysListed(self.applies.clone()),
+        );
         registry.register(
             "haptic_deployment_errors",
             "Failed applies, by pod",
@@ -251,10 +284,15 @@ impl Metrics {
     /// Creates all known series at zero. Otherwise `rate()` would miss their first increment.
     fn initialize_series(&self) {
         for phase in Phase::ALL {
-            drop(self.reconciliation_errors.get_or_create(&PhaseLabel { phase: phase.label() }));
+            drop(
+                self.reconciliation_errors
+                    .get_or_create(&PhaseLabel { phase: phase.label() }),
+            );
         }
         for cache_state in CacheState::ALL {
-            drop(self.renders.get_or_create(&CacheLabel { cache_state: cache_state.label() }));
+            drop(self.renders.get_or_create(&CacheLabel {
+                cache_state: cache_state.label(),
+            }));
         }
         for state in ["kept", "rendered"] {
             drop(self.units.get_or_create(&StateLabel { state }));
@@ -272,7 +310,9 @@ impl Metrics {
             drop(self.configs.get_or_create(&ResultLabel { result }));
         }
         for reason in observer::REJECTION_REASONS {
-            drop(self.rejected_configs.get_or_create(&RejectionLabel { reason: reason.to_string() }));
+            drop(self.rejected_configs.get_or_create(&RejectionLabel {
+                reason: reason.to_string(),
+            }));
         }
     }
 
@@ -280,7 +320,10 @@ impl Metrics {
     fn remove_pod(&self, pod: &str) {
         self.deployment_errors.remove(&PodLabel { pod: pod.to_owned() });
         for mode in Mode::ALL {
-            self.applies.remove(&ApplyLabels { pod: pod.to_owned(), mode: mode.to_string() });
+            self.applies.remove(&ApplyLabels {
+                pod: pod.to_owned(),
+                mode: mode.to_string(),
+            });
         }
     }
 }

@@ -37,7 +37,10 @@ impl Traces {
     /// Returns a handle with tracing disabled.
     pub fn disabled(registry: &mut Registry) -> Self {
         register(registry);
-        Self { queue: None, process: "".into() }
+        Self {
+            queue: None,
+            process: "".into(),
+        }
     }
 
     /// Returns a handle that exports to an OTLP/HTTP receiver, with `identity` as the service instance ID. The caller
@@ -48,16 +51,27 @@ impl Traces {
         clock: &WallClock,
         registry: &mut Registry,
     ) -> Result<(Self, Exporter), SetupError> {
-        let service = Service { name: "haptic", instance: identity };
+        let service = Service {
+            name: "haptic",
+            instance: identity,
+        };
         let (queue, exporter) = Exporter::new(endpoint, service, QUEUE_CAPACITY, register(registry))?;
         let process = format!("{identity}/{}", observer::unix_nanos(clock)).into();
-        Ok((Self { queue: Some(queue), process }, exporter))
+        Ok((
+            Self {
+                queue: Some(queue),
+                process,
+            },
+            exporter,
+        ))
     }
 
     /// Subscribes an observer to `bus`, or returns `None` if tracing is disabled. `iteration` distinguishes the buses
     /// of a process.
     pub fn observe(&self, bus: &Arc<EventBus>, iteration: u64, clock: WallClock) -> Option<TraceObserver> {
-        self.queue.is_some().then(|| TraceObserver::new(bus, self.clone(), iteration, clock))
+        self.queue
+            .is_some()
+            .then(|| TraceObserver::new(bus, self.clone(), iteration, clock))
     }
 
     fn send(&self, spans: Vec<Span>) {

@@ -88,7 +88,10 @@ impl FakeAgent {
             haproxy: Some(HaproxyState {
                 version: "3.2.26".to_owned(),
                 minor: MinorVersion::new(3, 2),
-                worker: WorkerIdentity { pid: 10, start_ticks: 1 },
+                worker: WorkerIdentity {
+                    pid: 10,
+                    start_ticks: 1,
+                },
             }),
             haproxy_binary: None,
             request_engine: Some(RequestEngine::LOADED),
@@ -160,7 +163,10 @@ impl FakeAgent {
         let mut applies = self.applies.subscribe();
         let enough = applies.wait_for(|applies| applies.len() >= count);
         let waited = tokio::time::timeout(std::time::Duration::from_mins(5), enough).await;
-        waited.expect("timed out waiting for applies").expect("the agent is alive").clone()
+        waited
+            .expect("timed out waiting for applies")
+            .expect("the agent is alive")
+            .clone()
     }
 
     pub fn state_now(&self) -> AgentState {
@@ -191,7 +197,11 @@ impl FakeAgent {
     }
 
     fn error() -> AgentError {
-        AgentError { operation: "the request", pod: "fake".into(), source: Arc::new(ConnectionRefused) }
+        AgentError {
+            operation: "the request",
+            pod: "fake".into(),
+            source: Arc::new(ConnectionRefused),
+        }
     }
 }
 
@@ -212,7 +222,10 @@ impl Agent for FakeAgent {
             let mut state = inner.state.clone();
             state.audit.take_if(|_| query != StateQuery::Verified);
             if query == StateQuery::WithPlan {
-                state.plan = inner.document.as_ref().and_then(|plan| serde_json::to_value(&**plan).ok());
+                state.plan = inner
+                    .document
+                    .as_ref()
+                    .and_then(|plan| serde_json::to_value(&**plan).ok());
             }
             Ok(state)
         })
@@ -264,10 +277,16 @@ impl Agent for FakeAgent {
         Box::pin(async move {
             let mut inner = self.inner.lock();
             if inner.state.applied_plan != Some(plan.id) {
-                return Ok(PlanUploaded { outcome: PlanStored::Superseded, bytes: 0 });
+                return Ok(PlanUploaded {
+                    outcome: PlanStored::Superseded,
+                    bytes: 0,
+                });
             }
             inner.document = Some(plan);
-            Ok(PlanUploaded { outcome: PlanStored::Stored, bytes: 0 })
+            Ok(PlanUploaded {
+                outcome: PlanStored::Stored,
+                bytes: 0,
+            })
         })
     }
 
@@ -299,7 +318,13 @@ impl Inner {
         let state = &self.state;
         let conflict = |reason, missing| {
             let message = format!("{reason:?}");
-            Some(Conflict { reason, message, missing, missing_modules: Vec::new(), state: Box::new(state.clone()) })
+            Some(Conflict {
+                reason,
+                message,
+                missing,
+                missing_modules: Vec::new(),
+                state: Box::new(state.clone()),
+            })
         };
         if manifest.token.leader_epoch < state.token.leader_epoch {
             return conflict(ConflictReason::StaleEpoch, Vec::new());
@@ -318,9 +343,16 @@ impl Inner {
             return conflict(ConflictReason::WorkerMismatch, Vec::new());
         }
         let is_present = |path, digest| manifest.parts.contains(path) || state.files.get(path) == Some(digest);
-        let absent = manifest.listed_files().iter().filter(|file| !is_present(&file.path, &file.digest));
+        let absent = manifest
+            .listed_files()
+            .iter()
+            .filter(|file| !is_present(&file.path, &file.digest));
         let missing: Vec<_> = absent.map(|file| file.path.clone()).collect();
-        if missing.is_empty() { None } else { conflict(ConflictReason::Missing, missing) }
+        if missing.is_empty() {
+            None
+        } else {
+            conflict(ConflictReason::Missing, missing)
+        }
     }
 
     fn process(&mut self, manifest: &ApplyManifest, fault: Option<&Fault>) -> ApplyResult {
@@ -332,8 +364,18 @@ impl Inner {
         }
         let before = (state.applied_plan, state.files.clone());
         state.applied_plan = Some(manifest.plan_id);
-        state.files.retain(|path, _| manifest.delta.as_ref().is_some_and(|delta| !delta.removed.contains(path)));
-        state.files.extend(manifest.listed_files().iter().map(|file| (file.path.clone(), file.digest)));
+        state.files.retain(|path, _| {
+            manifest
+                .delta
+                .as_ref()
+                .is_some_and(|delta| !delta.removed.contains(path))
+        });
+        state.files.extend(
+            manifest
+                .listed_files()
+                .iter()
+                .map(|file| (file.path.clone(), file.digest)),
+        );
         let mut mode = Mode::Runtime;
         let mut error = None;
         match (manifest.mode, fault) {

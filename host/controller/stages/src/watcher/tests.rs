@@ -86,7 +86,10 @@ impl Fixture {
     }
 
     fn change_object(&mut self, resource: &str, name: &str) {
-        let object = ChangedObject { object: ObjectRef::new("Service", "shop", name), change: Change::Changed };
+        let object = ChangedObject {
+            object: ObjectRef::new("Service", "shop", name),
+            change: Change::Changed,
+        };
         self.watcher.changed(&self.bus, &resource.into(), object);
     }
 
@@ -98,7 +101,9 @@ impl Fixture {
     /// Returns the number of changes in the next published event.
     fn published(&mut self) -> Option<usize> {
         (self.events.depth() > 0).then(|| {
-            let Some(Event::ResourceIndexUpdated { change, .. }) = self.events.try_next() else { unreachable!() };
+            let Some(Event::ResourceIndexUpdated { change, .. }) = self.events.try_next() else {
+                unreachable!()
+            };
             change.total
         })
     }

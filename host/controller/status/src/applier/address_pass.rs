@@ -131,14 +131,22 @@ impl AddressPass {
     async fn wanted(&mut self, owner: &ConfigOwner) -> Result<Option<Addresses>, ApiError> {
         let reporting = self.compiled.get().reporting.clone();
         // If the feature is disabled, remove any addresses written earlier.
-        let Some(settings) = &reporting.ingress_status else { return Ok(Some(Addresses::default())) };
+        let Some(settings) = &reporting.ingress_status else {
+            return Ok(Some(Addresses::default()));
+        };
         let others = self.service.addresses(&self.api, settings, &owner.namespace).await?;
         if !settings.publish_nodes {
             return Ok(others);
         }
-        let nodes = self.nodes.addresses(&self.api, &owner.namespace, &reporting.pod_selector).await?;
+        let nodes = self
+            .nodes
+            .addresses(&self.api, &owner.namespace, &reporting.pod_selector)
+            .await?;
         let all = others.zip(nodes).map(|(others, nodes)| &others.all | &nodes);
-        Ok(all.map(|all| Addresses { all, recheck_after: Some(LIST_INTERVAL) }))
+        Ok(all.map(|all| Addresses {
+            all,
+            recheck_after: Some(LIST_INTERVAL),
+        }))
     }
 
     /// Returns the objects that have changed since a complete pass, or else all of them.
@@ -149,12 +157,21 @@ impl AddressPass {
         let toggled = self.served.update(&render.output.rendered.sources);
         // An object that leaves one watch may stay in another of the same resource.
         let are_disjoint = lists.iter().map(|list| &list.resources).collect::<HashSet<_>>().len() == lists.len();
-        if let Some(earlier) = self.complete.take().filter(|earlier| are_disjoint && *earlier.wanted == *wanted) {
-            let replaced: Vec<_> =
-                lists.iter().flat_map(|list| earlier.snapshot.changed_objects(snapshot, &list.watch)).collect();
+        if let Some(earlier) = self
+            .complete
+            .take()
+            .filter(|earlier| are_disjoint && *earlier.wanted == *wanted)
+        {
+            let replaced: Vec<_> = lists
+                .iter()
+                .flat_map(|list| earlier.snapshot.changed_objects(snapshot, &list.watch))
+                .collect();
             let replaced: HashSet<_> = replaced.iter().map(|object| object.reference()).collect();
             // Only a search finds an unchanged object that has entered or left the output.
-            if toggled.iter().all(|object| replaced.contains(object) || !self.synced.contains_key(object)) {
+            if toggled
+                .iter()
+                .all(|object| replaced.contains(object) || !self.synced.contains_key(object))
+            {
                 let changed = |watch: &str| snapshot.changed_objects(&earlier.snapshot, watch);
                 return Candidates::new(snapshot, lists, changed, replaced);
             }
@@ -247,7 +264,9 @@ impl AddressPass {
         let objects = self.objects(&task.location, &task.object);
         let desired = |object: &StatusObject<Value>| {
             let entries = task.entries(object, own_addresses, manager)?;
-            let writer = objects.clone().managed_by(list_manager(manager, &entries, &task.addresses));
+            let writer = objects
+                .clone()
+                .managed_by(list_manager(manager, &entries, &task.addresses));
             Some((task.location.replace(&object.status, &entries), writer))
         };
         update_status_with(&objects, &task.object.name, None, &self.own_writes, desired).await
@@ -295,8 +314,22 @@ impl AddressPass {
             self.synced.remove(&task.object);
         } else {
             let has_own_entries = !task.addresses.is_empty();
-            let StatusUpdate { object, location, serial, addresses, .. } = task;
-            self.synced.insert(object, SyncedStatus { location, serial, addresses, has_own_entries });
+            let StatusUpdate {
+                object,
+                location,
+                serial,
+                addresses,
+                ..
+            } = task;
+            self.synced.insert(
+                object,
+                SyncedStatus {
+                    location,
+                    serial,
+                    addresses,
+                    has_own_entries,
+                },
+            );
         }
     }
 
@@ -311,7 +344,10 @@ impl AddressPass {
 
     /// Returns this controller's addresses that may still be in a status. A skipped object can hold an old one.
     fn addresses_in_use(&self, own_addresses: &BTreeSet<Arc<str>>, wanted: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
-        let skipped = self.rejected.values().flat_map(|(task, _)| task.current.intersection(own_addresses));
+        let skipped = self
+            .rejected
+            .values()
+            .flat_map(|(task, _)| task.current.intersection(own_addresses));
         wanted.iter().chain(skipped).cloned().collect()
     }
 }
@@ -320,7 +356,9 @@ impl Pass for AddressPass {
     const WRITES: &'static str = "Ingress.status";
 
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
-        let Some(owner) = &inputs.config_state.owner else { return Ok(None) };
+        let Some(owner) = &inputs.config_state.owner else {
+            return Ok(None);
+        };
         let Some(render) = &inputs.settled else { return Ok(None) };
         if self.resync_count != inputs.resync_count {
             self.resync_count = inputs.resync_count;
@@ -328,14 +366,25 @@ impl Pass for AddressPass {
             self.complete = None;
             // Keep tracking objects with this controller's entries, which must be removed eventually. The store
             // reports changes to the others.
-            self.synced.values_mut().filter(|synced| synced.has_own_entries).for_each(|synced| synced.serial = None);
+            self.synced
+                .values_mut()
+                .filter(|synced| synced.has_own_entries)
+                .for_each(|synced| synced.serial = None);
         }
         let configs = CONFIG.objects(&self.api, &owner.namespace);
         let mut own_addresses = match &self.own_addresses {
             Some(own_addresses) => own_addresses.clone(),
-            None => read_own_addresses(&configs, owner).await?.into_iter().map(Arc::from).collect(),
+            None => read_own_addresses(&configs, owner)
+                .await?
+                .into_iter()
+                .map(Arc::from)
+                .collect(),
         };
-        let Some(Addresses { all: wanted, recheck_after }) = self.wanted(owner).await? else {
+        let Some(Addresses {
+            all: wanted,
+            recheck_after,
+        }) = self.wanted(owner).await?
+        else {
             return Ok(Some(MISSING_SERVICE_RETRY));
         };
         let manager = &field_manager(owner);
@@ -376,10 +425,10 @@ impl Pass for AddressPass {
         if let Some(error) = failed {
             return Err(error);
         }
-        self.complete = self
-            .rejected
-            .is_empty()
-            .then(|| CompletePass { snapshot: render.snapshot.clone(), wanted: wanted.clone() });
+        self.complete = self.rejected.is_empty().then(|| CompletePass {
+            snapshot: render.snapshot.clone(),
+            wanted: wanted.clone(),
+        });
         let addresses_in_use = self.addresses_in_use(own_addresses, &wanted);
         if *own_addresses != addresses_in_use {
             // No object lists the other addresses any more.
@@ -404,11 +453,22 @@ impl Candidates {
         let mut present = HashSet::new();
         for list in lists {
             let first = snapshot.objects_by_resource(&list.watch).next();
-            let Some(location) = first.and_then(|first| ListLocation::new(list, first)).map(Arc::new) else { continue };
-            let new = select(&list.watch).into_iter().filter(|object| present.insert(object.reference().clone()));
+            let Some(location) = first.and_then(|first| ListLocation::new(list, first)).map(Arc::new) else {
+                continue;
+            };
+            let new = select(&list.watch)
+                .into_iter()
+                .filter(|object| present.insert(object.reference().clone()));
             stored.extend(new.map(|object| (object, location.clone())));
         }
-        Self { stored, left: known.into_iter().filter(|object| !present.contains(*object)).cloned().collect() }
+        Self {
+            stored,
+            left: known
+                .into_iter()
+                .filter(|object| !present.contains(*object))
+                .cloned()
+                .collect(),
+        }
     }
 }
 
@@ -454,10 +514,17 @@ fn next(
     wanted: &BTreeSet<Arc<str>>,
 ) -> Option<Vec<LoadBalancerEntry>> {
     let stays = |address: &Arc<str>| wanted.contains(address) || !own_addresses.contains(address);
-    let mut list: Vec<LoadBalancerEntry> =
-        entries.iter().filter(|entry| entry.address().is_none_or(|address| stays(&address))).cloned().collect();
+    let mut list: Vec<LoadBalancerEntry> = entries
+        .iter()
+        .filter(|entry| entry.address().is_none_or(|address| stays(&address)))
+        .cloned()
+        .collect();
     let present: BTreeSet<Arc<str>> = list.iter().filter_map(LoadBalancerEntry::address).collect();
-    list.extend(wanted.difference(&present).map(|address| LoadBalancerEntry::new(address)));
+    list.extend(
+        wanted
+            .difference(&present)
+            .map(|address| LoadBalancerEntry::new(address)),
+    );
     (list != entries).then_some(list)
 }
 

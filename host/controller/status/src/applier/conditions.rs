@@ -47,12 +47,26 @@ pub fn accepted(config_state: &ConfigState) -> ConditionDraft {
     match serving.filter(|_| config_state.active_generation().is_some()) {
         Some(serving) if serving.warnings.is_empty() => {
             let message = "the configuration passed the load gate";
-            ConditionDraft::new(Kind::Accepted, True, Reason::Accepted, message, Some(serving.generation))
+            ConditionDraft::new(
+                Kind::Accepted,
+                True,
+                Reason::Accepted,
+                message,
+                Some(serving.generation),
+            )
         }
         Some(serving) => {
-            let message =
-                format!("the configuration passed the load gate, with warnings: {}", summarize(&serving.warnings));
-            ConditionDraft::new(Kind::Accepted, True, Reason::AcceptedWithWarnings, message, Some(serving.generation))
+            let message = format!(
+                "the configuration passed the load gate, with warnings: {}",
+                summarize(&serving.warnings)
+            );
+            ConditionDraft::new(
+                Kind::Accepted,
+                True,
+                Reason::AcceptedWithWarnings,
+                message,
+                Some(serving.generation),
+            )
         }
         None => ConditionDraft::pending(
             Kind::Accepted,
@@ -84,13 +98,25 @@ pub(super) fn validated(inputs: &StatusInputs, gate: Gate, generation: Option<i6
         return draft(Unknown, Reason::CheckDisabled, message.to_owned());
     }
     match inputs.gate_outcome.as_ref().map(|outcome| (outcome, &outcome.verdict)) {
-        None => ConditionDraft::pending(Kind::Validated, Reason::Pending, "no render has been checked yet", generation),
+        None => ConditionDraft::pending(
+            Kind::Validated,
+            Reason::Pending,
+            "no render has been checked yet",
+            generation,
+        ),
         // The full configuration check of a small output follows within about a second, so waiting for it causes no
         // write.
         Some((outcome, GateVerdict::Passed))
-            if inputs.newest.as_ref().is_some_and(|newest| newest.plan() != outcome.plan && newest.is_large()) =>
+            if inputs
+                .newest
+                .as_ref()
+                .is_some_and(|newest| newest.plan() != outcome.plan && newest.is_large()) =>
         {
-            draft(Unknown, Reason::Pending, "the latest render has not had a full check yet".to_owned())
+            draft(
+                Unknown,
+                Reason::Pending,
+                "the latest render has not had a full check yet".to_owned(),
+            )
         }
         Some((outcome, GateVerdict::Passed)) => {
             let builds = outcome.checked_by.join(", ");
@@ -101,7 +127,10 @@ pub(super) fn validated(inputs: &StatusInputs, gate: Gate, generation: Option<i6
             )
         }
         Some((_, GateVerdict::Rejected { findings })) => {
-            let message = format!("HAProxy rejects the latest render, so no pod loads it: {}", summarize(findings));
+            let message = format!(
+                "HAProxy rejects the latest render, so no pod loads it: {}",
+                summarize(findings)
+            );
             draft(False, Reason::HAProxyValidationFailed, message)
         }
         Some((_, GateVerdict::Unfinished { reason })) => draft(Unknown, Reason::CheckUnfinished, reason.to_string()),
@@ -122,7 +151,12 @@ pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> Condit
     let is_healthy = [Reason::AllPodsServe, Reason::Deploying, Reason::ReloadScheduled]
         .iter()
         .any(|reason| reason.to_string() == rollout.reason);
-    match inputs.newest.as_ref().and_then(|newest| newest.describe_deferred()).filter(|_| is_healthy) {
+    match inputs
+        .newest
+        .as_ref()
+        .and_then(|newest| newest.describe_deferred())
+        .filter(|_| is_healthy)
+    {
         Some(message) => ConditionDraft::new(Kind::Deployed, Unknown, Reason::Pending, message, generation),
         None => rollout,
     }
@@ -141,8 +175,11 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
         return pending("nothing has been rendered yet");
     };
     // An identity provider's outage is no failure of the deployment.
-    let (keyless, failed_checks): (BTreeSet<_>, BTreeSet<_>) =
-        inputs.rollout.failed_checks().cloned().partition(|finding| finding.code.is_fetch());
+    let (keyless, failed_checks): (BTreeSet<_>, BTreeSet<_>) = inputs
+        .rollout
+        .failed_checks()
+        .cloned()
+        .partition(|finding| finding.code.is_fetch());
     let out_of_sync = match inputs.rollout.plan_state(newest.plan()) {
         RolloutState::Unknown => return pending("pod discovery has not finished yet"),
         RolloutState::NoPods => {
@@ -164,17 +201,25 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
             return draft(True, Reason::AllPodsServe, "the pod runs the latest render".to_owned());
         }
         RolloutState::InSync { pods } => {
-            return draft(True, Reason::AllPodsServe, format!("all {pods} pods run the latest render"));
+            return draft(
+                True,
+                Reason::AllPodsServe,
+                format!("all {pods} pods run the latest render"),
+            );
         }
         RolloutState::OutOfSync(out_of_sync) => out_of_sync,
     };
-    let rejected: Vec<_> =
-        out_of_sync.iter().filter(|out_of_sync| matches!(out_of_sync.reason, OutOfSyncReason::Rejected(_))).collect();
+    let rejected: Vec<_> = out_of_sync
+        .iter()
+        .filter(|out_of_sync| matches!(out_of_sync.reason, OutOfSyncReason::Rejected(_)))
+        .collect();
     if !rejected.is_empty() {
         return draft(False, Reason::PodRejected, describe_pods(&rejected));
     }
-    let failed: Vec<_> =
-        out_of_sync.iter().filter(|out_of_sync| matches!(out_of_sync.reason, OutOfSyncReason::Failed(_))).collect();
+    let failed: Vec<_> = out_of_sync
+        .iter()
+        .filter(|out_of_sync| matches!(out_of_sync.reason, OutOfSyncReason::Failed(_)))
+        .collect();
     if !failed.is_empty() {
         let message = format!(
             "{}; next step: check `haptic agent state` and the agent's log in that pod; the deployment is retried \
@@ -183,15 +228,21 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
         );
         return draft(False, Reason::DeploymentFailed, message);
     }
-    let scheduled: Vec<_> =
-        out_of_sync.iter().filter(|out_of_sync| out_of_sync.reason == OutOfSyncReason::Scheduled).collect();
+    let scheduled: Vec<_> = out_of_sync
+        .iter()
+        .filter(|out_of_sync| out_of_sync.reason == OutOfSyncReason::Scheduled)
+        .collect();
     if scheduled.len() == out_of_sync.len() {
-        let message =
-            format!("{}; reloads are rate-limited by deployment.minDeploymentInterval", describe_pods(&scheduled));
+        let message = format!(
+            "{}; reloads are rate-limited by deployment.minDeploymentInterval",
+            describe_pods(&scheduled)
+        );
         return draft(False, Reason::ReloadScheduled, message);
     }
-    let unconfirmed: Vec<_> =
-        out_of_sync.iter().filter(|out_of_sync| out_of_sync.reason == OutOfSyncReason::NoReport).collect();
+    let unconfirmed: Vec<_> = out_of_sync
+        .iter()
+        .filter(|out_of_sync| out_of_sync.reason == OutOfSyncReason::NoReport)
+        .collect();
     draft(False, Reason::Deploying, describe_pods(&unconfirmed))
 }
 
@@ -204,7 +255,13 @@ pub(super) fn deployed_without_leader() -> ConditionDraft {
 
 pub(super) fn failing_watches(state: &ConfigState, generation: Option<i64>) -> Option<ConditionDraft> {
     let message = Some(summarize(&state.watches)).filter(|_| !state.watches.is_empty())?;
-    Some(ConditionDraft::new(Kind::Degraded, True, Reason::WatchFailing, message, generation))
+    Some(ConditionDraft::new(
+        Kind::Degraded,
+        True,
+        Reason::WatchFailing,
+        message,
+        generation,
+    ))
 }
 
 pub(super) fn degraded(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft {
@@ -234,7 +291,11 @@ pub(super) fn degraded(inputs: &StatusInputs, generation: Option<i64>) -> Condit
     } else {
         let step = "check that its agent is running, that the controller can reach the agent's port, and that both \
              certificates are signed by the same CA";
-        (Reason::PodNeverAnswered, "has not responded since it was discovered", step)
+        (
+            Reason::PodNeverAnswered,
+            "has not responded since it was discovered",
+            step,
+        )
     };
     let more = match failing.len() - 1 {
         0 => String::new(),
@@ -262,7 +323,10 @@ fn describe_pods(out_of_sync: &[&OutOfSyncPod]) -> String {
     let sentence = |out_of_sync: &&OutOfSyncPod| match &out_of_sync.reason {
         OutOfSyncReason::NoReport => format!("pod {} has not confirmed the latest render yet", out_of_sync.pod),
         OutOfSyncReason::Scheduled => {
-            format!("pod {} will load the latest render with its next reload", out_of_sync.pod)
+            format!(
+                "pod {} will load the latest render with its next reload",
+                out_of_sync.pod
+            )
         }
         OutOfSyncReason::Failed(error) => format!("pod {} does not run the latest render: {error}", out_of_sync.pod),
         OutOfSyncReason::Rejected(reason) => format!("pod {} receives no configuration: {reason}", out_of_sync.pod),

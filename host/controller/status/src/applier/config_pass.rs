@@ -57,7 +57,15 @@ impl ConfigPass {
         clock: WallClock,
         grace: Duration,
     ) -> Self {
-        Self { api, compiled: Some(compiled), own_writes, clock, grace, has_rolled_out: false, last_written: None }
+        Self {
+            api,
+            compiled: Some(compiled),
+            own_writes,
+            clock,
+            grace,
+            has_rolled_out: false,
+            last_written: None,
+        }
     }
 
     pub(super) fn without_iteration(api: Api, own_writes: OwnWrites, clock: WallClock) -> Self {
@@ -81,7 +89,11 @@ impl ConfigPass {
             return (drafts.into_iter().flatten().collect(), None);
         };
         let mut drafts = vec![accepted(&with_current_warnings(inputs, compiled))];
-        let gate = if compiled.get().settings.gate_enabled { Gate::On } else { Gate::Off };
+        let gate = if compiled.get().settings.gate_enabled {
+            Gate::On
+        } else {
+            Gate::Off
+        };
         drafts.push(validated(inputs, gate, generation));
         let (is_deployed, recheck_after) = self.apply_grace(inputs, deployed(inputs, generation));
         drafts.extend(is_deployed);
@@ -91,7 +103,12 @@ impl ConfigPass {
 
     /// Returns what the first deployment of this iteration waits for. Later changes of watched objects do not count.
     fn rollout(&mut self, inputs: &StatusInputs) -> Option<Progress> {
-        let ConditionDraft { status, reason, message, .. } = deployed(inputs, None);
+        let ConditionDraft {
+            status,
+            reason,
+            message,
+            ..
+        } = deployed(inputs, None);
         self.has_rolled_out |= status == ConditionStatus::True;
         let is_waiting = self.compiled.is_some() && !self.has_rolled_out && reason != ConfigReason::NoPods.to_string();
         is_waiting.then_some(Progress::Reconciling { reason, message })
@@ -105,7 +122,11 @@ impl ConfigPass {
             return (Some(draft), None);
         }
         let previous = self.last_written.as_ref().and_then(|last_written| {
-            last_written.drafts.iter().find(|known| known.kind == ConfigConditionType::Deployed.to_string()).cloned()
+            last_written
+                .drafts
+                .iter()
+                .find(|known| known.kind == ConfigConditionType::Deployed.to_string())
+                .cloned()
         });
         (previous, Some(self.grace.saturating_sub(waited)))
     }
@@ -115,7 +136,9 @@ impl Pass for ConfigPass {
     const WRITES: &'static str = "HAProxyTemplateConfig.status";
 
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
-        let Some(owner) = &inputs.config_state.owner else { return Ok(None) };
+        let Some(owner) = &inputs.config_state.owner else {
+            return Ok(None);
+        };
         let (drafts, recheck_after) = self.drafts(inputs);
         let last_written = LastWritten {
             uid: owner.uid.clone(),
@@ -137,12 +160,18 @@ impl Pass for ConfigPass {
             let state = &inputs.config_state;
             if self.compiled.is_none() && (state.rejected.is_some() || !state.watches.is_empty()) {
                 let retraction = deployed_without_leader();
-                if present.iter().any(|known| known.type_ == retraction.kind && known.status == "True") {
+                if present
+                    .iter()
+                    .any(|known| known.type_ == retraction.kind && known.status == "True")
+                {
                     drafts.push(retraction);
                 }
             }
             // A new leader does not report a complete change as unfinished again.
-            let rollout = last_written.rollout.as_ref().filter(|_| !is_complete(&present, generation));
+            let rollout = last_written
+                .rollout
+                .as_ref()
+                .filter(|_| !is_complete(&present, generation));
             let progress = match &last_written.progress {
                 Progress::Current if state.latest.release != Some(Ordering::Less) => {
                     rollout.unwrap_or(&Progress::Current)
@@ -152,7 +181,9 @@ impl Pass for ConfigPass {
             if generation.is_some() {
                 drafts.extend(progress.drafts(generation));
             }
-            let observed = current.observed_generation.filter(|observed| Some(*observed) <= object.metadata.generation);
+            let observed = current
+                .observed_generation
+                .filter(|observed| Some(*observed) <= object.metadata.generation);
             Some(HAProxyTemplateConfigStatus {
                 conditions: merged(&present, &drafts, now)?,
                 observed_generation: observed.max(generation),
@@ -169,8 +200,16 @@ impl Pass for ConfigPass {
 fn with_current_warnings(inputs: &StatusInputs, compiled: &ActiveConfig) -> ConfigState {
     let mut state = ConfigState::clone(&inputs.config_state);
     if let Some((active, newest)) = state.active.as_mut().zip(inputs.newest.as_ref()) {
-        let lasting = active.warnings.iter().filter(|warning| !active.template_warnings.contains(warning));
-        let general = newest.output.rendered.findings.iter().filter(|finding| finding.object.is_none());
+        let lasting = active
+            .warnings
+            .iter()
+            .filter(|warning| !active.template_warnings.contains(warning));
+        let general = newest
+            .output
+            .rendered
+            .findings
+            .iter()
+            .filter(|finding| finding.object.is_none());
         let mut warnings = compiled.get().sources.all_in_manifests(general.cloned().collect());
         warnings.extend(lasting.cloned());
         warnings.splice(..0, inputs.config_state.retention.iter().cloned());
@@ -181,7 +220,9 @@ fn with_current_warnings(inputs: &StatusInputs, compiled: &ActiveConfig) -> Conf
 
 /// Reads the addresses that this or a previous leader may have written to the status of Ingresses.
 pub(super) async fn read_own_addresses(objects: &Objects, owner: &ConfigOwner) -> Result<Vec<String>, ApiError> {
-    let Some(object) = objects.get(&owner.name).await? else { return Ok(Vec::new()) };
+    let Some(object) = objects.get(&owner.name).await? else {
+        return Ok(Vec::new());
+    };
     Ok(decode::<ConfigObject>(&object)?.status.ingress_addresses)
 }
 
@@ -193,7 +234,10 @@ pub(super) async fn store_own_addresses(
     own_writes: &OwnWrites,
 ) -> Result<(), ApiError> {
     let desired = |object: &ConfigObject| {
-        Some(HAProxyTemplateConfigStatus { ingress_addresses: addresses.to_vec(), ..object.status.clone() })
+        Some(HAProxyTemplateConfigStatus {
+            ingress_addresses: addresses.to_vec(),
+            ..object.status.clone()
+        })
     };
     update_status(objects, &owner.name, Some(&owner.uid), own_writes, desired).await
 }

@@ -138,7 +138,11 @@ enum Completed<W: Writer> {
 
 /// Returns the key under which the list of a resource is queued. No object has an empty name.
 fn list_key(resource: &Arc<str>) -> ObjectKey {
-    ObjectKey { resource: resource.clone(), namespace: "".into(), name: "".into() }
+    ObjectKey {
+        resource: resource.clone(),
+        namespace: "".into(),
+        name: "".into(),
+    }
 }
 
 // === impl Driver ===
@@ -184,7 +188,11 @@ impl<W: Writer> Driver<W> {
                 requests.push(self.request(key));
             }
             let has_room = is_active && requests.len() < MAX_CONCURRENT_REQUESTS;
-            let due = self.queue.next_due().filter(|_| has_room).map(|due| due.max(self.outage.1));
+            let due = self
+                .queue
+                .next_due()
+                .filter(|_| has_room)
+                .map(|due| due.max(self.outage.1));
             tokio::select! {
                 Ok(()) = inputs.changed() => must_advance = true,
                 () = sleep_until_due(recheck) => must_advance = true,
@@ -222,11 +230,17 @@ impl<W: Writer> Driver<W> {
         let (what, object) = self.writer.describe(key);
         let message = format!("waiting to {what} again, because another client keeps deleting it");
         let finding = Finding::warning(FindingCode::WriteFailed, message).about(object);
-        self.report(key.clone(), finding.hint("find the client in the API server's audit log, and exclude the object"));
+        self.report(
+            key.clone(),
+            finding.hint("find the client in the API server's audit log, and exclude the object"),
+        );
     }
 
     fn schedule(&mut self, key: ObjectKey, due: Instant) {
-        let due = self.recreations.not_before(&key).map_or(due, |earliest| earliest.max(due));
+        let due = self
+            .recreations
+            .not_before(&key)
+            .map_or(due, |earliest| earliest.max(due));
         self.queue.add(key, due);
     }
 
@@ -244,7 +258,8 @@ impl<W: Writer> Driver<W> {
     fn request(&mut self, key: ObjectKey) -> BoxFuture<'static, Completed<W>> {
         let writer = self.writer.clone();
         if key.name.is_empty() {
-            self.listing.insert(key.resource.clone(), self.queue.running().cloned().collect());
+            self.listing
+                .insert(key.resource.clone(), self.queue.running().cloned().collect());
             return async move {
                 let listing = writer.list(&key.resource).await;
                 Completed::List(key, listing)
@@ -292,8 +307,14 @@ impl<W: Writer> Driver<W> {
 
     fn apply_listing(&mut self, resource: &Arc<str>, listing: Listing<W>, outdated: &BTreeSet<ObjectKey>) {
         self.listed.insert(resource.clone());
-        self.written.retain(|key, _| key.resource != *resource || outdated.contains(key));
-        let mut keys: BTreeSet<_> = self.writer.declared().filter(|key| key.resource == *resource).cloned().collect();
+        self.written
+            .retain(|key, _| key.resource != *resource || outdated.contains(key));
+        let mut keys: BTreeSet<_> = self
+            .writer
+            .declared()
+            .filter(|key| key.resource == *resource)
+            .cloned()
+            .collect();
         for (key, listed) in listing.into_iter().filter(|(key, _)| !outdated.contains(key)) {
             match listed {
                 Listed::UpToDate(written) => {
@@ -324,14 +345,16 @@ impl<W: Writer> Driver<W> {
         let now = Instant::now();
         let (what, object) = self.writer.describe(&key);
         let (api_error, hint) = match error {
-            WriteError::Api(error) if error.is_forbidden() => {
-                (Some(error), "check the namespace's quotas and policies, and apply the output of `haptic rbac`")
-            }
+            WriteError::Api(error) if error.is_forbidden() => (
+                Some(error),
+                "check the namespace's quotas and policies, and apply the output of `haptic rbac`",
+            ),
             WriteError::Api(error) => (Some(error), "correct the template or the object that it renders"),
             WriteError::Impossible { hint, .. } => (None, *hint),
-            WriteError::WatchLags(_) => {
-                (None, "the object stays until then; check the controller's log for watch errors")
-            }
+            WriteError::WatchLags(_) => (
+                None,
+                "the object stays until then; check the controller's log for watch errors",
+            ),
         };
         let hints = api_error.map(|error| error as &dyn RetryHints);
         let is_outage = hints.is_some_and(|hints| hints.is_unreachable() || hints.retry_after().is_some());
@@ -343,8 +366,15 @@ impl<W: Writer> Driver<W> {
         let is_rejected = api_error.is_some_and(|error| error.is_permanent_rejection() || error.is_too_large());
         let (count, backoff) = self.failures.entry(key.clone()).or_insert_with(|| {
             let usual = self.settings.backoff;
-            let max = if is_rejected { usual.max * REJECTED_BACKOFF_FACTOR } else { usual.max };
-            (0, BackoffState::new(Backoff { max, ..usual }, self.settings.jitter.clone()))
+            let max = if is_rejected {
+                usual.max * REJECTED_BACKOFF_FACTOR
+            } else {
+                usual.max
+            };
+            (
+                0,
+                BackoffState::new(Backoff { max, ..usual }, self.settings.jitter.clone()),
+            )
         });
         *count += 1;
         let is_persistent = match error {
@@ -355,7 +385,9 @@ impl<W: Writer> Driver<W> {
         let due = now + backoff.next_delay(hints);
         self.schedule(key.clone(), due);
         let message = format!("failed to {what}: {}", ErrorChain(error));
-        let finding = Finding::error(FindingCode::WriteFailed, message).about(object).hint(hint);
+        let finding = Finding::error(FindingCode::WriteFailed, message)
+            .about(object)
+            .hint(hint);
         if is_persistent {
             self.report(key, finding);
         }
@@ -370,6 +402,7 @@ impl<W: Writer> Driver<W> {
     }
 
     fn report_soon(&mut self) {
-        self.report_due.get_or_insert(Instant::now() + self.settings.min_interval);
+        self.report_due
+            .get_or_insert(Instant::now() + self.settings.min_interval);
     }
 }

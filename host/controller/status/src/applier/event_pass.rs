@@ -56,7 +56,12 @@ struct SentEvent {
 
 impl EventPass {
     pub(super) fn new(api: Api, clock: WallClock, reporter: Reporter) -> Self {
-        Self { api, clock, reporter, reported: BTreeMap::new() }
+        Self {
+            api,
+            clock,
+            reporter,
+            reported: BTreeMap::new(),
+        }
     }
 
     /// Creates the Event, or increments the series of an existing one.
@@ -76,7 +81,11 @@ impl EventPass {
             Some(reported) if reported.rejections == 0 => reported.count + 1,
             Some(_) | None => 1,
         };
-        let namespace = if object.namespace.is_empty() { CLUSTER_EVENT_NAMESPACE } else { &object.namespace };
+        let namespace = if object.namespace.is_empty() {
+            CLUSTER_EVENT_NAMESPACE
+        } else {
+            &object.namespace
+        };
         let events = EVENT.objects(&self.api, namespace);
         let name = name(object, key);
         if count > 1 {
@@ -107,13 +116,29 @@ impl EventPass {
 
     #[expect(clippy::unnecessary_wraps, reason = "it is the tail call of a fallible function")]
     fn sent(&mut self, key: Digest, count: u32, at: Timestamp) -> Result<(), ApiError> {
-        self.reported.insert(key, SentEvent { present: true, count, at, rejections: 0 });
+        self.reported.insert(
+            key,
+            SentEvent {
+                present: true,
+                count,
+                at,
+                rejections: 0,
+            },
+        );
         Ok(())
     }
 
     fn rejections(&mut self, key: Digest) {
         let at = self.clock.timestamp();
-        self.reported.entry(key).or_insert(SentEvent { present: true, count: 0, at, rejections: 0 }).rejections += 1;
+        self.reported
+            .entry(key)
+            .or_insert(SentEvent {
+                present: true,
+                count: 0,
+                at,
+                rejections: 0,
+            })
+            .rejections += 1;
     }
 }
 
@@ -132,7 +157,11 @@ impl Pass for EventPass {
         for (key, reported) in &mut self.reported {
             reported.present &= current.contains_key(key);
         }
-        let resolved = self.reported.iter().filter(|(_, reported)| !reported.present).map(|(key, _)| *key);
+        let resolved = self
+            .reported
+            .iter()
+            .filter(|(_, reported)| !reported.present)
+            .map(|(key, _)| *key);
         let evicted: BTreeSet<_> = resolved.skip(MAX_RESOLVED).collect();
         self.reported.retain(|key, _| !evicted.contains(key));
 
@@ -149,7 +178,9 @@ impl Pass for EventPass {
         let more = pending.len() > BATCH_SIZE;
         let mut failed = None;
         for (key, (finding, object)) in pending.into_iter().take(BATCH_SIZE) {
-            let Err(error) = self.send(key, finding, object, inputs).await else { continue };
+            let Err(error) = self.send(key, finding, object, inputs).await else {
+                continue;
+            };
             tracing::debug!(%object, %error, "failed to send an Event");
             // Its namespace may be terminating, so continue with the other Events.
             if error.is_permanent_rejection() {
@@ -180,13 +211,21 @@ fn regarding(object: &ObjectRef, inputs: &StatusInputs) -> ObjectReference {
             &*object.kind == "HAProxyTemplateConfig" && owner.name == object.name && owner.namespace == object.namespace
         });
         let input = inputs.config_state.latest.inputs.find(&object.kind, &object.name);
-        let uid = owner.map(|owner| owner.uid.to_string()).or_else(|| input.map(|input| input.uid.clone()));
-        return ObjectReference { api_version, uid, ..reference };
+        let uid = owner
+            .map(|owner| owner.uid.to_string())
+            .or_else(|| input.map(|input| input.uid.clone()));
+        return ObjectReference {
+            api_version,
+            uid,
+            ..reference
+        };
     }
     let found = inputs.newest.as_ref().and_then(|newest| find(&newest.snapshot, object));
     let value = found.map(|found| found.as_value());
     let api_version = value.as_ref().and_then(|value| value.get_attr("apiVersion").ok());
-    let uid = value.as_ref().and_then(|value| value.get_attr("metadata").and_then(|of| of.get_attr("uid")).ok());
+    let uid = value
+        .as_ref()
+        .and_then(|value| value.get_attr("metadata").and_then(|of| of.get_attr("uid")).ok());
     ObjectReference {
         api_version: api_version.and_then(|version| version.as_str().map(str::to_owned)),
         uid: uid.and_then(|uid| uid.as_str().map(str::to_owned)),
@@ -205,7 +244,14 @@ fn key(finding: &Finding, object: &ObjectRef, uid: &str) -> Digest {
         _ => finding.message.clone(),
     };
     let mut framer = Framer::default();
-    for field in [&*object.kind, &*object.namespace, &*object.name, uid, finding.reason(), &message] {
+    for field in [
+        &*object.kind,
+        &*object.namespace,
+        &*object.name,
+        uid,
+        finding.reason(),
+        &message,
+    ] {
         framer.field(field.as_bytes());
     }
     framer.finish()
@@ -219,7 +265,10 @@ fn name(object: &ObjectRef, key: Digest) -> String {
 }
 
 fn note(finding: &Finding) -> String {
-    let finding = Finding { object: None, ..finding.clone() };
+    let finding = Finding {
+        object: None,
+        ..finding.clone()
+    };
     truncate(&finding.to_string(), MAX_NOTE_BYTES)
 }
 

@@ -86,11 +86,28 @@ impl StatusInputs {
             GateVerdict::Rejected { findings } => &findings[..],
             _ => &[],
         });
-        let rejected = self.config_state.rejected.iter().flat_map(|rejected| rejected.findings.iter());
-        let ConfigState { credentials, certificates, watches, retention, .. } = &*self.config_state;
-        let config_state = credentials.iter().chain(certificates.iter()).chain(watches.iter()).chain(retention.iter());
-        let writes =
-            self.status_findings.iter().chain(self.object_findings.iter()).chain(self.abandoned_findings.iter());
+        let rejected = self
+            .config_state
+            .rejected
+            .iter()
+            .flat_map(|rejected| rejected.findings.iter());
+        let ConfigState {
+            credentials,
+            certificates,
+            watches,
+            retention,
+            ..
+        } = &*self.config_state;
+        let config_state = credentials
+            .iter()
+            .chain(certificates.iter())
+            .chain(watches.iter())
+            .chain(retention.iter());
+        let writes = self
+            .status_findings
+            .iter()
+            .chain(self.object_findings.iter())
+            .chain(self.abandoned_findings.iter());
         self.manifests
             .all()
             .chain(rendered)
@@ -107,18 +124,25 @@ impl StatusInputs {
     /// If renders arrive faster than the pods apply them, the fleet is never fully in sync. The start of the oldest
     /// render that a pod runs is used then.
     pub(super) fn behind_since(&self) -> Option<Instant> {
-        self.out_of_sync_since.max(self.out_of_sync_since.and(self.rollout.current()))
+        self.out_of_sync_since
+            .max(self.out_of_sync_since.and(self.rollout.current()))
     }
 
     pub(super) fn settle(&mut self, deployed: Option<&Arc<Render>>) {
-        let rollout = self.newest.as_ref().map(|newest| self.rollout.plan_state(newest.plan()));
+        let rollout = self
+            .newest
+            .as_ref()
+            .map(|newest| self.rollout.plan_state(newest.plan()));
         self.is_unserved |= rollout == Some(RolloutState::NoPods);
         self.out_of_sync_since = match rollout {
             Some(RolloutState::OutOfSync(_)) => self.out_of_sync_since.or_else(|| Some(Instant::now())),
             _ => None,
         };
-        let settled =
-            self.newest.iter().chain(deployed).find(|render| self.rollout.is_run_by_reachable_pods(render.plan()));
+        let settled = self
+            .newest
+            .iter()
+            .chain(deployed)
+            .find(|render| self.rollout.is_run_by_reachable_pods(render.plan()));
         if let Some(settled) =
             settled.filter(|render| self.settled.as_ref().is_none_or(|known| known.seq <= render.seq))
         {

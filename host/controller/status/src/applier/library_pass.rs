@@ -36,7 +36,12 @@ pub(super) struct LibraryPass {
 
 impl LibraryPass {
     pub(super) fn new(api: Api, own_writes: OwnWrites, clock: WallClock) -> Self {
-        Self { api, own_writes, clock, last_written: BTreeMap::new() }
+        Self {
+            api,
+            own_writes,
+            clock,
+            last_written: BTreeMap::new(),
+        }
     }
 
     async fn write_status(
@@ -52,16 +57,24 @@ impl LibraryPass {
             let mut conditions = up_to_generation(&object.status.conditions, object.metadata.generation);
             if let Some(progress) = progress {
                 conditions = merged(&conditions, &progress.drafts(generation), now)?;
-                return Some(HAProxyTemplateLibraryStatus { observed_generation: generation, conditions });
+                return Some(HAProxyTemplateLibraryStatus {
+                    observed_generation: generation,
+                    conditions,
+                });
             }
             // Another configuration may reference the object.
             let is_progress = |kind: &str| [RECONCILING, STALLED].contains(&kind);
-            let mut unfinished = conditions.iter().filter(|known| is_progress(&known.type_) && known.status == "True");
+            let mut unfinished = conditions
+                .iter()
+                .filter(|known| is_progress(&known.type_) && known.status == "True");
             if unfinished.any(|known| !known.message.starts_with(&message_prefix(owner))) {
                 return None;
             }
             conditions.retain(|known| !is_progress(&known.type_));
-            Some(HAProxyTemplateLibraryStatus { observed_generation: None, conditions })
+            Some(HAProxyTemplateLibraryStatus {
+                observed_generation: None,
+                conditions,
+            })
         };
         let kind = if *input.kind == *PLUGIN.name { PLUGIN } else { LIBRARY };
         let objects = kind.objects(&self.api, &owner.namespace);
@@ -75,14 +88,29 @@ impl Pass for LibraryPass {
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
         let state = &inputs.config_state;
         let Some(owner) = &state.owner else { return Ok(None) };
-        let libraries = state.latest.inputs.0.iter().filter(|input| *input.kind == *LIBRARY.name);
-        let referenced = libraries
-            .map(|input| (input, Some(Progress::for_input(state, LIBRARY.name, &input.name, Some(input.generation)))));
+        let libraries = state
+            .latest
+            .inputs
+            .0
+            .iter()
+            .filter(|input| *input.kind == *LIBRARY.name);
+        let referenced = libraries.map(|input| {
+            (
+                input,
+                Some(Progress::for_input(
+                    state,
+                    LIBRARY.name,
+                    &input.name,
+                    Some(input.generation),
+                )),
+            )
+        });
         let wanted = referenced.chain(state.latest.unreferenced.0.iter().map(|input| (input, None)));
         let is_bundled =
             |input: &InputVersion| *input.kind == *LIBRARY.name && BundledLibrary::find(&input.name).is_some();
         let wanted: Vec<_> = wanted.filter(|(input, _)| !is_bundled(input)).collect();
-        self.last_written.retain(|uid, _| wanted.iter().any(|(input, _)| input.uid == *uid));
+        self.last_written
+            .retain(|uid, _| wanted.iter().any(|(input, _)| input.uid == *uid));
         for (input, progress) in wanted {
             let written = (input.generation, progress);
             if self.last_written.get(&input.uid) != Some(&written) {

@@ -37,7 +37,11 @@ impl ListLocation {
     /// Takes the API version from one of the watched objects, because a watch may list several.
     pub(super) fn new(list: &AddressList, object: &Arc<Object>) -> Option<Self> {
         let api_version = object.as_value().get_attr("apiVersion").ok()?.as_str()?.to_owned();
-        Some(Self { api_version, resources: list.resources.clone(), fields: list.fields.clone() })
+        Some(Self {
+            api_version,
+            resources: list.resources.clone(),
+            fields: list.fields.clone(),
+        })
     }
 
     pub(super) fn stored_entries(&self, object: &Arc<Object>) -> serde_json::Result<Vec<LoadBalancerEntry>> {
@@ -69,8 +73,14 @@ impl LoadBalancerEntry {
     /// Builds the entry for an IP address or a hostname.
     pub(super) fn new(address: &str) -> Self {
         match address.parse::<IpAddr>() {
-            Ok(_) => Self { ip: Some(address.to_owned()), ..Self::default() },
-            Err(_) => Self { hostname: Some(address.to_owned()), ..Self::default() },
+            Ok(_) => Self {
+                ip: Some(address.to_owned()),
+                ..Self::default()
+            },
+            Err(_) => Self {
+                hostname: Some(address.to_owned()),
+                ..Self::default()
+            },
         }
     }
 
@@ -81,7 +91,11 @@ impl LoadBalancerEntry {
 
 /// Returns the address of a load balancer entry: its IP, or else its hostname.
 pub(super) fn ip_or_hostname(ip: Option<&str>, hostname: Option<&str>) -> Option<Arc<str>> {
-    [ip, hostname].into_iter().flatten().find(|address| !address.is_empty()).map(Arc::from)
+    [ip, hostname]
+        .into_iter()
+        .flatten()
+        .find(|address| !address.is_empty())
+        .map(Arc::from)
 }
 
 #[cfg(test)]

@@ -53,7 +53,15 @@ struct ModuleStatus {
 impl PluginPass {
     pub(super) fn new(api: Api, compiled: Option<ActiveConfig>, own_writes: OwnWrites, clock: WallClock) -> Self {
         let statuses = PluginStatuses::default();
-        Self { api, compiled, own_writes, clock, statuses, last_written: BTreeMap::new(), resync_count: 0 }
+        Self {
+            api,
+            compiled,
+            own_writes,
+            clock,
+            statuses,
+            last_written: BTreeMap::new(),
+            resync_count: 0,
+        }
     }
 
     async fn write_status(&self, namespace: &str, name: &str, wanted: &LastWritten) -> Result<(), ApiError> {
@@ -63,11 +71,17 @@ impl PluginPass {
         let desired = |object: &StatusObject<HAProxyPluginStatus>| {
             // A later generation than the object's is that of a deleted object with the same name.
             let newest = object.metadata.generation;
-            let observed = object.status.observed_generation.filter(|observed| Some(*observed) <= newest);
+            let observed = object
+                .status
+                .observed_generation
+                .filter(|observed| Some(*observed) <= newest);
             if observed > generation || generation > newest {
                 return None;
             }
-            let mut status = HAProxyPluginStatus { observed_generation: generation, ..object.status.clone() };
+            let mut status = HAProxyPluginStatus {
+                observed_generation: generation,
+                ..object.status.clone()
+            };
             if let Some(conditions) = merged(&up_to_generation(&status.conditions, newest), &wanted.drafts, now) {
                 status.conditions = conditions;
             }
@@ -104,8 +118,14 @@ impl Pass for PluginPass {
             let mut wanted = LastWritten::from_status(&plugin.status, before.as_ref());
             let generation = plugin.status.observed_generation;
             let state = &inputs.config_state;
-            wanted.uid = state.latest.inputs.find(PLUGIN.name, &key.1).map(|latest| latest.uid.clone());
-            wanted.drafts.extend(Progress::for_input(state, PLUGIN.name, &key.1, generation).drafts(generation));
+            wanted.uid = state
+                .latest
+                .inputs
+                .find(PLUGIN.name, &key.1)
+                .map(|latest| latest.uid.clone());
+            wanted
+                .drafts
+                .extend(Progress::for_input(state, PLUGIN.name, &key.1, generation).drafts(generation));
             if serving.is_none() {
                 wanted.module = None;
             }
@@ -142,7 +162,11 @@ impl LastWritten {
             sha256: status.sha256.clone(),
             mean_call_nanos,
         };
-        Self { uid: None, drafts: status.conditions.iter().map(draft).collect(), module: Some(module) }
+        Self {
+            uid: None,
+            drafts: status.conditions.iter().map(draft).collect(),
+            module: Some(module),
+        }
     }
 }
 

@@ -31,10 +31,21 @@ pub(crate) enum Progress {
 impl Progress {
     /// Returns the progress of the configuration as a whole, up to its activation.
     pub(crate) fn for_config(state: &ConfigState) -> Self {
-        let LatestInputs { inputs, release, is_rejection_final, .. } = &state.latest;
-        let is_rejected = state.rejected.as_ref().is_some_and(|rejected| rejected.inputs == *inputs);
+        let LatestInputs {
+            inputs,
+            release,
+            is_rejection_final,
+            ..
+        } = &state.latest;
+        let is_rejected = state
+            .rejected
+            .as_ref()
+            .is_some_and(|rejected| rejected.inputs == *inputs);
         let is_active = state.active.as_ref().is_some_and(|active| active.inputs == *inputs);
-        let pending = |message: String| Self::Reconciling { reason: ConfigReason::Pending.to_string(), message };
+        let pending = |message: String| Self::Reconciling {
+            reason: ConfigReason::Pending.to_string(),
+            message,
+        };
         // In a rollback, an older controller is about to take over. It may not know these conditions.
         if *release == Some(Ordering::Less) || (is_active && !is_rejected) {
             return Self::Current;
@@ -60,8 +71,14 @@ impl Progress {
         }
         match Self::for_config(state) {
             Self::Current => Self::Current,
-            Self::Reconciling { reason, message } => Self::Reconciling { reason, message: prefix + &message },
-            Self::Stalled { reason, message } => Self::Stalled { reason, message: prefix + &message },
+            Self::Reconciling { reason, message } => Self::Reconciling {
+                reason,
+                message: prefix + &message,
+            },
+            Self::Stalled { reason, message } => Self::Stalled {
+                reason,
+                message: prefix + &message,
+            },
         }
     }
 
@@ -115,8 +132,16 @@ mod tests {
     fn state(latest: LatestInputs) -> ConfigState {
         let findings = [Finding::error(FindingCode::TemplateFailed, "a typo")].into();
         ConfigState {
-            active: Some(ActiveGeneration { generation: 1, inputs: inputs(1), ..ActiveGeneration::default() }),
-            rejected: Some(RejectedGeneration { generation: 1, inputs: inputs(2), findings }),
+            active: Some(ActiveGeneration {
+                generation: 1,
+                inputs: inputs(1),
+                ..ActiveGeneration::default()
+            }),
+            rejected: Some(RejectedGeneration {
+                generation: 1,
+                inputs: inputs(2),
+                findings,
+            }),
             latest,
             ..ConfigState::default()
         }
@@ -132,12 +157,20 @@ mod tests {
             (2, true, Some(Ordering::Greater), "Reconciling"),
             (2, true, Some(Ordering::Less), "Current"),
         ] {
-            let latest =
-                LatestInputs { inputs: inputs(generation), is_rejection_final, release, ..LatestInputs::default() };
+            let latest = LatestInputs {
+                inputs: inputs(generation),
+                is_rejection_final,
+                release,
+                ..LatestInputs::default()
+            };
             let state = state(latest);
             let library = |name| Progress::for_input(&state, "HAProxyTemplateLibrary", name, Some(1));
             for progress in [Progress::for_config(&state), library("own")] {
-                assert!(format!("{progress:?}").starts_with(expected), "{progress:?} for {:?}", state.latest);
+                assert!(
+                    format!("{progress:?}").starts_with(expected),
+                    "{progress:?} for {:?}",
+                    state.latest
+                );
             }
             assert_eq!(library("other"), Progress::Current);
         }

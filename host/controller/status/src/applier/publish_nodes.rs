@@ -33,13 +33,22 @@ impl PublishNodes {
     ) -> Result<Option<BTreeSet<Arc<str>>>, ApiError> {
         if self.listed_at.is_none_or(|at| at.elapsed() >= LIST_INTERVAL) {
             let mut names = BTreeSet::new();
-            for pod in POD.objects(api, namespace).list(pod_selector, ListContent::Whole).await? {
+            for pod in POD
+                .objects(api, namespace)
+                .list(pod_selector, ListContent::Whole)
+                .await?
+            {
                 names.extend(node_if_ready(decode(&pod)?));
             }
-            self.nodes.retain(|name, (_, at)| at.elapsed() < NODE_CACHE_TTL && names.remove(name));
+            self.nodes
+                .retain(|name, (_, at)| at.elapsed() < NODE_CACHE_TTL && names.remove(name));
             for name in names {
-                if let Some(node) = Objects::in_cluster(api, NODE.api_version, NODE.resources).get(&name).await? {
-                    self.nodes.insert(name, (node_addresses(decode(&node)?), Instant::now()));
+                if let Some(node) = Objects::in_cluster(api, NODE.api_version, NODE.resources)
+                    .get(&name)
+                    .await?
+                {
+                    self.nodes
+                        .insert(name, (node_addresses(decode(&node)?), Instant::now()));
                 }
             }
             self.listed_at = Some(Instant::now());
@@ -50,14 +59,26 @@ impl PublishNodes {
 }
 
 fn node_if_ready(pod: Pod) -> Option<String> {
-    let is_ready =
-        pod.status?.conditions?.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
-    pod.spec?.node_name.filter(|_| is_ready && pod.metadata.deletion_timestamp.is_none())
+    let is_ready = pod
+        .status?
+        .conditions?
+        .iter()
+        .any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    pod.spec?
+        .node_name
+        .filter(|_| is_ready && pod.metadata.deletion_timestamp.is_none())
 }
 
 /// Returns the external addresses, or else the internal ones.
 fn node_addresses(node: Node) -> Vec<Arc<str>> {
     let all = node.status.and_then(|status| status.addresses).unwrap_or_default();
-    let kind = if all.iter().any(|address| address.type_ == "ExternalIP") { "ExternalIP" } else { "InternalIP" };
-    all.into_iter().filter(|address| address.type_ == kind).map(|address| address.address.into()).collect()
+    let kind = if all.iter().any(|address| address.type_ == "ExternalIP") {
+        "ExternalIP"
+    } else {
+        "InternalIP"
+    };
+    all.into_iter()
+        .filter(|address| address.type_ == kind)
+        .map(|address| address.address.into())
+        .collect()
 }

@@ -48,10 +48,21 @@ impl PublishService {
         settings: &IngressStatus,
         namespace: &str,
     ) -> Result<Option<Addresses>, ApiError> {
-        let mut all: BTreeSet<Arc<str>> = settings.addresses.iter().map(|address| address.as_str().into()).collect();
-        let Some(wanted) = &settings.publish_service else { return Ok(Some(Addresses { all, recheck_after: None })) };
-        let fresh =
-            self.cached.as_ref().filter(|cached| cached.service == *wanted && cached.remaining() > Duration::ZERO);
+        let mut all: BTreeSet<Arc<str>> = settings
+            .addresses
+            .iter()
+            .map(|address| address.as_str().into())
+            .collect();
+        let Some(wanted) = &settings.publish_service else {
+            return Ok(Some(Addresses {
+                all,
+                recheck_after: None,
+            }));
+        };
+        let fresh = self
+            .cached
+            .as_ref()
+            .filter(|cached| cached.service == *wanted && cached.remaining() > Duration::ZERO);
         if fresh.is_none() {
             let namespace = wanted.namespace.as_deref().unwrap_or(namespace);
             let Some(service) = SERVICE.objects(api, namespace).get(&wanted.name).await? else {
@@ -71,7 +82,10 @@ impl PublishService {
         }
         let cached = self.cached.as_ref().expect("the cache was filled above");
         all.extend(cached.addresses.iter().cloned());
-        Ok(Some(Addresses { all, recheck_after: Some(cached.remaining()) }))
+        Ok(Some(Addresses {
+            all,
+            recheck_after: Some(cached.remaining()),
+        }))
     }
 }
 
@@ -80,7 +94,11 @@ impl PublishService {
 impl CachedService {
     /// Returns how long the entry remains fresh.
     fn remaining(&self) -> Duration {
-        let fresh = if self.addresses.is_empty() { PENDING_CACHE_TTL } else { CACHE_TTL };
+        let fresh = if self.addresses.is_empty() {
+            PENDING_CACHE_TTL
+        } else {
+            CACHE_TTL
+        };
         fresh.saturating_sub(self.at.elapsed())
     }
 }
@@ -90,9 +108,14 @@ impl CachedService {
 /// The cluster IP is not used while a load balancer is pending, because a cluster-internal address must not end up in
 /// public DNS.
 fn service_addresses(service: Service) -> BTreeSet<Arc<str>> {
-    let entries = service.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
-    let load_balancer: BTreeSet<Arc<str>> =
-        entries.iter().filter_map(|entry| ip_or_hostname(entry.ip.as_deref(), entry.hostname.as_deref())).collect();
+    let entries = service
+        .status
+        .and_then(|status| status.load_balancer?.ingress)
+        .unwrap_or_default();
+    let load_balancer: BTreeSet<Arc<str>> = entries
+        .iter()
+        .filter_map(|entry| ip_or_hostname(entry.ip.as_deref(), entry.hostname.as_deref()))
+        .collect();
     if !load_balancer.is_empty() {
         return load_balancer;
     }
@@ -102,8 +125,14 @@ fn service_addresses(service: Service) -> BTreeSet<Arc<str>> {
         return external;
     }
     // `clusterIPs` has both addresses of a dual-stack Service.
-    let cluster_ips = spec.cluster_ip.into_iter().chain(spec.cluster_ips.into_iter().flatten());
-    cluster_ips.filter(|address| !matches!(address.as_str(), "" | "None")).map(Arc::from).collect()
+    let cluster_ips = spec
+        .cluster_ip
+        .into_iter()
+        .chain(spec.cluster_ips.into_iter().flatten());
+    cluster_ips
+        .filter(|address| !matches!(address.as_str(), "" | "None"))
+        .map(Arc::from)
+        .collect()
 }
 
 #[cfg(test)]

@@ -31,14 +31,27 @@ pub(super) struct ReadinessPass {
 
 impl ReadinessPass {
     pub(super) fn new(api: Api, pod_selector: String, clock: WallClock) -> Self {
-        Self { api, pod_selector, marked: None, clock, renewal_due: Instant::now() }
+        Self {
+            api,
+            pod_selector,
+            marked: None,
+            clock,
+            renewal_due: Instant::now(),
+        }
     }
 
     async fn list_marked(&self, namespace: &str) -> Result<BTreeSet<Arc<str>>, ApiError> {
         let mut marked = BTreeSet::new();
-        for pod in POD.objects(&self.api, namespace).list(&self.pod_selector, ListContent::Whole).await? {
+        for pod in POD
+            .objects(&self.api, namespace)
+            .list(&self.pod_selector, ListContent::Whole)
+            .await?
+        {
             let metadata = decode_metadata(&pod)?;
-            if metadata.annotations.is_some_and(|annotations| annotations.contains_key(ANNOTATION)) {
+            if metadata
+                .annotations
+                .is_some_and(|annotations| annotations.contains_key(ANNOTATION))
+            {
                 marked.extend(metadata.name.map(Arc::from));
             }
         }
@@ -50,7 +63,12 @@ impl Pass for ReadinessPass {
     const WRITES: &'static str = "Pod.metadata.annotations";
 
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
-        let Some(owner) = inputs.config_state.owner.as_ref().filter(|_| inputs.rollout.has_discovered()) else {
+        let Some(owner) = inputs
+            .config_state
+            .owner
+            .as_ref()
+            .filter(|_| inputs.rollout.has_discovered())
+        else {
             return Ok(None);
         };
         let mut marked = match self.marked.take() {
@@ -68,7 +86,8 @@ impl Pass for ReadinessPass {
         for pod in changed.into_iter().filter(|pod| inputs.rollout.has_pod(pod)) {
             let value = wanted.contains(&pod).then(|| self.clock.timestamp().to_string());
             // The permission for the status covers annotations, but not a pod's images.
-            pods.merge_status(&pod, &json!({ "metadata": { "annotations": { ANNOTATION: value } } })).await?;
+            pods.merge_status(&pod, &json!({ "metadata": { "annotations": { ANNOTATION: value } } }))
+                .await?;
             if value.is_none() {
                 tracing::info!(%pod, "the pod returns to the Service");
                 marked.remove(&pod);

@@ -11,7 +11,16 @@ fn ingress(name: &str, version: &str) -> RawObject {
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
         "metadata": { "name": name, "namespace": "shop", "resourceVersion": version },
     });
-    RawObject::new(&object, "shop", SourceLocation { file: "".into(), line: 0, column: 0 }).unwrap()
+    RawObject::new(
+        &object,
+        "shop",
+        SourceLocation {
+            file: "".into(),
+            line: 0,
+            column: 0,
+        },
+    )
+    .unwrap()
 }
 
 #[test]
@@ -47,7 +56,11 @@ fn recognises_the_watch_event_of_a_recorded_write() {
     });
     let own_writes = OwnWrites::default();
     record(&own_writes, &decode(&response).unwrap());
-    let source = SourceLocation { file: "watch".into(), line: 0, column: 0 };
+    let source = SourceLocation {
+        file: "watch".into(),
+        line: 0,
+        column: 0,
+    };
     let raw = |version: &str| {
         let mut object = response.clone();
         object["metadata"]["resourceVersion"] = json!(version);

@@ -77,9 +77,15 @@ impl PublishedCache {
         };
         for kind in KINDS {
             cache.delete_restored(kind).await?;
-            let listing = if kind == CFG { ListContent::Whole } else { ListContent::Metadata };
+            let listing = if kind == CFG {
+                ListContent::Whole
+            } else {
+                ListContent::Metadata
+            };
             for (metadata, object) in cache.list(kind, listing).await? {
-                let Some(key) = cache.cache_object(kind, metadata) else { continue };
+                let Some(key) = cache.cache_object(kind, metadata) else {
+                    continue;
+                };
                 if kind == CFG && first_name(&key.name) == &*key.name {
                     cache.sets.insert(key.name, PublishedSet::from_object(&object)?);
                 }
@@ -105,7 +111,12 @@ impl PublishedCache {
             }
         }
         self.objects.retain(|key, _| seen.contains(key));
-        self.sets.retain(|name, _| seen.contains(&Key { kind: CFG, name: name.clone() }));
+        self.sets.retain(|name, _| {
+            seen.contains(&Key {
+                kind: CFG,
+                name: name.clone(),
+            })
+        });
         self.resync = resync;
         Ok(())
     }
@@ -116,7 +127,11 @@ impl PublishedCache {
         let name = output.config.key.name.clone();
         if let Some(set) = self.sets.get(&name) {
             // Files that were too large before are still too large.
-            for file in set.withheld.iter().filter(|file| file.reason == WithheldReason::TooLarge) {
+            for file in set
+                .withheld
+                .iter()
+                .filter(|file| file.reason == WithheldReason::TooLarge)
+            {
                 if output.files.iter().any(|known| *known.path == *file.path) {
                     output.withhold(&file.path, file.reason);
                 }
@@ -127,23 +142,38 @@ impl PublishedCache {
             if self.is_published(&file.key) {
                 continue;
             }
-            let content = files.get(&*file.path).expect("the output was built from these files").clone();
+            let content = files
+                .get(&*file.path)
+                .expect("the output was built from these files")
+                .clone();
             let plan = &output.plan;
             if let Err(reason) = self.put_file(&file, plan, content, settings).await? {
                 output.withhold(&file.path, reason);
             }
         }
         if !self.is_published(&output.config.key) {
-            let config = files.get(CONFIG_PATH).expect("every render has a configuration").clone();
+            let config = files
+                .get(CONFIG_PATH)
+                .expect("every render has a configuration")
+                .clone();
             let written = self.put_file(&output.config, &output.plan, config, settings).await?;
             if let Err(reason) = written {
-                output.withheld.push(WithheldFile { path: CONFIG_PATH.to_owned(), reason });
+                output.withheld.push(WithheldFile {
+                    path: CONFIG_PATH.to_owned(),
+                    reason,
+                });
                 let redacted_text = RedactedText::withheld(reason);
-                let encoded = Encoded { compressed: false, parts: vec![redacted_text.text.clone()] };
-                self.apply(&output.config, &output.plan, &redacted_text, &encoded).await?;
+                let encoded = Encoded {
+                    compressed: false,
+                    parts: vec![redacted_text.text.clone()],
+                };
+                self.apply(&output.config, &output.plan, &redacted_text, &encoded)
+                    .await?;
             }
         } else if let Some(set) = self.sets.get(&name) {
-            output.withheld.extend(set.withheld.iter().filter(|file| file.path == CONFIG_PATH).cloned());
+            output
+                .withheld
+                .extend(set.withheld.iter().filter(|file| file.path == CONFIG_PATH).cloned());
         }
         let generation = self.objects.get(&output.config.key).map(|known| known.generation);
         let set = PublishedSet::put(&output, &self.owner, generation, self.sets.remove(&name));
@@ -166,9 +196,17 @@ impl PublishedCache {
         let mut sets: Vec<_> = self.sets.iter_mut().collect();
         sets.sort_by_key(|(name, _)| Some(*name) == latest.as_ref());
         for (name, set) in sets {
-            let place = if Some(name) == latest.as_ref() { Recency::Newest } else { Recency::Older };
-            let Some(status) = set.status(&entries, place, now) else { continue };
-            let Some(patch) = StatusPatch::between(set.stored_status(), &status) else { continue };
+            let place = if Some(name) == latest.as_ref() {
+                Recency::Newest
+            } else {
+                Recency::Older
+            };
+            let Some(status) = set.status(&entries, place, now) else {
+                continue;
+            };
+            let Some(patch) = StatusPatch::between(set.stored_status(), &status) else {
+                continue;
+            };
             let response = objects.merge_status(name, &to_json(&patch)).await;
             if let Err(error) = response.and_then(|written| set.written(&written)) {
                 result = Err(error);
@@ -179,18 +217,32 @@ impl PublishedCache {
 
     /// Deletes the objects that no pod uses any more. Does nothing until the newest set is complete.
     pub(super) async fn delete_unused(&mut self, rollout: &Rollout) -> Result<(), ApiError> {
-        let Some(newest) = self.newest.clone().filter(|_| rollout.has_discovered()) else { return Ok(()) };
+        let Some(newest) = self.newest.clone().filter(|_| rollout.has_discovered()) else {
+            return Ok(());
+        };
         let entries = rollout.entries(&self.previous_pods);
-        self.sets.retain(|name, set| *name == newest || set.is_reported(&entries));
+        self.sets
+            .retain(|name, set| *name == newest || set.is_reported(&entries));
         let mut keep = BTreeSet::new();
         for (name, set) in &self.sets {
-            keep.insert(Key { kind: CFG, name: name.clone() });
+            keep.insert(Key {
+                kind: CFG,
+                name: name.clone(),
+            });
             keep.extend(set.files.iter().cloned());
         }
-        let is_kept = |key: &Key| keep.contains(&Key { kind: key.kind, name: first_name(&key.name).into() });
+        let is_kept = |key: &Key| {
+            keep.contains(&Key {
+                kind: key.kind,
+                name: first_name(&key.name).into(),
+            })
+        };
         let gone: Vec<Key> = self.objects.keys().filter(|key| !is_kept(key)).cloned().collect();
         for key in gone {
-            let identity = DeletePreconditions { uid: self.objects[&key].uid.clone(), resource_version: None };
+            let identity = DeletePreconditions {
+                uid: self.objects[&key].uid.clone(),
+                resource_version: None,
+            };
             let objects = key.kind.objects(&self.api, &self.owner.namespace);
             let (Deletion::Done | Deletion::NotFound) = objects.delete(&key.name, &identity).await?;
             self.objects.remove(&key);
@@ -200,7 +252,12 @@ impl PublishedCache {
 
     /// Returns the set that this leader, or else a previous one, published last.
     fn latest(&self) -> Option<Arc<str>> {
-        let last = || self.sets.iter().max_by_key(|(_, set)| set.publication_order()).map(|(name, _)| name.clone());
+        let last = || {
+            self.sets
+                .iter()
+                .max_by_key(|(_, set)| set.publication_order())
+                .map(|(name, _)| name.clone())
+        };
         self.newest.clone().or_else(last)
     }
 
@@ -211,12 +268,31 @@ impl PublishedCache {
             return Ok(());
         }
         let objects = kind.objects(&self.api, namespace);
-        for object in objects.list(&format!("{NAME_LABEL}={name},{OWNER_LABEL}!={uid}"), ListContent::Metadata).await? {
-            let ObjectMeta { name: Some(name), uid: Some(uid), owner_references: None, .. } = decode_metadata(&object)?
+        for object in objects
+            .list(
+                &format!("{NAME_LABEL}={name},{OWNER_LABEL}!={uid}"),
+                ListContent::Metadata,
+            )
+            .await?
+        {
+            let ObjectMeta {
+                name: Some(name),
+                uid: Some(uid),
+                owner_references: None,
+                ..
+            } = decode_metadata(&object)?
             else {
                 continue;
             };
-            objects.delete(&name, &DeletePreconditions { uid, resource_version: None }).await?;
+            objects
+                .delete(
+                    &name,
+                    &DeletePreconditions {
+                        uid,
+                        resource_version: None,
+                    },
+                )
+                .await?;
         }
         Ok(())
     }
@@ -225,7 +301,10 @@ impl PublishedCache {
     async fn list(&self, kind: Kind, listing: ListContent) -> Result<Vec<(ObjectMeta, Value)>, ApiError> {
         let objects = kind.objects(&self.api, &self.owner.namespace);
         let mut owned = Vec::new();
-        for object in objects.list(&format!("{OWNER_LABEL}={}", self.owner.uid), listing).await? {
+        for object in objects
+            .list(&format!("{OWNER_LABEL}={}", self.owner.uid), listing)
+            .await?
+        {
             let metadata = decode_metadata(&object)?;
             // Check the owner reference too, because a label is easily copied.
             if is_owned_by(&metadata, &self.owner) {
@@ -237,22 +316,45 @@ impl PublishedCache {
 
     /// Caches an object from a list or a write response.
     fn cache_object(&mut self, kind: Kind, metadata: ObjectMeta) -> Option<Key> {
-        let key = Key { kind, name: metadata.name?.into() };
+        let key = Key {
+            kind,
+            name: metadata.name?.into(),
+        };
         let uid = metadata.uid?;
         let generation = metadata.generation.unwrap_or(1);
-        let parts = metadata.annotations.and_then(|all| all.get(PARTS_ANNOTATION)?.parse().ok()).unwrap_or(1);
+        let parts = metadata
+            .annotations
+            .and_then(|all| all.get(PARTS_ANNOTATION)?.parse().ok())
+            .unwrap_or(1);
         // A published object stays at generation 1 unless another client changes it.
-        let expected = self.objects.get(&key).filter(|known| known.uid == uid).map_or(1, |known| known.generation);
+        let expected = self
+            .objects
+            .get(&key)
+            .filter(|known| known.uid == uid)
+            .map_or(1, |known| known.generation);
         let maybe_modified = generation != expected;
-        self.objects.insert(key.clone(), CachedObject { uid, generation, parts, maybe_modified });
+        self.objects.insert(
+            key.clone(),
+            CachedObject {
+                uid,
+                generation,
+                parts,
+                maybe_modified,
+            },
+        );
         Some(key)
     }
 
     /// Returns whether all parts exist unmodified.
     fn is_published(&self, key: &Key) -> bool {
-        let Some(first) = self.objects.get(key) else { return false };
+        let Some(first) = self.objects.get(key) else {
+            return false;
+        };
         (0..first.parts).all(|part| {
-            let key = Key { kind: key.kind, name: part_name(&key.name, part).into() };
+            let key = Key {
+                kind: key.kind,
+                name: part_name(&key.name, part).into(),
+            };
             self.objects.get(&key).is_some_and(|known| !known.maybe_modified)
         })
     }
@@ -296,7 +398,10 @@ impl PublishedCache {
             let object = published.object(&self.owner, plan, redacted_text, encoded, part);
             let response = objects.apply(&name, &object).await?;
             self.cache_object(kind, decode_metadata(&response)?);
-            if let Some(known) = self.objects.get_mut(&Key { kind, name: name.as_str().into() }) {
+            if let Some(known) = self.objects.get_mut(&Key {
+                kind,
+                name: name.as_str().into(),
+            }) {
                 // This content was just written here, whatever its generation.
                 known.maybe_modified = false;
             }

@@ -19,7 +19,10 @@ pub(super) struct Encoded {
 /// Encodes `text`. Returns `None` if it is too large even when compressed and split. Slow for large texts.
 pub(super) fn encode(text: String, settings: &PublisherSettings) -> Option<Encoded> {
     if text.len() <= settings.compression_threshold && json_len(&text) <= settings.object_limit {
-        return Some(Encoded { compressed: false, parts: vec![text] });
+        return Some(Encoded {
+            compressed: false,
+            parts: vec![text],
+        });
     }
     let compressed = zstd::encode_all(text.as_bytes(), COMPRESSION_LEVEL).expect("writing to memory does not fail");
     let encoded = BASE64_STANDARD.encode(compressed);
@@ -28,7 +31,10 @@ pub(super) fn encode(text: String, settings: &PublisherSettings) -> Option<Encod
         .chunks(settings.object_limit.max(1))
         .map(|part| String::from_utf8_lossy(part).into_owned())
         .collect();
-    (parts.len() <= MAX_PARTS).then_some(Encoded { compressed: true, parts })
+    (parts.len() <= MAX_PARTS).then_some(Encoded {
+        compressed: true,
+        parts,
+    })
 }
 
 /// Returns the length of `text` as a JSON string, excluding the quotes.

@@ -74,19 +74,29 @@ impl Output {
             }
             match kinds.classify(file) {
                 Ok(kind) => {
-                    output.files.push(PublishedFile::new(kind, owner, path.as_str(), &file.digest.to_string()));
+                    output
+                        .files
+                        .push(PublishedFile::new(kind, owner, path.as_str(), &file.digest.to_string()));
                 }
-                Err(reason) => output.withheld.push(WithheldFile { path: path.to_string(), reason }),
+                Err(reason) => output.withheld.push(WithheldFile {
+                    path: path.to_string(),
+                    reason,
+                }),
             }
         }
-        kinds.0.retain(|path, _| render.output.rendered.files.contains_key(path));
+        kinds
+            .0
+            .retain(|path, _| render.output.rendered.files.contains_key(path));
         output
     }
 
     /// Excludes a file that cannot be published.
     pub(super) fn withhold(&mut self, path: &str, reason: WithheldReason) {
         self.files.retain(|file| &*file.path != path);
-        self.withheld.push(WithheldFile { path: path.to_owned(), reason });
+        self.withheld.push(WithheldFile {
+            path: path.to_owned(),
+            reason,
+        });
     }
 
     /// Returns the keys of the file objects, without their additional parts.
@@ -150,7 +160,13 @@ impl PublishedFile {
         };
         let start = owner.name[..owner.name.floor_char_boundary(200)].trim_end_matches(['.', '-']);
         let name = format!("{start}-{suffix}-{identity}");
-        Self { key: Key { kind, name: name.into() }, path: path.into() }
+        Self {
+            key: Key {
+                kind,
+                name: name.into(),
+            },
+            path: path.into(),
+        }
     }
 
     /// Builds the object for one part, for server-side apply.
@@ -174,24 +190,69 @@ impl PublishedFile {
         let parts = if_split(count);
         match self.key.kind {
             MAP_FILE => {
-                let spec =
-                    HAProxyMapFileSpec { map_name: name, path, entries: text, checksum, compressed, part, parts };
-                to_json(&HAProxyMapFile { metadata, spec, status: None })
+                let spec = HAProxyMapFileSpec {
+                    map_name: name,
+                    path,
+                    entries: text,
+                    checksum,
+                    compressed,
+                    part,
+                    parts,
+                };
+                to_json(&HAProxyMapFile {
+                    metadata,
+                    spec,
+                    status: None,
+                })
             }
             CRT_LIST_FILE => {
-                let spec =
-                    HAProxyCRTListFileSpec { list_name: name, path, entries: text, checksum, compressed, part, parts };
-                to_json(&HAProxyCRTListFile { metadata, spec, status: None })
+                let spec = HAProxyCRTListFileSpec {
+                    list_name: name,
+                    path,
+                    entries: text,
+                    checksum,
+                    compressed,
+                    part,
+                    parts,
+                };
+                to_json(&HAProxyCRTListFile {
+                    metadata,
+                    spec,
+                    status: None,
+                })
             }
             GENERAL_FILE => {
-                let spec =
-                    HAProxyGeneralFileSpec { file_name: name, path, content: text, checksum, compressed, part, parts };
-                to_json(&HAProxyGeneralFile { metadata, spec, status: None })
+                let spec = HAProxyGeneralFileSpec {
+                    file_name: name,
+                    path,
+                    content: text,
+                    checksum,
+                    compressed,
+                    part,
+                    parts,
+                };
+                to_json(&HAProxyGeneralFile {
+                    metadata,
+                    spec,
+                    status: None,
+                })
             }
             _ => {
                 let plan = Some(plan.to_owned());
-                let spec = HAProxyCfgSpec { path, plan, content: text, checksum, compressed, part, parts };
-                to_json(&HAProxyCfg { metadata, spec, status: None })
+                let spec = HAProxyCfgSpec {
+                    path,
+                    plan,
+                    content: text,
+                    checksum,
+                    compressed,
+                    part,
+                    parts,
+                };
+                to_json(&HAProxyCfg {
+                    metadata,
+                    spec,
+                    status: None,
+                })
             }
         }
     }
@@ -202,7 +263,11 @@ impl PublishedFile {
             labels.insert(NAME_LABEL.to_owned(), owner.name.to_string());
         }
         let annotations = (parts > 1 && part == 0).then(|| [(PARTS_ANNOTATION.to_owned(), parts.to_string())].into());
-        ObjectMeta { labels: Some(labels), annotations, ..owned_metadata(owner, part_name(&self.key.name, part)) }
+        ObjectMeta {
+            labels: Some(labels),
+            annotations,
+            ..owned_metadata(owner, part_name(&self.key.name, part))
+        }
     }
 }
 
@@ -224,7 +289,9 @@ impl RedactedText {
 
     /// Returns the placeholder that is published instead of a withheld configuration.
     pub(super) fn withheld(reason: WithheldReason) -> Self {
-        Self::new(format!("# This configuration is deployed but not published: {reason:?}.\n"))
+        Self::new(format!(
+            "# This configuration is deployed but not published: {reason:?}.\n"
+        ))
     }
 
     fn new(text: String) -> Self {
@@ -235,7 +302,11 @@ impl RedactedText {
 
 /// Returns the object name of a zero-based part.
 pub(super) fn part_name(name: &str, part: usize) -> String {
-    if part == 0 { name.to_owned() } else { format!("{name}-p{}", part + 1) }
+    if part == 0 {
+        name.to_owned()
+    } else {
+        format!("{name}-p{}", part + 1)
+    }
 }
 
 /// Returns the object name of the first part.
@@ -254,7 +325,9 @@ fn classify_file(file: &File) -> Result<Kind, WithheldReason> {
     if file.sensitive {
         return Err(WithheldReason::Sensitive);
     }
-    let Ok(text) = str::from_utf8(&file.content) else { return Err(WithheldReason::Binary) };
+    let Ok(text) = str::from_utf8(&file.content) else {
+        return Err(WithheldReason::Binary);
+    };
     if has_private_key(text) {
         return Err(WithheldReason::PrivateKey);
     }

@@ -55,7 +55,10 @@ impl Publication {
 /// Returns `false` for equal plans, whose publication writes only a status.
 fn differs_only_in_servers(old: &Plan, new: &Plan) -> bool {
     let core = |plan: &Plan| {
-        let sections = plan.sections.iter().take_while(|section| section.kind == SectionKind::Core);
+        let sections = plan
+            .sections
+            .iter()
+            .take_while(|section| section.kind == SectionKind::Core);
         sections.map(|section| section.text).collect::<Vec<_>>()
     };
     old.id != new.id
@@ -64,7 +67,10 @@ fn differs_only_in_servers(old: &Plan, new: &Plan) -> bool {
             .diff(&new.files)
             .all(|item| matches!(item, DiffItem::Update { new: (path, _), .. } if path.as_str() == CONFIG_PATH))
         && old.backends.diff(&new.backends).all(|item| match item {
-            DiffItem::Update { old: (_, old), new: (_, new) } => old.profile == new.profile && old.body == new.body,
+            DiffItem::Update {
+                old: (_, old),
+                new: (_, new),
+            } => old.profile == new.profile && old.body == new.body,
             DiffItem::Add(..) | DiffItem::Remove(..) => false,
         })
         && core(old) == core(new)

@@ -61,7 +61,12 @@ impl PublishedSet {
         let status = decode_status(&metadata, status);
         let auxiliary = status.auxiliary_files.clone();
         let keys = |kind, list: &[haptic_api::PublishedObject]| -> Vec<Key> {
-            list.iter().map(|object| Key { kind, name: object.name.as_str().into() }).collect()
+            list.iter()
+                .map(|object| Key {
+                    kind,
+                    name: object.name.as_str().into(),
+                })
+                .collect()
         };
         let files = keys(MAP_FILE, &auxiliary.map_files)
             .into_iter()
@@ -98,8 +103,11 @@ impl PublishedSet {
     /// Returns a key that sorts the set which a previous leader published last after the others. The creation time is
     /// not enough: it has whole seconds, and a reverted change reuses an older object.
     pub(super) fn publication_order(&self) -> (bool, Option<jiff::Timestamp>) {
-        let is_superseded =
-            self.status.conditions.iter().any(|condition| condition.reason == Reason::Superseded.to_string());
+        let is_superseded = self
+            .status
+            .conditions
+            .iter()
+            .any(|condition| condition.reason == Reason::Superseded.to_string());
         (!is_superseded, self.created)
     }
 
@@ -142,7 +150,10 @@ impl PublishedSet {
     }
 
     fn is_used_by(&self, entry: &PodDeploymentStatus) -> bool {
-        [&entry.applied_plan, &entry.running_plan].into_iter().flatten().any(|plan| *plan == self.plan)
+        [&entry.applied_plan, &entry.running_plan]
+            .into_iter()
+            .flatten()
+            .any(|plan| *plan == self.plan)
     }
 
     fn synced(&self, pods: &[&PodDeploymentStatus], recency: Recency) -> ConditionDraft {
@@ -150,14 +161,22 @@ impl PublishedSet {
             ConditionDraft::new(Condition::Synced, status, reason, message, self.generation)
         };
         if recency == Recency::Older {
-            let names: Vec<_> = pods.iter().take(MAX_NAMED_PODS).map(|pod| pod.pod_name.as_str()).collect();
-            let message =
-                format!("a newer configuration is published; pods that still use this one: {}", names.join(", "));
+            let names: Vec<_> = pods
+                .iter()
+                .take(MAX_NAMED_PODS)
+                .map(|pod| pod.pod_name.as_str())
+                .collect();
+            let message = format!(
+                "a newer configuration is published; pods that still use this one: {}",
+                names.join(", ")
+            );
             return draft(False, Reason::Superseded, message);
         }
         let is_synced = |pod: &PodDeploymentStatus| {
             pod.consecutive_errors == 0
-                && [&pod.applied_plan, &pod.running_plan].into_iter().all(|plan| plan.as_ref() == Some(&self.plan))
+                && [&pod.applied_plan, &pod.running_plan]
+                    .into_iter()
+                    .all(|plan| plan.as_ref() == Some(&self.plan))
         };
         let others: Vec<_> = pods.iter().filter(|pod| !is_synced(pod)).collect();
         if others.is_empty() && !pods.is_empty() {
@@ -167,7 +186,11 @@ impl PublishedSet {
                 format!("{} of {} pods run this configuration", pods.len(), pods.len()),
             );
         }
-        let mut message = format!("{} of {} pods run this configuration", pods.len() - others.len(), pods.len());
+        let mut message = format!(
+            "{} of {} pods run this configuration",
+            pods.len() - others.len(),
+            pods.len()
+        );
         for pod in others.iter().take(MAX_NAMED_PODS) {
             let cause = pod.last_error.as_deref().unwrap_or("not confirmed yet");
             message.push_str(&format!("; {}: {cause}", pod.pod_name));
@@ -178,9 +201,16 @@ impl PublishedSet {
     /// Returns the withheld files that fit into the status. Listing a certificate for each of thousands of Ingresses
     /// would exceed etcd's size limit. Certificates come last, because they are always withheld.
     fn listed(&self) -> Vec<WithheldFile> {
-        let (certificates, others): (Vec<_>, Vec<_>) =
-            self.withheld.iter().partition(|file| file.reason == WithheldReason::Certificate);
-        others.into_iter().chain(certificates).take(MAX_LISTED_FILES).cloned().collect()
+        let (certificates, others): (Vec<_>, Vec<_>) = self
+            .withheld
+            .iter()
+            .partition(|file| file.reason == WithheldReason::Certificate);
+        others
+            .into_iter()
+            .chain(certificates)
+            .take(MAX_LISTED_FILES)
+            .cloned()
+            .collect()
     }
 
     fn published(&self) -> ConditionDraft {
@@ -236,7 +266,9 @@ fn decode_status(metadata: &ObjectMeta, mut fields: Map<String, Value>) -> HAPro
     }
     fields.retain(|field, value| {
         let alone = Map::from_iter([(field.clone(), value.clone())]);
-        let Err(error) = HAProxyCfgStatus::deserialize(&alone) else { return true };
+        let Err(error) = HAProxyCfgStatus::deserialize(&alone) else {
+            return true;
+        };
         let name = metadata.name.as_deref();
         tracing::warn!(name, field, %error, "ignoring a malformed status field of an HAProxyCfg");
         false

@@ -17,7 +17,11 @@ fn completed(render: &Arc<Render>, name: &str, outcome: PodOutcome) -> Event {
         error: (outcome == PodOutcome::Failed).then(|| "no route to host".to_owned()),
         ..pod_report(name, render.plan(), outcome)
     };
-    Event::DeploymentCompleted { correlation: Correlation(1), render: render.clone(), reports: [report].into() }
+    Event::DeploymentCompleted {
+        correlation: Correlation(1),
+        render: render.clone(),
+        reports: [report].into(),
+    }
 }
 
 #[tokio::test]
@@ -52,17 +56,32 @@ async fn coalesced_deployment_events_keep_their_reports() {
     rollout.completed(&render, &reports, Timestamp(0));
     let entries = rollout.entries(&BTreeMap::new());
     let plan = render.plan().to_string();
-    assert!(entries.iter().all(|entry| entry.applied_plan.as_ref() == Some(&plan) && entry.consecutive_errors == 0));
+    assert!(
+        entries
+            .iter()
+            .all(|entry| entry.applied_plan.as_ref() == Some(&plan) && entry.consecutive_errors == 0)
+    );
     assert_eq!(entries.len(), 2);
 }
 
 #[tokio::test]
 async fn deletes_unused_objects_even_if_the_status_write_fails() {
     let server = FakeApi::start().await;
-    server.reject_writes("/status", StatusCode::INTERNAL_SERVER_ERROR, "etcdserver: request is too large");
+    server.reject_writes(
+        "/status",
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "etcdserver: request is too large",
+    );
     let settings = PublisherSettings::new(&Reporting::default(), Jitter::new(|| 0.5));
-    let owner = ConfigOwner { namespace: "shop".into(), name: "main".into(), uid: "uid-1".into() };
-    let mut desired = DesiredState { owner: Some(owner), ..DesiredState::default() };
+    let owner = ConfigOwner {
+        namespace: "shop".into(),
+        name: "main".into(),
+        uid: "uid-1".into(),
+    };
+    let mut desired = DesiredState {
+        owner: Some(owner),
+        ..DesiredState::default()
+    };
     desired.rollout.discovered(&[pod("a")]);
     let mut cache = None;
     for (seq, text) in [(1, "a"), (2, "b"), (3, "c")] {

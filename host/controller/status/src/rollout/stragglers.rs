@@ -30,13 +30,22 @@ impl Rollout {
     ///
     /// They never outnumber the pods that take changes, because the controller itself may be the one that is cut off.
     pub(crate) fn out_of_date(&self, marked: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
-        let is_working =
-            |record: &PodRecord| record.status.as_ref().is_some_and(|status| status.consecutive_errors == 0);
+        let is_working = |record: &PodRecord| {
+            record
+                .status
+                .as_ref()
+                .is_some_and(|status| status.consecutive_errors == 0)
+        };
         let (mut stale, others): (Vec<_>, Vec<_>) = self.all().partition(|(name, record)| {
             record.has_missed_for(OUT_OF_DATE_AFTER) || marked.contains(*name) && !is_working(record)
         });
         stale.sort_by_key(|(name, _)| !marked.contains(*name));
-        stale.truncate(others.iter().filter(|(_, record)| record.status.is_none() || is_working(record)).count());
+        stale.truncate(
+            others
+                .iter()
+                .filter(|(_, record)| record.status.is_none() || is_working(record))
+                .count(),
+        );
         stale.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
@@ -53,7 +62,10 @@ impl Rollout {
         }
         self.served = Some((seq, plan));
         for record in self.pods.values_mut() {
-            let has_plan = record.status.as_ref().is_some_and(|status| status.applied_plan == Some(plan));
+            let has_plan = record
+                .status
+                .as_ref()
+                .is_some_and(|status| status.applied_plan == Some(plan));
             if has_plan || record.out_of_sync(plan).is_none() {
                 record.missing_since = None;
             } else {

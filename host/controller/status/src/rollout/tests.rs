@@ -8,7 +8,10 @@ use super::*;
 fn report(name: &str, plan: PlanId, outcome: PodOutcome) -> PodReport {
     PodReport {
         mode: (outcome != PodOutcome::Failed).then_some(Mode::Reload),
-        reasons: vec![Reason { code: ReasonCode::SectionChanged, message: "section global changed".to_owned() }],
+        reasons: vec![Reason {
+            code: ReasonCode::SectionChanged,
+            message: "section global changed".to_owned(),
+        }],
         error: (outcome == PodOutcome::Failed).then(|| "no route to host".to_owned()),
         ..pod_report(name, plan, outcome)
     }
@@ -27,16 +30,28 @@ fn render_is_rolled_out_only_when_every_pod_runs_it() {
     rollout.reported(&report("b", old, PodOutcome::Serving), Timestamp(1));
     assert_eq!(
         rollout.plan_state(new),
-        RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::NoReport }])
+        RolloutState::OutOfSync(vec![OutOfSyncPod {
+            pod: "b".into(),
+            reason: OutOfSyncReason::NoReport
+        }])
     );
     rollout.reported(&report("b", new, PodOutcome::Scheduled), Timestamp(1));
     assert_eq!(
         rollout.plan_state(new),
-        RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::Scheduled }])
+        RolloutState::OutOfSync(vec![OutOfSyncPod {
+            pod: "b".into(),
+            reason: OutOfSyncReason::Scheduled
+        }])
     );
     rollout.reported(&report("b", new, PodOutcome::Failed), Timestamp(1));
     let reason = OutOfSyncReason::Failed("no route to host".to_owned());
-    assert_eq!(rollout.plan_state(new), RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason }]));
+    assert_eq!(
+        rollout.plan_state(new),
+        RolloutState::OutOfSync(vec![OutOfSyncPod {
+            pod: "b".into(),
+            reason
+        }])
+    );
     rollout.discovered(&[pod("a")]);
     assert_eq!(rollout.plan_state(new), RolloutState::InSync { pods: 1 });
 }
@@ -47,27 +62,51 @@ fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
     let new = render(2, "new").plan();
     let reason = "its agent is old";
     let mut rollout = Rollout::default();
-    assert!(rollout.reject([RejectedPod { name: "b".into(), reason: reason.into() }].into()));
+    assert!(
+        rollout.reject(
+            [RejectedPod {
+                name: "b".into(),
+                reason: reason.into()
+            }]
+            .into()
+        )
+    );
     let out_of_sync = RolloutState::OutOfSync(vec![OutOfSyncPod {
         pod: "b".into(),
         reason: OutOfSyncReason::Rejected(reason.into()),
     }]);
-    assert_eq!(rollout.plan_state(new), out_of_sync, "even before discovery has reported");
+    assert_eq!(
+        rollout.plan_state(new),
+        out_of_sync,
+        "even before discovery has reported"
+    );
     rollout.discovered(&[]);
     assert_eq!(rollout.plan_state(new), out_of_sync, "a rejected pod counts as a pod");
     rollout.discovered(&[pod("a")]);
     rollout.reported(&report("a", new, PodOutcome::Serving), Timestamp(1));
     assert_eq!(rollout.plan_state(new), out_of_sync);
-    let before = PodDeploymentStatus { applied_plan: Some(old.to_string()), ..PodDeploymentStatus::default() };
+    let before = PodDeploymentStatus {
+        applied_plan: Some(old.to_string()),
+        ..PodDeploymentStatus::default()
+    };
     let entry = rollout.entries(&BTreeMap::from([("b".to_owned(), before)])).remove(1);
-    assert_eq!((entry.pod_name.as_str(), entry.applied_plan), ("b", Some(old.to_string())));
-    assert_eq!((entry.last_error.as_deref(), entry.consecutive_errors), (Some(reason), 1));
+    assert_eq!(
+        (entry.pod_name.as_str(), entry.applied_plan),
+        ("b", Some(old.to_string()))
+    );
+    assert_eq!(
+        (entry.last_error.as_deref(), entry.consecutive_errors),
+        (Some(reason), 1)
+    );
     // Admitting the pod takes two updates, and this is the first.
     rollout.discovered(&[pod("a"), pod("b")]);
     assert_eq!(rollout.entries(&BTreeMap::new()).len(), 2);
     assert_eq!(
         rollout.plan_state(new),
-        RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::NoReport }])
+        RolloutState::OutOfSync(vec![OutOfSyncPod {
+            pod: "b".into(),
+            reason: OutOfSyncReason::NoReport
+        }])
     );
 }
 
@@ -90,7 +129,14 @@ fn failure_keeps_the_last_success_and_its_first_seen_time() {
 
     rollout.reported(&report("a", new, PodOutcome::Serving), Timestamp(4));
     let entry = rollout.entries(&BTreeMap::new()).remove(0);
-    assert_eq!((entry.last_error, entry.last_error_first_seen_at, entry.consecutive_errors), (None, None, 0));
+    assert_eq!(
+        (
+            entry.last_error,
+            entry.last_error_first_seen_at,
+            entry.consecutive_errors
+        ),
+        (None, None, 0)
+    );
     assert_eq!(entry.applied_plan, Some(new.to_string()));
 }
 
@@ -113,7 +159,10 @@ fn keeps_the_previous_leaders_entry_until_the_pod_reports() {
     rollout.reported(&report("a", plan, PodOutcome::Failed), Timestamp(9));
     let failing = rollout.entries(&known).remove(0);
     assert_eq!(failing.last_error_first_seen_at, before.last_error_first_seen_at);
-    assert_eq!((failing.applied_plan, failing.consecutive_errors), (before.applied_plan.clone(), 1));
+    assert_eq!(
+        (failing.applied_plan, failing.consecutive_errors),
+        (before.applied_plan.clone(), 1)
+    );
     rollout.reported(&report("a", plan, PodOutcome::Serving), Timestamp(10));
     assert_eq!(rollout.entries(&known).remove(0).deployed_at, before.deployed_at);
 }
@@ -142,8 +191,11 @@ fn distinguishes_failing_pods_from_pods_that_never_responded() {
     assert_eq!(rollout.failing_pods(), []);
     rollout.reported(&report("a", plan, PodOutcome::Failed), Timestamp(1));
     rollout.reported(&report("b", plan, PodOutcome::Failed), Timestamp(1));
-    let answered: Vec<_> =
-        rollout.failing_pods().into_iter().map(|pod| (pod.pod.to_string(), pod.has_responded)).collect();
+    let answered: Vec<_> = rollout
+        .failing_pods()
+        .into_iter()
+        .map(|pod| (pod.pod.to_string(), pod.has_responded))
+        .collect();
     assert_eq!(answered, [("a".to_owned(), true), ("b".to_owned(), false)]);
 }
 
@@ -152,7 +204,10 @@ fn partly_deployed(pods: &[&str], working: &[&str]) -> (Rollout, PlanId) {
     let mut rollout = Rollout::default();
     rollout.discovered(&pods.iter().map(|name| pod(name)).collect::<Vec<_>>());
     for (render, names) in [(render(1, "old"), pods), (render(2, "new"), working)] {
-        let reports: Vec<_> = names.iter().map(|name| report(name, render.plan(), PodOutcome::Serving)).collect();
+        let reports: Vec<_> = names
+            .iter()
+            .map(|name| report(name, render.plan(), PodOutcome::Serving))
+            .collect();
         rollout.completed(&render, &reports, Timestamp(1));
     }
     (rollout, render(2, "new").plan())
@@ -164,7 +219,10 @@ async fn a_silent_pod_stops_delaying_statuses_and_then_leaves_the_service() {
     assert!(!rollout.is_run_by_reachable_pods(plan));
     tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
     assert!(rollout.is_run_by_reachable_pods(plan) && rollout.out_of_date(&[].into()).is_empty());
-    assert!(matches!(rollout.plan_state(plan), RolloutState::OutOfSync(_)), "the status still names it");
+    assert!(
+        matches!(rollout.plan_state(plan), RolloutState::OutOfSync(_)),
+        "the status still names it"
+    );
     tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
     let marked = rollout.out_of_date(&[].into());
     assert_eq!(marked, ["b".into()].into());

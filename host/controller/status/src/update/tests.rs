@@ -10,16 +10,32 @@ const PATH: &str = "/apis/haptic.rs/v1alpha1/namespaces/shop/haproxyplugins/auth
 
 async fn set_generation(server: &FakeApi) -> Result<(), ApiError> {
     let desired = |object: &StatusObject<HAProxyPluginStatus>| {
-        Some(HAProxyPluginStatus { observed_generation: Some(2), ..object.status.clone() })
+        Some(HAProxyPluginStatus {
+            observed_generation: Some(2),
+            ..object.status.clone()
+        })
     };
-    update_status(&PLUGIN.objects(&server.api, "shop"), "auth", None, &OwnWrites::default(), desired).await
+    update_status(
+        &PLUGIN.objects(&server.api, "shop"),
+        "auth",
+        None,
+        &OwnWrites::default(),
+        desired,
+    )
+    .await
 }
 
 #[test]
 fn patch_has_only_changed_fields_and_clears_removed_ones() {
-    let desired = HAProxyPluginStatus { observed_generation: Some(1), ..HAProxyPluginStatus::default() };
-    let current =
-        HAProxyPluginStatus { contracts: vec!["filter".to_owned()], sha256: Some("00".to_owned()), ..desired.clone() };
+    let desired = HAProxyPluginStatus {
+        observed_generation: Some(1),
+        ..HAProxyPluginStatus::default()
+    };
+    let current = HAProxyPluginStatus {
+        contracts: vec!["filter".to_owned()],
+        sha256: Some("00".to_owned()),
+        ..desired.clone()
+    };
     assert!(StatusPatch::between(&current, &current).is_none());
     let patch = to_json(&StatusPatch::between(&current, &desired).unwrap());
     assert_eq!(patch, json!({ "status": { "contracts": [], "sha256": null } }));
@@ -31,7 +47,10 @@ async fn writes_once_despite_an_invalid_spec_and_keeps_unknown_fields() {
     server.put(PATH, &json!({ "spec": { "module": 7 }, "status": { "future": true } }));
     set_generation(&server).await.unwrap();
     set_generation(&server).await.unwrap();
-    assert_eq!(server.get(PATH)["status"], json!({ "future": true, "observedGeneration": 2 }));
+    assert_eq!(
+        server.get(PATH)["status"],
+        json!({ "future": true, "observedGeneration": 2 })
+    );
     assert_eq!(server.writes("/status"), 1);
 }
 
@@ -39,6 +58,9 @@ async fn writes_once_despite_an_invalid_spec_and_keeps_unknown_fields() {
 async fn malformed_status_is_an_error_and_is_not_overwritten() {
     let server = FakeApi::start().await;
     server.put(PATH, &json!({ "status": { "conditions": "none" } }));
-    assert!(matches!(set_generation(&server).await, Err(ApiError::MalformedResponse(_))));
+    assert!(matches!(
+        set_generation(&server).await,
+        Err(ApiError::MalformedResponse(_))
+    ));
     assert_eq!(server.writes("/status"), 0);
 }

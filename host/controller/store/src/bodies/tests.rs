@@ -54,7 +54,10 @@ fn spec(index_by: &[&str], fields: Option<&str>) -> Result<WatchedResource, Vec<
 }
 
 fn store(server: &Arc<FakeServer>) -> Store {
-    Store::on_demand(vec![spec(&[], None).unwrap()], Arc::clone(server) as Arc<dyn BodyReader>)
+    Store::on_demand(
+        vec![spec(&[], None).unwrap()],
+        Arc::clone(server) as Arc<dyn BodyReader>,
+    )
 }
 
 /// Applies an event from a metadata watch.
@@ -88,11 +91,18 @@ fn reads_each_object_version_once() {
     assert_eq!(data(&store, "a").unwrap().as_deref(), Some("old"));
     assert_eq!(server.requests(), 1);
 
-    let read = Read::Fetch { resource: "secrets".into(), keys: ["shop".into(), "a".into()].into() };
+    let read = Read::Fetch {
+        resource: "secrets".into(),
+        keys: ["shop".into(), "a".into()].into(),
+    };
     let before = store.snapshot().stamp(&read);
     server.put("a", "2", "new");
     apply_metadata(&mut store, "a", "2");
-    assert_ne!(store.snapshot().stamp(&read), before, "the content changed although the metadata did not");
+    assert_ne!(
+        store.snapshot().stamp(&read),
+        before,
+        "the content changed although the metadata did not"
+    );
     assert_eq!(data(&store, "a").unwrap().as_deref(), Some("new"));
     assert_eq!(server.requests(), 2);
 }
@@ -115,10 +125,17 @@ fn failed_read_is_an_error_and_not_an_empty_result() {
     apply_metadata(&mut store, "a", "1");
     *server.down.lock() = true;
     let error = data(&store, "a").unwrap_err().to_string();
-    assert!(error.contains("Secret shop/a") && error.contains("the server is down"), "{error}");
+    assert!(
+        error.contains("Secret shop/a") && error.contains("the server is down"),
+        "{error}"
+    );
     assert!(store.snapshot().list("secrets").is_err());
     *server.down.lock() = false;
-    assert_eq!(data(&store, "a").unwrap(), None, "the server reports the object as deleted");
+    assert_eq!(
+        data(&store, "a").unwrap(),
+        None,
+        "the server reports the object as deleted"
+    );
     assert_eq!(data(&store, "b").unwrap(), None);
     assert_eq!(server.requests(), 3, "an unknown object is not requested");
 }
@@ -134,7 +151,10 @@ fn list_returns_complete_objects_in_order() {
     assert_eq!(store.snapshot().count("secrets"), 3);
     assert_eq!(server.requests(), 0, "counting needs no requests");
     let listed = store.snapshot().list("secrets").unwrap();
-    let texts: Vec<_> = listed.iter().map(|object| object.as_value().get_attr("data").unwrap().to_string()).collect();
+    let texts: Vec<_> = listed
+        .iter()
+        .map(|object| object.as_value().get_attr("data").unwrap().to_string())
+        .collect();
     assert_eq!(texts, ["a", "b", "c"]);
 }
 
@@ -166,6 +186,15 @@ fn rejects_index_keys_and_selectors_outside_of_metadata() {
         texts[0].contains("watched resource `secrets`, indexBy: `spec.class` is not a metadata field"),
         "{texts:?}"
     );
-    assert!(texts[1].contains("fieldSelector: `type` is not a metadata field"), "{texts:?}");
-    assert!(spec(&["metadata.namespace", "metadata.labels['a.b/c']"], Some("metadata.name!=x")).is_ok());
+    assert!(
+        texts[1].contains("fieldSelector: `type` is not a metadata field"),
+        "{texts:?}"
+    );
+    assert!(
+        spec(
+            &["metadata.namespace", "metadata.labels['a.b/c']"],
+            Some("metadata.name!=x")
+        )
+        .is_ok()
+    );
 }

@@ -26,7 +26,11 @@ pub(super) fn configuration(values: &Value) -> Value {
 }
 
 fn add_libraries(spec: &mut Value, names: &Value) {
-    let bundled = names.as_array().into_iter().flatten().map(|name| json!({ "name": name, "bundled": true }));
+    let bundled = names
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|name| json!({ "name": name, "bundled": true }));
     match &mut spec["libraryRefs"] {
         Value::Array(references) => drop(references.splice(..0, bundled)),
         absent @ Value::Null => *absent = bundled.collect(),
@@ -36,7 +40,12 @@ fn add_libraries(spec: &mut Value, names: &Value) {
 
 /// Declares the pods' ports, if `extraPorts` has all of them.
 fn add_ports(spec: &mut Value, haproxy: &Value) {
-    let Some(extra_ports) = haproxy["extraPorts"].as_object().filter(|_| haproxy["ports"]["http"] == 0) else { return };
+    let Some(extra_ports) = haproxy["extraPorts"]
+        .as_object()
+        .filter(|_| haproxy["ports"]["http"] == 0)
+    else {
+        return;
+    };
     if haproxy["hostNetwork"] == true || !(spec["haproxyPod"].is_null() || spec["haproxyPod"].is_object()) {
         return;
     }

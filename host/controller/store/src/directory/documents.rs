@@ -21,17 +21,28 @@ pub(super) struct Document {
 
 /// Visits each document. An error can follow valid documents.
 pub(super) fn read(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Result<(), Box<Finding>> {
-    if Path::new(&**file).extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
+    if Path::new(&**file)
+        .extension()
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+    {
         return read_json(file, text, visit);
     }
     let mut visit = |tree: yaml::Document| {
-        visit(Document { value: tree.to_value(), start: tree.start(), tree: Some(tree), lines_before: 0 });
+        visit(Document {
+            value: tree.to_value(),
+            start: tree.start(),
+            tree: Some(tree),
+            lines_before: 0,
+        });
     };
     yaml::read_each(text, &mut visit).map_err(|error| yaml_finding(file, text, &error).into())
 }
 
 fn yaml_finding(file: &Arc<str>, text: &str, error: &InvalidYaml) -> Finding {
-    let line = text.lines().nth((error.position.line as usize).saturating_sub(1)).unwrap_or_default();
+    let line = text
+        .lines()
+        .nth((error.position.line as usize).saturating_sub(1))
+        .unwrap_or_default();
     let indentation = &line[..line.len() - line.trim_start().len()];
     let hint = if indentation.contains('\t') {
         "indent with spaces; YAML does not allow tabs"
@@ -51,13 +62,20 @@ fn read_json(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Re
     while let Some(value) = stream.next() {
         let value = value.map_err(|error| {
             let clamp = |number| u32::try_from(number).unwrap_or(u32::MAX);
-            let position = Position { line: clamp(error.line()), column: clamp(error.column()) };
+            let position = Position {
+                line: clamp(error.line()),
+                column: clamp(error.column()),
+            };
             invalid(file, position, format!("not valid JSON: {error}"), "correct the file")
         })?;
         let source = &text[offset..stream.byte_offset()];
         let tree = match yaml::read(source) {
             Ok(mut trees) => trees.pop(),
-            Err(InvalidYaml { duplicate: Some(name), position, .. }) => {
+            Err(InvalidYaml {
+                duplicate: Some(name),
+                position,
+                ..
+            }) => {
                 let message = format!("not valid JSON: duplicate field `{name}`");
                 return Err(invalid(file, shifted(position, lines_before), message, "remove one of the two").into());
             }
@@ -65,8 +83,16 @@ fn read_json(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Re
         };
         if !value.is_null() {
             let blank = &source.as_bytes()[..source.len() - source.trim_start().len()];
-            let start = Position { line: lines_before + last_line_number(blank), column: 1 };
-            visit(Document { value, start, tree, lines_before });
+            let start = Position {
+                line: lines_before + last_line_number(blank),
+                column: 1,
+            };
+            visit(Document {
+                value,
+                start,
+                tree,
+                lines_before,
+            });
         }
         lines_before += last_line_number(source.as_bytes()) - 1;
         offset = stream.byte_offset();
@@ -80,7 +106,10 @@ fn invalid(file: &Arc<str>, position: Position, message: String, hint: &str) -> 
 }
 
 fn shifted(position: Position, lines: u32) -> Position {
-    Position { line: position.line + lines, ..position }
+    Position {
+        line: position.line + lines,
+        ..position
+    }
 }
 
 // === impl Document ===
@@ -89,21 +118,38 @@ impl Document {
     /// Removes the list `items` and returns its items as documents. `None` if there is no such list.
     pub(super) fn take_items(&mut self) -> Option<Vec<Self>> {
         let values = std::mem::take(self.value.get_mut("items")?.as_array_mut()?);
-        let mut trees = self.tree.as_ref().map(|tree| tree.items("items")).unwrap_or_default().into_iter();
+        let mut trees = self
+            .tree
+            .as_ref()
+            .map(|tree| tree.items("items"))
+            .unwrap_or_default()
+            .into_iter();
         let item = |value| {
             let tree = trees.next();
-            let start = tree.as_ref().map_or(self.start, |tree| shifted(tree.start(), self.lines_before));
-            Self { value, start, tree, lines_before: self.lines_before }
+            let start = tree
+                .as_ref()
+                .map_or(self.start, |tree| shifted(tree.start(), self.lines_before));
+            Self {
+                value,
+                start,
+                tree,
+                lines_before: self.lines_before,
+            }
         };
         Some(values.into_iter().map(item).collect())
     }
 
     /// Returns the position of the field at `path`, or of its nearest parent that exists.
     pub(super) fn position(&self, path: &[Step]) -> Position {
-        self.tree.as_ref().map_or(self.start, |tree| shifted(tree.position(path), self.lines_before))
+        self.tree
+            .as_ref()
+            .map_or(self.start, |tree| shifted(tree.position(path), self.lines_before))
     }
 
     pub(super) fn field_lines(&self) -> FieldLines {
-        self.tree.as_ref().map(|tree| FieldLines::from_document(tree, self.lines_before)).unwrap_or_default()
+        self.tree
+            .as_ref()
+            .map(|tree| FieldLines::from_document(tree, self.lines_before))
+            .unwrap_or_default()
     }
 }

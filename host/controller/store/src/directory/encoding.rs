@@ -13,7 +13,10 @@ pub(super) struct InvalidEncoding {
 const BOM: &str = "\u{feff}";
 /// The texts that the parsers would misread or report obscurely, each with its usual cause.
 const UNSUPPORTED: [(&str, &str); 3] = [
-    ("\0", "has a zero byte, as in UTF-32, or in UTF-16 without a byte order mark"),
+    (
+        "\0",
+        "has a zero byte, as in UTF-32, or in UTF-16 without a byte order mark",
+    ),
     ("\r\r\n", "has the line end CR CR LF, as after two conversions to CRLF"),
     ("\u{1a}", "has the character Ctrl-Z, which `copy` appends on Windows"),
 ];
@@ -52,7 +55,10 @@ fn normalize(mut text: String) -> String {
     }
     if text.contains(BOM) {
         // Concatenated files have a byte order mark at the start of each part.
-        text = text.split_inclusive('\n').map(|line| line.trim_start_matches(BOM)).collect();
+        text = text
+            .split_inclusive('\n')
+            .map(|line| line.trim_start_matches(BOM))
+            .collect();
     }
     text
 }

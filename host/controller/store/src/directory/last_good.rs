@@ -54,8 +54,11 @@ impl LastGood {
         };
         let mut records = Vec::new();
         // Ignore files that `save` did not write.
-        let is_record =
-            |path: &PathBuf| path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()).is_some();
+        let is_record = |path: &PathBuf| {
+            path.file_name()
+                .and_then(|name| name.to_str()?.parse::<Digest>().ok())
+                .is_some()
+        };
         for path in entries.flatten().map(|entry| entry.path()).filter(is_record) {
             match read_record(&path, roots) {
                 Ok(Some(record)) => records.push(record),
@@ -72,14 +75,26 @@ impl LastGood {
     /// Replaces the record of `manifest` atomically.
     pub(super) fn save(&self, manifest: &Path, objects: &[Arc<RawObject>]) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
-        let header = Header { path: path::absolute(manifest)?, objects: objects.len() };
-        AtomicFile::new(self.record_path(manifest)?).single_writer().owner_only().write_with(|file| {
-            serde_json::to_writer(&mut *file, &header)?;
-            for object in objects {
-                write!(file, "\n{} {} {}", object.source.line, object.source.column, object.json())?;
-            }
-            Ok(())
-        })
+        let header = Header {
+            path: path::absolute(manifest)?,
+            objects: objects.len(),
+        };
+        AtomicFile::new(self.record_path(manifest)?)
+            .single_writer()
+            .owner_only()
+            .write_with(|file| {
+                serde_json::to_writer(&mut *file, &header)?;
+                for object in objects {
+                    write!(
+                        file,
+                        "\n{} {} {}",
+                        object.source.line,
+                        object.source.column,
+                        object.json()
+                    )?;
+                }
+                Ok(())
+            })
     }
 
     pub(super) fn forget(&self, manifest: &Path) {
@@ -100,15 +115,24 @@ fn read_record(record: &Path, roots: &[PathBuf]) -> io::Result<Option<Record>> {
     let mut lines = text.lines();
     // Use a fixed message, because the parser's could quote a Secret.
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the record is incomplete");
-    let header: Header = lines.next().and_then(|line| serde_json::from_str(line).ok()).ok_or_else(damaged)?;
+    let header: Header = lines
+        .next()
+        .and_then(|line| serde_json::from_str(line).ok())
+        .ok_or_else(damaged)?;
     let id = roots.iter().enumerate().find_map(|(index, root)| {
         let below = header.path.strip_prefix(path::absolute(root).ok()?).ok()?;
-        Some(FileId { root: index, path: root.join(below).into() })
+        Some(FileId {
+            root: index,
+            path: root.join(below).into(),
+        })
     });
     let Some(id) = id else { return Ok(None) };
     let file: Arc<str> = id.path.to_string_lossy().into();
     let objects: Option<Vec<_>> = lines.map(|line| read_object(&file, line).map(Arc::new)).collect();
-    objects.filter(|objects| objects.len() == header.objects).map(|objects| Some((id, objects))).ok_or_else(damaged)
+    objects
+        .filter(|objects| objects.len() == header.objects)
+        .map(|objects| Some((id, objects)))
+        .ok_or_else(damaged)
 }
 
 fn read_object(file: &Arc<str>, text: &str) -> Option<RawObject> {
@@ -116,8 +140,19 @@ fn read_object(file: &Arc<str>, text: &str) -> Option<RawObject> {
     let line = parts.next()?.parse().ok()?;
     let column = parts.next()?.parse().ok()?;
     let value: Value = serde_json::from_str(parts.next()?).ok()?;
-    let namespace = value.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
-    RawObject::new(&value, namespace, SourceLocation { file: Arc::clone(file), line, column })
+    let namespace = value
+        .pointer("/metadata/namespace")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    RawObject::new(
+        &value,
+        namespace,
+        SourceLocation {
+            file: Arc::clone(file),
+            line,
+            column,
+        },
+    )
 }
 
 fn remove(record: &Path) {

@@ -31,7 +31,12 @@ pub(super) struct Parsed {
 const MAX_VIOLATIONS: usize = 20;
 
 pub(super) fn parse(file: &Arc<str>, text: &str) -> Parsed {
-    let mut reader = Reader { file, text, shared: None, parsed: Parsed::default() };
+    let mut reader = Reader {
+        file,
+        text,
+        shared: None,
+        parsed: Parsed::default(),
+    };
     match documents::read(file, text, |document| reader.document(document)) {
         Ok(()) => reader.parsed,
         Err(finding) => Parsed::unreadable(*finding),
@@ -49,7 +54,11 @@ struct Reader<'a> {
 
 impl Parsed {
     pub(super) fn unreadable(finding: Finding) -> Self {
-        Self { findings: vec![finding], has_unidentified: true, ..Self::default() }
+        Self {
+            findings: vec![finding],
+            has_unidentified: true,
+            ..Self::default()
+        }
     }
 }
 
@@ -61,14 +70,19 @@ impl Reader<'_> {
         if chart_values::is_values_file(self.file) {
             document.value = chart_values::configuration(&document.value);
         }
-        let item_kind = document.value["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
+        let item_kind = document.value["kind"]
+            .as_str()
+            .and_then(|kind| kind.strip_suffix("List"))
+            .map(str::to_owned);
         let Some((item_kind, items)) = item_kind.and_then(|kind| Some((kind, document.take_items()?))) else {
             return self.object(document, line, Vec::new());
         };
         for (index, mut item) in items.into_iter().enumerate() {
             // The items of a typed list may omit `apiVersion` and `kind`.
             if let Some(fields) = item.value.as_object_mut().filter(|_| !item_kind.is_empty()) {
-                fields.entry("apiVersion").or_insert_with(|| document.value["apiVersion"].clone());
+                fields
+                    .entry("apiVersion")
+                    .or_insert_with(|| document.value["apiVersion"].clone());
                 fields.entry("kind").or_insert_with(|| item_kind.clone().into());
             }
             self.object(item, line, vec![Step::Field("items".to_owned()), Step::Item(index)]);
@@ -78,7 +92,9 @@ impl Reader<'_> {
     /// Reads one object. `path` leads to it within the document that starts on `document_line`.
     fn object(&mut self, mut document: Document, document_line: u32, path: Vec<Step>) {
         let start = document.start;
-        if document.value["apiVersion"].as_str().is_some_and(|version| version.starts_with("kustomize.config.k8s.io/"))
+        if document.value["apiVersion"]
+            .as_str()
+            .is_some_and(|version| version.starts_with("kustomize.config.k8s.io/"))
         {
             let finding = Finding::warning(FindingCode::InvalidManifest, "haptic does not apply Kustomize files")
                 .hint("if this file changes the manifests, use the output of `kubectl kustomize` instead");
@@ -89,18 +105,30 @@ impl Reader<'_> {
         }
         // Validate before defaulting the namespace, which would hide a misspelt `namespace` field.
         let violations = builtin::validate(&document.value);
-        let has_namespace = document.value["metadata"]["namespace"].as_str().is_some_and(|name| !name.is_empty());
+        let has_namespace = document.value["metadata"]["namespace"]
+            .as_str()
+            .is_some_and(|name| !name.is_empty());
         let Some(namespace) = default_namespace(&mut document.value) else {
             return self.reject_unidentified(start, "metadata.namespace must be a string; put it in quotes");
         };
         if document.value["kind"] == "Secret" && document.value["apiVersion"] == "v1" {
             encode_string_data(&mut document.value);
         }
-        let source = SourceLocation { file: Arc::clone(self.file), line: start.line, column: start.column };
-        let Some(mut object) = RawObject::new(&document.value, &namespace, source) else { return };
+        let source = SourceLocation {
+            file: Arc::clone(self.file),
+            line: start.line,
+            column: start.column,
+        };
+        let Some(mut object) = RawObject::new(&document.value, &namespace, source) else {
+            return;
+        };
         object.is_namespace_implied = !has_namespace && !namespace.is_empty();
 
-        let errors = || violations.iter().filter(|violation| violation.severity == Severity::Error);
+        let errors = || {
+            violations
+                .iter()
+                .filter(|violation| violation.severity == Severity::Error)
+        };
         let is_valid = errors().next().is_none();
         self.parsed.has_unidentified |= errors().any(may_affect_identity);
         self.report_violations(violations, &object, &document);
@@ -112,8 +140,18 @@ impl Reader<'_> {
         if object.group() == GROUP {
             let text = Arc::clone(self.shared.get_or_insert_with(|| self.text.into()));
             let file = Arc::clone(self.file);
-            let spec_key = if chart_values::is_values_file(&file) { chart_values::SPEC_KEY } else { "spec" };
-            object = object.with_manifest(Arc::new(ManifestSource { file, line: document_line, text, path, spec_key }));
+            let spec_key = if chart_values::is_values_file(&file) {
+                chart_values::SPEC_KEY
+            } else {
+                "spec"
+            };
+            object = object.with_manifest(Arc::new(ManifestSource {
+                file,
+                line: document_line,
+                text,
+                path,
+                spec_key,
+            }));
         }
         self.parsed.objects.push(object);
     }
@@ -123,22 +161,41 @@ impl Reader<'_> {
         let omitted = violations.len().saturating_sub(MAX_VIOLATIONS);
         violations.truncate(MAX_VIOLATIONS);
         if let Some(last) = violations.last_mut().filter(|_| omitted > 0) {
-            last.message.push_str(&format!(" (and {omitted} more problems in this object)"));
+            last.message
+                .push_str(&format!(" (and {omitted} more problems in this object)"));
         }
-        for Violation { severity, path, message, hint } in violations {
-            let finding = Finding { severity, hint, ..Finding::error(FindingCode::InvalidManifest, message) };
+        for Violation {
+            severity,
+            path,
+            message,
+            hint,
+        } in violations
+        {
+            let finding = Finding {
+                severity,
+                hint,
+                ..Finding::error(FindingCode::InvalidManifest, message)
+            };
             self.report(finding.about(Some(object.reference())), document.position(&path));
         }
     }
 
     fn reject_unidentified(&mut self, position: Position, message: &str) {
-        let finding = Finding::error(FindingCode::InvalidManifest, format!("not a Kubernetes object: {message}"));
-        self.report(finding.hint("correct the document, or move it out of the manifest directories"), position);
+        let finding = Finding::error(
+            FindingCode::InvalidManifest,
+            format!("not a Kubernetes object: {message}"),
+        );
+        self.report(
+            finding.hint("correct the document, or move it out of the manifest directories"),
+            position,
+        );
         self.parsed.has_unidentified = true;
     }
 
     fn report(&mut self, finding: Finding, position: Position) {
-        self.parsed.findings.push(finding.at(Arc::clone(self.file), position.line, position.column));
+        self.parsed
+            .findings
+            .push(finding.at(Arc::clone(self.file), position.line, position.column));
     }
 }
 
@@ -147,9 +204,11 @@ fn check_identity(value: &Value) -> Result<(), String> {
         return Err("the document is not a mapping".to_owned());
     }
     let name = value["metadata"].get("name");
-    for (field, found) in
-        [("apiVersion", value.get("apiVersion")), ("kind", value.get("kind")), ("metadata.name", name)]
-    {
+    for (field, found) in [
+        ("apiVersion", value.get("apiVersion")),
+        ("kind", value.get("kind")),
+        ("metadata.name", name),
+    ] {
         match found {
             None | Some(Value::Null) => return Err(format!("{field} is missing")),
             Some(Value::String(text)) if text.is_empty() => return Err(format!("{field} is empty")),
@@ -176,7 +235,9 @@ fn may_affect_identity(violation: &Violation) -> bool {
 
 /// Sets the namespace as the API server would: `default` if it is missing, and none for a cluster-scoped kind.
 fn default_namespace(value: &mut Value) -> Option<String> {
-    let cluster_scoped = value["kind"].as_str().is_some_and(|kind| CLUSTER_SCOPED.contains(&kind));
+    let cluster_scoped = value["kind"]
+        .as_str()
+        .is_some_and(|kind| CLUSTER_SCOPED.contains(&kind));
     let metadata = value["metadata"].as_object_mut()?;
     if cluster_scoped {
         metadata.remove("namespace");
@@ -195,7 +256,9 @@ fn default_namespace(value: &mut Value) -> Option<String> {
 /// Moves `stringData` into `data`, as the API server does on write.
 fn encode_string_data(secret: &mut Value) {
     let Some(fields) = secret.as_object_mut() else { return };
-    let Some(Value::Object(texts)) = fields.remove("stringData") else { return };
+    let Some(Value::Object(texts)) = fields.remove("stringData") else {
+        return;
+    };
     let data = fields.entry("data").or_insert_with(|| Value::Object(Map::new()));
     if data.is_null() {
         *data = Value::Object(Map::new());

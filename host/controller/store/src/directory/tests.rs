@@ -44,12 +44,18 @@ impl Directory {
 }
 
 fn object_names(scan: &Scan) -> Vec<String> {
-    scan.objects.values().map(|object| object.reference().to_string()).collect()
+    scan.objects
+        .values()
+        .map(|object| object.reference().to_string())
+        .collect()
 }
 
 fn findings(scan: &Scan, dir: &Path) -> Vec<String> {
     let prefix = format!("{}/", dir.display());
-    scan.findings.iter().map(|finding| finding.to_string().replace(&prefix, "")).collect()
+    scan.findings
+        .iter()
+        .map(|finding| finding.to_string().replace(&prefix, ""))
+        .collect()
 }
 
 fn changes(scan: &Scan) -> Vec<String> {
@@ -68,7 +74,10 @@ fn object(name: &str) -> String {
 fn reads_yaml_yml_and_json_of_any_kind_at_any_depth() {
     let mut d = Directory::new();
     d.write("a.yaml", &format!("{}---\n{}", object("one"), object("two")));
-    d.write("deep/er/b.yml", "apiVersion: example.com/v1\nkind: Thing\nmetadata: {name: t, namespace: n}\n");
+    d.write(
+        "deep/er/b.yml",
+        "apiVersion: example.com/v1\nkind: Thing\nmetadata: {name: t, namespace: n}\n",
+    );
     d.write(
         "c.json",
         "{\"apiVersion\":\"v1\",\"kind\":\"Service\",\"metadata\":{\"name\":\"three\"}}\n{\"apiVersion\":\"v1\",\"kind\":\"Service\",\"metadata\":{\"name\":\"four\"}}",
@@ -77,7 +86,13 @@ fn reads_yaml_yml_and_json_of_any_kind_at_any_depth() {
     let (objects, findings) = d.scan();
     assert_eq!(
         objects,
-        ["Service default/four", "Service default/one", "Service default/three", "Service default/two", "Thing n/t"]
+        [
+            "Service default/four",
+            "Service default/one",
+            "Service default/three",
+            "Service default/two",
+            "Thing n/t"
+        ]
     );
     assert!(findings.is_empty(), "{findings:?}");
 }
@@ -128,7 +143,15 @@ fn follows_links_and_reports_loops() {
 #[test]
 fn skips_hidden_and_editor_temporary_files() {
     let mut d = Directory::new();
-    for name in [".hidden.yaml", ".dir/a.yaml", "a.yaml~", "#a.yaml", ".a.yaml.swp", "~a.yaml~", "4913"] {
+    for name in [
+        ".hidden.yaml",
+        ".dir/a.yaml",
+        "a.yaml~",
+        "#a.yaml",
+        ".a.yaml.swp",
+        "~a.yaml~",
+        "4913",
+    ] {
         d.write(name, &object("skipped"));
     }
     assert_eq!(d.scan(), (vec![], vec![]));
@@ -144,8 +167,10 @@ fn reports_oversized_file_and_keeps_its_last_good_objects() {
     assert_eq!(objects, ["Service default/kept"]);
     assert_eq!(
         findings,
-        ["a.yaml: the file has 10485760 bytes, which exceeds the limit of 8388608; 1 object keeps its last valid \
-             version (next step: split the file)"]
+        [
+            "a.yaml: the file has 10485760 bytes, which exceeds the limit of 8388608; 1 object keeps its last valid \
+             version (next step: split the file)"
+        ]
     );
 }
 
@@ -157,11 +182,20 @@ fn reports_the_line_of_invalid_yaml_and_keeps_the_whole_file() {
     d.scan();
     d.write("a.yaml", &format!("{}---\na: [1\nb: 2\n", object("new")));
     let (objects, findings) = d.scan();
-    assert_eq!(objects, ["Service default/one", "Service default/other", "Service default/two"]);
+    assert_eq!(
+        objects,
+        ["Service default/one", "Service default/other", "Service default/two"]
+    );
     assert_eq!(findings.len(), 1);
     assert!(findings[0].starts_with("a.yaml:7:"), "{findings:?}");
     d.write("a.yaml", &object("new"));
-    assert_eq!(d.scan(), (vec!["Service default/new".to_owned(), "Service default/other".to_owned()], vec![]));
+    assert_eq!(
+        d.scan(),
+        (
+            vec!["Service default/new".to_owned(), "Service default/other".to_owned()],
+            vec![]
+        )
+    );
 }
 
 #[test]
@@ -171,7 +205,10 @@ fn reports_the_line_of_invalid_json_and_invalid_utf8() {
     fs::write(d.path("b.yaml"), b"a: 1\nb: \xff\n").unwrap();
     let (_, findings) = d.scan();
     assert!(findings[0].starts_with("a.json:3:"), "{findings:?}");
-    assert!(findings[1].starts_with("b.yaml:2: the file is not UTF-8"), "{findings:?}");
+    assert!(
+        findings[1].starts_with("b.yaml:2: the file is not UTF-8"),
+        "{findings:?}"
+    );
 }
 
 #[test]
@@ -184,14 +221,20 @@ fn reports_unidentifiable_documents_and_deletes_no_objects() {
         &format!("{}---\napiVersion: v1\nmetadata:\n  name: two\n---\n- list\n---\napiVersion: v1\nkind: X\nmetadata:\n  name: 5\n", object("three")),
     );
     let (objects, findings) = d.scan();
-    assert_eq!(objects, ["Service default/one", "Service default/three", "Service default/two"]);
+    assert_eq!(
+        objects,
+        ["Service default/one", "Service default/three", "Service default/two"]
+    );
     let starts = [
         "a.yaml:6:1: not a Kubernetes object: kind is missing",
         "a.yaml:10:1: not a Kubernetes object: the document is not a mapping",
         "a.yaml:12:1: not a Kubernetes object: metadata.name must be a string; put it in quotes",
     ];
     for start in starts {
-        assert!(findings.iter().any(|finding| finding.starts_with(start)), "{start}: {findings:?}");
+        assert!(
+            findings.iter().any(|finding| finding.starts_with(start)),
+            "{start}: {findings:?}"
+        );
     }
 }
 
@@ -206,8 +249,10 @@ fn first_of_two_declarations_wins_and_both_are_named() {
     let findings: Vec<_> = findings.iter().map(|finding| finding.replace(&prefix, "")).collect();
     assert_eq!(
         findings,
-        ["Service default/x: b.yaml:6:1: this declaration is ignored because the object is also declared in \
-             a.yaml:1:1 (next step: remove or rename one of the two)"]
+        [
+            "Service default/x: b.yaml:6:1: this declaration is ignored because the object is also declared in \
+             a.yaml:1:1 (next step: remove or rename one of the two)"
+        ]
     );
     fs::remove_file(d.path("a.yaml")).unwrap();
     let scan = d.source.scan();
@@ -226,7 +271,11 @@ fn missing_file_or_symlink_loop_deletes_its_objects() {
     fs::remove_file(d.path("sub/b.yaml")).unwrap();
     symlink("b.yaml", d.path("sub/b.yaml")).unwrap();
     let scan = d.source.scan();
-    assert_eq!(changes(&scan), ["-gone", "-kept"], "a symlink to itself holds no objects");
+    assert_eq!(
+        changes(&scan),
+        ["-gone", "-kept"],
+        "a symlink to itself holds no objects"
+    );
     assert_eq!(scan.findings.len(), 1);
 }
 
@@ -263,11 +312,17 @@ fn expands_lists() {
         "a.yaml",
         "apiVersion: v1\nkind: List\nitems:\n- apiVersion: v1\n  kind: Service\n  metadata: {name: a}\n- apiVersion: v1\n  kind: Service\n  metadata: {}\n",
     );
-    d.write("b.yaml", "apiVersion: v1\nkind: PodList\nitems:\n- metadata: {name: p}\n");
+    d.write(
+        "b.yaml",
+        "apiVersion: v1\nkind: PodList\nitems:\n- metadata: {name: p}\n",
+    );
     let (objects, findings) = d.scan();
     assert_eq!(objects, ["Pod default/p", "Service default/a"]);
     assert_eq!(findings.len(), 1);
-    assert!(findings[0].starts_with("a.yaml:7:3: not a Kubernetes object: metadata.name is missing"), "{findings:?}");
+    assert!(
+        findings[0].starts_with("a.yaml:7:3: not a Kubernetes object: metadata.name is missing"),
+        "{findings:?}"
+    );
 }
 
 #[test]
@@ -298,7 +353,10 @@ fn only_changed_files_are_read_again() {
     d.write("f299.yaml", &object("new"));
     let scan = d.source.scan();
     assert_eq!(changes(&scan), ["+new", "-s299"]);
-    assert!(Arc::ptr_eq(&kept, &scan.objects[&kept.key()]), "unchanged objects keep their pointers");
+    assert!(
+        Arc::ptr_eq(&kept, &scan.objects[&kept.key()]),
+        "unchanged objects keep their pointers"
+    );
 }
 
 #[test]
@@ -356,7 +414,12 @@ fn decoding_haptic_kinds_reports_the_error_line() {
 async fn until(d: &mut Directory, watcher: &mut Watcher, expected: &[&str]) {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(20);
     loop {
-        let objects: Vec<_> = d.source.objects.values().map(|object| object.name.to_string()).collect();
+        let objects: Vec<_> = d
+            .source
+            .objects
+            .values()
+            .map(|object| object.name.to_string())
+            .collect();
         if objects == expected {
             return;
         }
@@ -418,8 +481,14 @@ async fn assert_held(watcher: &mut Watcher, change: impl FnOnce()) {
     let mut next = std::pin::pin!(watcher.next());
     let mut change = Some(change);
     std::future::poll_fn(|context| {
-        assert_eq!(next.as_mut().poll(context), Poll::Pending, "a scan would see the replacement");
-        let Some(change) = change.take() else { return Poll::Ready(()) };
+        assert_eq!(
+            next.as_mut().poll(context),
+            Poll::Pending,
+            "a scan would see the replacement"
+        );
+        let Some(change) = change.take() else {
+            return Poll::Ready(());
+        };
         change();
         Poll::Pending
     })
@@ -442,7 +511,8 @@ async fn file_that_is_removed_and_written_again_keeps_its_objects() {
         let mut file = None;
         assert_held(&mut watcher, || file = fs::File::create(d.path("a.yaml")).ok()).await;
         let mut file = file.unwrap();
-        file.write_all(format!("{}---\n{}", object("a"), object("b")).as_bytes()).unwrap();
+        file.write_all(format!("{}---\n{}", object("a"), object("b")).as_bytes())
+            .unwrap();
         drop(file);
         assert_eq!(changes(&d.source.rescan(&watcher.next().await.unwrap())), ["+b"]);
     }
@@ -490,7 +560,10 @@ async fn overlapping_timeouts_delay_a_change_for_at_most_a_second() {
     d.source.scan();
 
     for name in &names {
-        assert_held(&mut watcher, || fs::remove_file(d.path(&format!("{name}.yaml"))).unwrap()).await;
+        assert_held(&mut watcher, || {
+            fs::remove_file(d.path(&format!("{name}.yaml"))).unwrap()
+        })
+        .await;
         tokio::time::advance(Duration::from_millis(50)).await;
     }
     let notified = tokio::time::timeout(Duration::ZERO, watcher.next()).await.unwrap();

@@ -48,9 +48,17 @@ pub(super) struct Problem {
 }
 
 pub(super) enum Read {
-    Text { stamp: FileStamp, text: String },
+    Text {
+        stamp: FileStamp,
+        text: String,
+    },
     Gone,
-    Failed { stamp: Option<FileStamp>, message: String, hint: &'static str, line: u32 },
+    Failed {
+        stamp: Option<FileStamp>,
+        message: String,
+        hint: &'static str,
+        line: u32,
+    },
 }
 
 /// Finds every manifest at or under `path`, which must be inside `root`. Follows symlinks.
@@ -67,7 +75,11 @@ pub(super) fn walk(root: &Path, path: &Path) -> Walk {
     if path != root {
         // A symlink may point to any ancestor directory.
         let between = path.ancestors().skip(1).take_while(|above| above.starts_with(root));
-        ancestors.extend(between.filter_map(|above| fs::metadata(above).ok()).map(|above| identity(&above)));
+        ancestors.extend(
+            between
+                .filter_map(|above| fs::metadata(above).ok())
+                .map(|above| identity(&above)),
+        );
     }
     walk.visit(path, path == root, &mut ancestors);
     walk
@@ -129,7 +141,9 @@ pub(super) fn library_files(manifest: &Path) -> io::Result<BTreeMap<PathBuf, Fil
             }
             entries += 1;
             if entries > MAX_LIBRARY_ENTRIES {
-                return Err(io::Error::other(format!("it has more than {MAX_LIBRARY_ENTRIES} files")));
+                return Err(io::Error::other(format!(
+                    "it has more than {MAX_LIBRARY_ENTRIES} files"
+                )));
             }
             let metadata = fs::metadata(entry.path());
             match metadata.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))? {
@@ -151,7 +165,8 @@ impl Walk {
         };
         if metadata.is_file() {
             if is_root || is_manifest(path) {
-                self.files.insert(path.to_owned(), FileStamp::for_manifest(path, &metadata));
+                self.files
+                    .insert(path.to_owned(), FileStamp::for_manifest(path, &metadata));
             }
         } else if metadata.is_dir() && (is_root || !is_marked(path)) {
             if library_manifest(path).is_file() {
@@ -180,13 +195,23 @@ impl Walk {
         let is_link = path.symlink_metadata().is_ok_and(|link| link.is_symlink());
         if is_root {
             let kind = if is_manifest(path) { "file" } else { "directory" };
-            self.problem(path, format!("failed to read the {kind}: {error}"), &format!("restore the {kind}"), true);
+            self.problem(
+                path,
+                format!("failed to read the {kind}: {error}"),
+                &format!("restore the {kind}"),
+                true,
+            );
         } else if error.raw_os_error() == Some(ELOOP) {
             self.problem(path, "skipping symlink that points to itself", "remove the link", false);
         } else if error.kind() == io::ErrorKind::NotFound {
             // Dangling symlinks are ignored unless they are named like a manifest.
             if is_link && is_manifest(path) {
-                self.problem(path, "the symlink points to a file that does not exist", "remove the link", false);
+                self.problem(
+                    path,
+                    "the symlink points to a file that does not exist",
+                    "remove the link",
+                    false,
+                );
             }
         } else {
             let message = format!("failed to access the path: {error}");
@@ -196,8 +221,16 @@ impl Walk {
 
     fn problem(&mut self, path: &Path, message: impl Into<String>, hint: &str, keeps_last_good: bool) {
         let display_path = path.to_string_lossy().into_owned();
-        let finding = Finding::error(FindingCode::InvalidManifest, message).at(display_path, 0, 0).hint(hint);
-        self.problems.insert(path.to_owned(), Problem { finding, keeps_last_good });
+        let finding = Finding::error(FindingCode::InvalidManifest, message)
+            .at(display_path, 0, 0)
+            .hint(hint);
+        self.problems.insert(
+            path.to_owned(),
+            Problem {
+                finding,
+                keeps_last_good,
+            },
+        );
     }
 }
 
@@ -213,7 +246,10 @@ impl FileStamp {
             return Self::from_metadata(metadata);
         }
         let templates = BuildHasherDefault::<DefaultHasher>::default().hash_one(library_files(path).ok());
-        Self { templates, ..Self::from_metadata(metadata) }
+        Self {
+            templates,
+            ..Self::from_metadata(metadata)
+        }
     }
 
     fn from_metadata(metadata: &Metadata) -> Self {
@@ -266,7 +302,12 @@ fn decode(stamp: FileStamp, bytes: Vec<u8>) -> Read {
     let size = stamp.size.max(bytes.len() as u64);
     if size > MAX_FILE_BYTES {
         let message = format!("the file has {size} bytes, which exceeds the limit of {MAX_FILE_BYTES}");
-        return Read::Failed { stamp: Some(stamp), message, hint: "split the file", line: 0 };
+        return Read::Failed {
+            stamp: Some(stamp),
+            message,
+            hint: "split the file",
+            line: 0,
+        };
     }
     match encoding::decode(bytes) {
         Ok(text) => Read::Text { stamp, text },
@@ -284,8 +325,11 @@ fn is_marked(directory: &Path) -> bool {
 }
 
 pub(super) fn is_manifest(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known)))
+    path.extension().is_some_and(|extension| {
+        ["yaml", "yml", "json"]
+            .iter()
+            .any(|known| extension.eq_ignore_ascii_case(known))
+    })
 }
 
 fn identity(metadata: &Metadata) -> (u64, u64) {

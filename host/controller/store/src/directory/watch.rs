@@ -102,12 +102,22 @@ impl Watcher {
             inner.watch(root, RecursiveMode::Recursive).map_err(failed(root))?;
         }
         for target in targets {
-            inner.watch(target, RecursiveMode::NonRecursive).map_err(failed(target))?;
+            inner
+                .watch(target, RecursiveMode::NonRecursive)
+                .map_err(failed(target))?;
         }
         let pending = None;
         let incomplete = BTreeMap::new();
         let rescans = BTreeMap::new();
-        Ok(Self { events, pending, pending_since: Instant::now(), incomplete, rescans, overflowed, _inner: inner })
+        Ok(Self {
+            events,
+            pending,
+            pending_since: Instant::now(),
+            incomplete,
+            rescans,
+            overflowed,
+            _inner: inner,
+        })
     }
 
     /// Waits for changes and returns all pending ones, or `None` if the watcher has stopped. Cancel safe.
@@ -118,14 +128,21 @@ impl Watcher {
             }
             if self.overflowed.swap(false, Ordering::Acquire) {
                 // The lost notifications may include new directories.
-                self.record(Notification { notified: Notified::Everything, kind: NEW_DIRECTORY });
+                self.record(Notification {
+                    notified: Notified::Everything,
+                    kind: NEW_DIRECTORY,
+                });
             }
             let now = Instant::now();
             while let Some(rescan) = self.rescans.first_entry().filter(|rescan| *rescan.key() <= now) {
                 let notified = rescan.remove();
                 self.add_pending(notified);
             }
-            let timeout = self.incomplete.values().max().map(|last| *last.min(&(self.pending_since + MAX_DELAY)));
+            let timeout = self
+                .incomplete
+                .values()
+                .max()
+                .map(|last| *last.min(&(self.pending_since + MAX_DELAY)));
             if self.pending.is_some() && timeout.is_none_or(|timeout| timeout <= now) {
                 self.incomplete.clear();
                 return self.pending.take();
@@ -144,7 +161,8 @@ impl Watcher {
             (NEW_DIRECTORY, _) => {
                 for delay in RESCAN_DELAYS {
                     let earlier = self.rescans.remove(&(now + delay));
-                    self.rescans.insert(now + delay, earlier.into_iter().fold(notified.clone(), Notified::and));
+                    self.rescans
+                        .insert(now + delay, earlier.into_iter().fold(notified.clone(), Notified::and));
                 }
             }
             (
@@ -195,7 +213,10 @@ impl Notified {
 fn translate(event: notify::Result<Event>) -> Option<Notification> {
     let event = event.inspect_err(|error| warn!(%error, "directory watch failed; rescanning all files"));
     let Some(Event { kind, paths, .. }) = event.ok().filter(|event| !event.need_rescan()) else {
-        return Some(Notification { notified: Notified::Everything, kind: EventKind::Other });
+        return Some(Notification {
+            notified: Notified::Everything,
+            kind: EventKind::Other,
+        });
     };
     match kind {
         // Ignore read access, which scans cause themselves.
@@ -207,6 +228,9 @@ fn translate(event: notify::Result<Event>) -> Option<Notification> {
             None
         }
         _ if paths.is_empty() => None,
-        _ => Some(Notification { notified: Notified::Paths(paths.into_iter().collect()), kind }),
+        _ => Some(Notification {
+            notified: Notified::Paths(paths.into_iter().collect()),
+            kind,
+        }),
     }
 }

@@ -5,7 +5,12 @@ use serde_json::json;
 use super::*;
 
 fn find(path: &str, value: &Value) -> Vec<Value> {
-    path.parse::<JsonPath>().unwrap().find(value).into_iter().cloned().collect()
+    path.parse::<JsonPath>()
+        .unwrap()
+        .find(value)
+        .into_iter()
+        .cloned()
+        .collect()
 }
 
 #[test]
@@ -68,5 +73,8 @@ fn removes_fields_items_and_wildcard_matches() {
     assert_eq!(remove("a.b"), json!({ "a": { "c": [{ "d": 1, "e": 2 }, { "d": 3 }] } }));
     assert_eq!(remove("a.c[*].d"), json!({ "a": { "b": 1, "c": [{ "e": 2 }, {}] } }));
     assert_eq!(remove("a.c[0]"), json!({ "a": { "b": 1, "c": [{ "d": 3 }] } }));
-    assert_eq!(remove("a.x.y"), json!({ "a": { "b": 1, "c": [{ "d": 1, "e": 2 }, { "d": 3 }] } }));
+    assert_eq!(
+        remove("a.x.y"),
+        json!({ "a": { "b": 1, "c": [{ "d": 1, "e": 2 }, { "d": 3 }] } })
+    );
 }

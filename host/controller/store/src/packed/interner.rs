@@ -30,7 +30,10 @@ impl Interner {
         names.sort_unstable();
         names.dedup();
         let hash = self.hasher.hash_one(&names);
-        let known = self.sets.get(&hash).filter(|set| set.iter().map(|name| &**name).eq(names.iter().copied()));
+        let known = self
+            .sets
+            .get(&hash)
+            .filter(|set| set.iter().map(|name| &**name).eq(names.iter().copied()));
         let set = known.cloned().unwrap_or_else(|| {
             self.sweep();
             let set: Arc<[_]> = names.iter().map(|name| self.name(name)).collect();
@@ -90,7 +93,9 @@ mod tests {
         let mut interner = Interner::default();
         let mut live = None;
         for round in 0..50 {
-            let value: Json = (round..round + 5_000).map(|name| (name.to_string(), Json::Null)).collect();
+            let value: Json = (round..round + 5_000)
+                .map(|name| (name.to_string(), Json::Null))
+                .collect();
             live.replace(interner.pack(&value));
             assert!(interner.sets.len() < 10, "{}", interner.sets.len());
         }

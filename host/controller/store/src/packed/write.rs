@@ -16,10 +16,18 @@ struct Writer<'a> {
 
 /// Packs a value. `names` are its field names, sorted.
 pub(super) fn pack(value: &Json, names: Arc<[Arc<str>]>) -> Packed {
-    let mut writer = Writer { names: &names, bytes: Vec::with_capacity(512), long: Vec::new() };
+    let mut writer = Writer {
+        names: &names,
+        bytes: Vec::with_capacity(512),
+        long: Vec::new(),
+    };
     writer.node(value);
     let Writer { bytes, long, .. } = writer;
-    Packed { names, bytes: bytes.as_slice().into(), long: long.into() }
+    Packed {
+        names,
+        bytes: bytes.as_slice().into(),
+        long: long.into(),
+    }
 }
 
 // === impl Writer ===
@@ -52,7 +60,10 @@ impl Writer<'_> {
                 let index = |name: &str| self.names.partition_point(|known| **known < *name);
                 let mut fields: Vec<_> = fields.iter().map(|(name, value)| (index(name), value)).collect();
                 fields.sort_by_key(|(name, _)| *name);
-                self.children(fields.iter().map(|(_, value)| *value), fields.iter().map(|(name, _)| *name));
+                self.children(
+                    fields.iter().map(|(_, value)| *value),
+                    fields.iter().map(|(name, _)| *name),
+                );
                 MAP
             }
         };

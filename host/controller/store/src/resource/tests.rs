@@ -19,7 +19,11 @@ fn raw(api_version: &str, kind: &str, namespace: &str) -> RawObject {
         "metadata": { "name": "a", "namespace": namespace, "labels": { "app": "shop" } },
         "spec": { "ingressClassName": "haproxy" },
     });
-    let source = SourceLocation { file: "a.yaml".into(), line: 1, column: 1 };
+    let source = SourceLocation {
+        file: "a.yaml".into(),
+        line: 1,
+        column: 1,
+    };
     RawObject::new(&value, namespace, source).unwrap()
 }
 
@@ -35,7 +39,12 @@ fn invalid_path_or_selector_error_names_the_resource() {
     let findings = WatchedResource::new("routes", &bad, &["$".to_owned()]).unwrap_err();
     let messages: Vec<String> = findings.iter().map(ToString::to_string).collect();
     assert_eq!(messages.len(), 6, "{messages:#?}");
-    assert!(messages.iter().all(|message| message.contains("watched resource `routes`")), "{messages:#?}");
+    assert!(
+        messages
+            .iter()
+            .all(|message| message.contains("watched resource `routes`")),
+        "{messages:#?}"
+    );
 }
 
 #[test]
@@ -78,7 +87,10 @@ fn matches_objects_by_version_kind_and_selectors() {
 fn supports_explicit_kind_and_several_versions() {
     let odd = api::WatchedResource {
         api_version: None,
-        api_versions: vec!["networking.k8s.io/v1".to_owned(), "networking.k8s.io/v1beta1".to_owned()],
+        api_versions: vec![
+            "networking.k8s.io/v1".to_owned(),
+            "networking.k8s.io/v1beta1".to_owned(),
+        ],
         kind: Some("Ingress".to_owned()),
         ..spec("oddly-named")
     };

@@ -28,15 +28,33 @@ fn label_selectors_support_equality_and_sets() {
     ] {
         assert!(labelled(selector), "{selector}");
     }
-    for selector in ["app=x", "app!=shop", "!app", "nothing", "app in (x)", "app notin (shop)", "app=shop,nothing"] {
+    for selector in [
+        "app=x",
+        "app!=shop",
+        "!app",
+        "nothing",
+        "app in (x)",
+        "app notin (shop)",
+        "app=shop,nothing",
+    ] {
         assert!(!labelled(selector), "{selector}");
     }
 }
 
 #[test]
 fn rejects_unsupported_selector_syntax() {
-    for selector in ["app in shop", "app in (shop", "app > 3", "=x", "app=a b", ",", "a,,b", "app=a/b", "a/b/c=d", "!"]
-    {
+    for selector in [
+        "app in shop",
+        "app in (shop",
+        "app > 3",
+        "=x",
+        "app=a b",
+        ",",
+        "a,,b",
+        "app=a/b",
+        "a/b/c=d",
+        "!",
+    ] {
         assert!(selector.parse::<LabelSelector>().is_err(), "{selector}");
     }
     for selector in ["spec.a", "=x", "spec..a=x", ","] {
@@ -62,11 +80,15 @@ fn formats_selectors_in_the_servers_syntax() {
     let formatted = |selector: &str| selector.parse::<LabelSelector>().unwrap().to_string();
     assert_eq!(formatted(""), "");
     assert_eq!(formatted("app=shop,!x, y"), "app in (shop),!x,y");
-    assert_eq!(formatted("app != shop,z notin (a, b)"), "app notin (shop),z notin (a,b)");
+    assert_eq!(
+        formatted("app != shop,z notin (a, b)"),
+        "app notin (shop),z notin (a,b)"
+    );
     let again: LabelSelector = formatted("a,b in (c,d),!e").parse().unwrap();
     assert_eq!(again, "a,b in (c,d),!e".parse().unwrap(), "formatting must round-trip");
-    let fields: FieldSelector =
-        "$.metadata.name=a,spec.x!=b,spec.list[0]=c,metadata.labels['a.b/c']=d".parse().unwrap();
+    let fields: FieldSelector = "$.metadata.name=a,spec.x!=b,spec.list[0]=c,metadata.labels['a.b/c']=d"
+        .parse()
+        .unwrap();
     let formatted: Vec<_> = fields.server_requirements().collect();
     let expected = [("metadata.name", "metadata.name=a"), ("spec.x", "spec.x!=b")];
     assert_eq!(

@@ -19,14 +19,22 @@ fn resource(name: &str, kind: &str, index_by: &[&str]) -> WatchedResource {
 
 fn slices() -> Store {
     Store::new(vec![
-        resource("slices", "Slice", &["metadata.namespace", "metadata.labels['kubernetes.io/service-name']"]),
+        resource(
+            "slices",
+            "Slice",
+            &["metadata.namespace", "metadata.labels['kubernetes.io/service-name']"],
+        ),
         resource("services", "Service", &[]),
     ])
 }
 
 fn raw(value: &Value) -> Arc<RawObject> {
     let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
-    let source = SourceLocation { file: "dir/a.yaml".into(), line: 7, column: 1 };
+    let source = SourceLocation {
+        file: "dir/a.yaml".into(),
+        line: 7,
+        column: 1,
+    };
     Arc::new(RawObject::new(value, namespace, source).unwrap())
 }
 
@@ -43,25 +51,41 @@ fn upsert(object: &Arc<RawObject>) -> RawChange {
 }
 
 fn names(objects: &[Arc<Object>]) -> Vec<String> {
-    objects.iter().map(|object| object.reference().name.to_string()).collect()
+    objects
+        .iter()
+        .map(|object| object.reference().name.to_string())
+        .collect()
 }
 
 fn fetch(key: &[&str]) -> Read {
-    Read::Fetch { resource: "slices".into(), keys: key.iter().map(|key| (*key).into()).collect() }
+    Read::Fetch {
+        resource: "slices".into(),
+        keys: key.iter().map(|key| (*key).into()).collect(),
+    }
 }
 
 #[test]
 fn sorts_by_key_namespace_and_name_regardless_of_input_order() {
-    let objects =
-        [slice("b", "z", "shop", 1), slice("a", "y", "web", 1), slice("a", "x", "web", 1), slice("a", "w", "api", 1)];
+    let objects = [
+        slice("b", "z", "shop", 1),
+        slice("a", "y", "web", 1),
+        slice("a", "x", "web", 1),
+        slice("a", "w", "api", 1),
+    ];
     let mut forward = slices();
     forward.sync(&objects.iter().map(upsert).collect::<Vec<_>>());
     let mut backward = slices();
     backward.sync(&objects.iter().rev().map(upsert).collect::<Vec<_>>());
     for store in [&forward, &backward] {
         assert_eq!(names(&store.snapshot().list("slices").unwrap()), ["w", "x", "y", "z"]);
-        assert_eq!(names(&store.snapshot().fetch("slices", &["a"]).unwrap()), ["w", "x", "y"]);
-        assert_eq!(names(&store.snapshot().fetch("slices", &["a", "web"]).unwrap()), ["x", "y"]);
+        assert_eq!(
+            names(&store.snapshot().fetch("slices", &["a"]).unwrap()),
+            ["w", "x", "y"]
+        );
+        assert_eq!(
+            names(&store.snapshot().fetch("slices", &["a", "web"]).unwrap()),
+            ["x", "y"]
+        );
         assert!(store.snapshot().fetch("slices", &["a", "we"]).unwrap().is_empty());
     }
 }
@@ -86,9 +110,15 @@ fn invalid_reads_are_errors_and_not_empty_results() {
     store.sync(&[upsert(&slice("a", "x", "web", 1)), upsert(&slice("a", "y", "web", 1))]);
     let snapshot = store.snapshot();
     assert!(matches!(snapshot.list("slice"), Err(ReadError::UnknownResource { .. })));
-    assert!(matches!(snapshot.fetch::<&str>("slices", &[]), Err(ReadError::NoKeys { .. })));
+    assert!(matches!(
+        snapshot.fetch::<&str>("slices", &[]),
+        Err(ReadError::NoKeys { .. })
+    ));
     let too_many = snapshot.fetch("slices", &["a", "b", "c"]).unwrap_err();
-    assert_eq!(too_many.to_string(), "reading `slices` with 3 keys, but its index has 2");
+    assert_eq!(
+        too_many.to_string(),
+        "reading `slices` with 3 keys, but its index has 2"
+    );
     let several = snapshot.get_single("slices", &["a", "web"]).unwrap_err();
     assert_eq!(
         several.to_string(),
@@ -151,8 +181,14 @@ fn unchanged_content_keeps_object_and_serial_after_a_move() {
         },
         "apiVersion": "v1",
     });
-    let moved = SourceLocation { file: "dir/b.yaml".into(), line: 70, column: 1 };
-    let changed = store.sync(&[RawChange::Upsert(Arc::new(RawObject::new(&same, "a", moved.clone()).unwrap()))]);
+    let moved = SourceLocation {
+        file: "dir/b.yaml".into(),
+        line: 70,
+        column: 1,
+    };
+    let changed = store.sync(&[RawChange::Upsert(Arc::new(
+        RawObject::new(&same, "a", moved.clone()).unwrap(),
+    ))]);
     assert!(changed.is_empty());
     let after = store.snapshot().list("slices").unwrap()[0].clone();
     assert!(Arc::ptr_eq(&before, &after));
@@ -166,7 +202,14 @@ fn unchanged_content_keeps_object_and_serial_after_a_move() {
 fn stamps_are_equal_exactly_when_results_are_equal() {
     let mut store = slices();
     store.sync(&[upsert(&slice("a", "x", "web", 1)), upsert(&slice("a", "y", "api", 1))]);
-    let reads = [fetch(&["a", "web"]), fetch(&["a"]), fetch(&["a", "none"]), Read::List { resource: "slices".into() }];
+    let reads = [
+        fetch(&["a", "web"]),
+        fetch(&["a"]),
+        fetch(&["a", "none"]),
+        Read::List {
+            resource: "slices".into(),
+        },
+    ];
     let stamps = |store: &Store| reads.clone().map(|read| store.snapshot().stamp(&read));
     let before = stamps(&store);
 
@@ -183,9 +226,15 @@ fn stamps_are_equal_exactly_when_results_are_equal() {
     store.sync(&[upsert(&slice("a", "n", "none", 1))]);
     assert_ne!(stamps(&store)[2], before[2], "now it finds something");
 
-    let unknown = Read::List { resource: "nothing".into() };
+    let unknown = Read::List {
+        resource: "nothing".into(),
+    };
     assert_eq!(store.snapshot().stamp(&unknown), store.snapshot().stamp(&unknown));
-    assert_ne!(slices().snapshot().stamp(&reads[3]), before[3], "two stores never share a revision");
+    assert_ne!(
+        slices().snapshot().stamp(&reads[3]),
+        before[3],
+        "two stores never share a revision"
+    );
 }
 
 #[test]
@@ -228,19 +277,30 @@ fn incremental_selection_matches_fresh_selection() {
     for (changes, found) in steps.iter().zip(found) {
         store.sync(changes);
         let snapshot = store.snapshot();
-        let selection = snapshot.select("slices", &path, &wanted, &[], previous.as_ref()).unwrap();
-        let names: Vec<_> = selection.objects().iter().map(|object| object.reference().name.to_string()).collect();
+        let selection = snapshot
+            .select("slices", &path, &wanted, &[], previous.as_ref())
+            .unwrap();
+        let names: Vec<_> = selection
+            .objects()
+            .iter()
+            .map(|object| object.reference().name.to_string())
+            .collect();
         assert_eq!(names.join(" "), found);
         assert_eq!(selection.objects().len(), names.len());
         let first = snapshot.select("slices", &path, &wanted, &[], None).unwrap();
         assert!(selection.objects().iter().eq(first.objects().iter()));
         // The result of a different query must not be reused.
-        let other = snapshot.select("slices", &path, &[2.into()], &[], Some(&selection)).unwrap();
+        let other = snapshot
+            .select("slices", &path, &[2.into()], &[], Some(&selection))
+            .unwrap();
         let cold = snapshot.select("slices", &path, &[2.into()], &[], None).unwrap();
         assert!(other.objects().iter().eq(cold.objects().iter()));
         previous = Some(selection);
     }
-    let unknown = store.snapshot().select("nothing", &path, &wanted, &[], previous.as_ref()).unwrap_err();
+    let unknown = store
+        .snapshot()
+        .select("nothing", &path, &wanted, &[], previous.as_ref())
+        .unwrap_err();
     assert!(matches!(unknown, ReadError::UnknownResource { .. }));
 }
 
@@ -268,20 +328,35 @@ fn templates_read_objects_as_maps_with_sorted_fields() {
         "ports": [{ "port": 80.0 }, { "port": 443, "weight": 1.5 }], "flag": true, "none": null,
     })))]);
     let object = store.snapshot().list("slices").unwrap()[0].clone();
-    assert_eq!(object.at(&["metadata", "creationTimestamp"]), Some("2026-01-02T03:04:05Z".into()));
+    assert_eq!(
+        object.at(&["metadata", "creationTimestamp"]),
+        Some("2026-01-02T03:04:05Z".into())
+    );
     let render = |template: &str| {
         let environment = Environment::new();
         let text = environment.render_str(template, context! { o => object.as_value() });
         text.unwrap()
     };
-    assert_eq!(render("{{ o.metadata.name }} {{ o.metadata.labels['kubernetes.io/service-name'] }}"), "x web");
-    assert_eq!(render("{% for p in o.ports %}{{ p.port }}/{{ loop.index }} {% endfor %}"), "80/1 443/2 ");
+    assert_eq!(
+        render("{{ o.metadata.name }} {{ o.metadata.labels['kubernetes.io/service-name'] }}"),
+        "x web"
+    );
+    assert_eq!(
+        render("{% for p in o.ports %}{{ p.port }}/{{ loop.index }} {% endfor %}"),
+        "80/1 443/2 "
+    );
     assert_eq!(
         render("{{ o.ports|length }} {{ o.ports[-1].weight }} {{ o.ports[0].weight is defined }}"),
         "2 1.5 False"
     );
-    assert_eq!(render("{% for k, v in o.metadata.annotations|items %}{{ k }}={{ v }} {% endfor %}"), "a=1 b=2 ");
-    assert_eq!(render("{{ 'ports' in o }} {{ o.none is none }} {{ o.missing is undefined }}"), "True True True");
+    assert_eq!(
+        render("{% for k, v in o.metadata.annotations|items %}{{ k }}={{ v }} {% endfor %}"),
+        "a=1 b=2 "
+    );
+    assert_eq!(
+        render("{{ 'ports' in o }} {{ o.none is none }} {{ o.missing is undefined }}"),
+        "True True True"
+    );
 
     let value = object.as_value();
     assert_eq!(Object::from_value(&value).unwrap().reference(), object.reference());
@@ -331,8 +406,11 @@ fn unused_field_names_do_not_accumulate() {
 /// Returns every object of every resource as JSON.
 fn contents(snapshot: &Snapshot) -> Vec<String> {
     let resources: Vec<_> = snapshot.resources().cloned().collect();
-    let all = resources.iter().flat_map(|resource| snapshot.list(resource).unwrap().to_vec());
-    all.map(|object| serde_json::to_string(&object.as_value()).unwrap()).collect()
+    let all = resources
+        .iter()
+        .flat_map(|resource| snapshot.list(resource).unwrap().to_vec());
+    all.map(|object| serde_json::to_string(&object.as_value()).unwrap())
+        .collect()
 }
 
 #[test]
@@ -348,17 +426,31 @@ fn overlay_reflects_the_change_without_modifying_the_store() {
     ];
     for change in changes {
         let mut store = slices();
-        store.sync(&[upsert(&slice("a", "known", "web", 1)), upsert(&slice("b", "other", "web", 1))]);
+        store.sync(&[
+            upsert(&slice("a", "known", "web", 1)),
+            upsert(&slice("b", "other", "web", 1)),
+        ]);
         let before = store.snapshot();
         let overlay = store.overlay(&[("slices".into(), change.clone())]).unwrap();
-        assert!(store.snapshot().changes_since(&before).is_empty(), "the store must be unchanged");
+        assert!(
+            store.snapshot().changes_since(&before).is_empty(),
+            "the store must be unchanged"
+        );
         store.sync(std::slice::from_ref(&change));
         assert_eq!(contents(&overlay.snapshot), contents(&store.snapshot()), "{change:?}");
         let changed = contents(&before) != contents(&store.snapshot());
-        assert_eq!(overlay.snapshot.changes_since(&before).is_empty(), !changed, "{change:?}");
+        assert_eq!(
+            overlay.snapshot.changes_since(&before).is_empty(),
+            !changed,
+            "{change:?}"
+        );
         for read in [fetch(&["a", "web"]), fetch(&["a", "moved"])] {
             let found = |snapshot: &Snapshot| snapshot.stamp(&read).is_empty_result();
-            assert_eq!(found(&overlay.snapshot), found(&store.snapshot()), "{change:?}: {read:?}");
+            assert_eq!(
+                found(&overlay.snapshot),
+                found(&store.snapshot()),
+                "{change:?}: {read:?}"
+            );
         }
     }
 }
@@ -374,14 +466,21 @@ fn proposed_object_enters_and_leaves_a_selection() {
         ..api::WatchedResource::default()
     };
     let mut store = Store::new(vec![WatchedResource::new("web", &spec, &[]).unwrap()]);
-    store.sync(&[upsert(&slice("a", "in", "web", 1)), upsert(&slice("a", "out", "api", 1))]);
+    store.sync(&[
+        upsert(&slice("a", "in", "web", 1)),
+        upsert(&slice("a", "out", "api", 1)),
+    ]);
     let mut proposed = |object: Arc<RawObject>| {
         let overlay = store.overlay(&[("web".into(), RawChange::Upsert(object))]).unwrap();
         names(&overlay.snapshot.list("web").unwrap())
     };
     assert_eq!(proposed(slice("a", "out", "web", 1)), ["in", "out"]);
     assert!(proposed(slice("a", "in", "api", 1)).is_empty());
-    assert_eq!(proposed(slice("b", "elsewhere", "web", 1)), ["in"], "another namespace is not watched");
+    assert_eq!(
+        proposed(slice("b", "elsewhere", "web", 1)),
+        ["in"],
+        "another namespace is not watched"
+    );
 }
 
 #[test]
@@ -392,5 +491,9 @@ fn reports_proposed_object_without_an_index_key() {
     }));
     let overlay = store.overlay(&[("slices".into(), RawChange::Upsert(keyless))]).unwrap();
     assert!(overlay.snapshot.is_empty());
-    assert!(overlay.findings[0].message.contains("skipped in `slices`"), "{:?}", overlay.findings);
+    assert!(
+        overlay.findings[0].message.contains("skipped in `slices`"),
+        "{:?}",
+        overlay.findings
+    );
 }

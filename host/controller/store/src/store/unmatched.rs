@@ -21,10 +21,16 @@ const BUILT_IN: [(&str, &str); 5] = [
         "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods \
          podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services",
     ),
-    ("apps", "controllerrevisions daemonsets deployments replicasets statefulsets"),
+    (
+        "apps",
+        "controllerrevisions daemonsets deployments replicasets statefulsets",
+    ),
     ("batch", "cronjobs jobs"),
     ("discovery.k8s.io", "endpointslices"),
-    ("networking.k8s.io", "ingressclasses ingresses ipaddresses networkpolicies servicecidrs"),
+    (
+        "networking.k8s.io",
+        "ingressclasses ingresses ipaddresses networkpolicies servicecidrs",
+    ),
 ];
 
 #[derive(Default)]
@@ -50,7 +56,9 @@ impl Unmatched {
                 RawChange::Upsert(object) => {
                     let key = object.key();
                     if *key.group != *haptic_api::GROUP
-                        && !resources.iter().any(|resource| resource.spec.serves_group(&key.group, &key.kind))
+                        && !resources
+                            .iter()
+                            .any(|resource| resource.spec.serves_group(&key.group, &key.kind))
                     {
                         self.unread.insert(key.clone(), object.source.clone());
                         touched.push(key);
@@ -59,8 +67,9 @@ impl Unmatched {
             }
         }
         let empty = resources.iter().filter(|resource| resource.entries.is_empty());
-        let findings =
-            empty.filter_map(|resource| Some((Arc::clone(&resource.spec.name), self.check(&resource.spec)?))).collect();
+        let findings = empty
+            .filter_map(|resource| Some((Arc::clone(&resource.spec.name), self.check(&resource.spec)?)))
+            .collect();
         let before = std::mem::replace(&mut self.findings, findings);
         let names = resources.iter().map(|resource| &resource.spec.name);
         for name in names.filter(|name| before.get(*name) != self.findings.get(*name)) {
@@ -76,15 +85,26 @@ impl Unmatched {
         if exists && spec.kind.as_ref().is_none_or(|kind| pluralize(kind) == spec.resources) {
             return None;
         }
-        let subject = format!("watchedResources.{} ({} in {})", spec.name, spec.resources, spec.versions.join(" or "));
+        let subject = format!(
+            "watchedResources.{} ({} in {})",
+            spec.name,
+            spec.resources,
+            spec.versions.join(" or ")
+        );
         let about = |finding: Finding, (key, source): (&RawKey, &SourceLocation)| {
-            let group = if key.group.is_empty() { "the core group" } else { &*key.group };
+            let group = if key.group.is_empty() {
+                "the core group"
+            } else {
+                &*key.group
+            };
             let kind = &key.kind;
             let plural = pluralize(&key.kind);
             finding
                 .about(Some(ObjectRef::new(kind, &key.namespace, &key.name)))
                 .at(Arc::clone(&source.file), source.line, source.column)
-                .hint(format!("to read it, watch `resources: {plural}` with `kind: {kind}` in {group}"))
+                .hint(format!(
+                    "to read it, watch `resources: {plural}` with `kind: {kind}` in {group}"
+                ))
         };
         let unread = || format!("{subject} matches no manifest, and no watched resource reads this one");
         if let Some(manifest) = self.unread.iter().find(|(key, _)| is_misspelt(spec, key)) {
@@ -94,7 +114,9 @@ impl Unmatched {
             return None;
         }
         if let Some(plurals) = built_in {
-            let nearest = plurals.split(' ').min_by_key(|plural| damerau_levenshtein(plural, &spec.resources))?;
+            let nearest = plurals
+                .split(' ')
+                .min_by_key(|plural| damerau_levenshtein(plural, &spec.resources))?;
             let message = format!("{subject} matches no kind of Kubernetes");
             let hint = format!("correct `resources` or `kind`; the most similar resource is `{nearest}`");
             return Some(Finding::warning(FindingCode::ConfigInvalid, message).hint(hint));
@@ -114,7 +136,10 @@ fn groups(spec: &WatchedResource) -> impl Iterator<Item = &str> {
 
 /// Returns the resources of the group, if it is built in.
 fn built_in(spec: &WatchedResource) -> Option<&'static str> {
-    BUILT_IN.iter().find(|(group, _)| groups(spec).all(|own| own == *group)).map(|(_, plurals)| *plurals)
+    BUILT_IN
+        .iter()
+        .find(|(group, _)| groups(spec).all(|own| own == *group))
+        .map(|(_, plurals)| *plurals)
 }
 
 /// Returns true if `spec` is within one typing error of the manifest's group and kind. Real names are as close as two
@@ -144,12 +169,25 @@ mod tests {
     use crate::{RawObject, Store};
 
     fn store(spec: Value) -> Store {
-        Store::new(vec![WatchedResource::new("watched", &serde_json::from_value(spec).unwrap(), &[]).unwrap()])
+        Store::new(vec![
+            WatchedResource::new("watched", &serde_json::from_value(spec).unwrap(), &[]).unwrap(),
+        ])
     }
 
     fn manifest(api_version: &str, kind: &str) -> Arc<RawObject> {
         let value = json!({ "apiVersion": api_version, "kind": kind, "metadata": { "name": "a" } });
-        Arc::new(RawObject::new(&value, "n", SourceLocation { file: "a.yaml".into(), line: 3, column: 1 }).unwrap())
+        Arc::new(
+            RawObject::new(
+                &value,
+                "n",
+                SourceLocation {
+                    file: "a.yaml".into(),
+                    line: 3,
+                    column: 1,
+                },
+            )
+            .unwrap(),
+        )
     }
 
     #[test]

@@ -28,7 +28,11 @@ pub(super) fn mismatch(resource: &WatchedResource, object: &RawObject) -> Option
     );
     let finding = Finding::error(FindingCode::InvalidManifest, message)
         .about(Some(object.reference()))
-        .at(Arc::clone(&object.source.file), object.source.line, object.source.column)
+        .at(
+            Arc::clone(&object.source.file),
+            object.source.line,
+            object.source.column,
+        )
         .hint(format!("convert the manifest to {preferred}"));
     Some(finding)
 }

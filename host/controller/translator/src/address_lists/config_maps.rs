@@ -37,7 +37,11 @@ struct ListProblem {
 
 /// Makes a later unit load the lists that the options name.
 pub(crate) fn request(translation: &mut Translation, options: &Options) {
-    for source in options.allow_list_config_map.iter().chain(&options.deny_list_config_map) {
+    for source in options
+        .allow_list_config_map
+        .iter()
+        .chain(&options.deny_list_config_map)
+    {
         REQUESTED.insert(translation, (source,));
     }
 }
@@ -99,14 +103,20 @@ fn query(config_map: &str) -> Query {
 }
 
 fn exists(translation: &mut Translation, config_map: &str) -> bool {
-    !translation.value(query(config_map).field(&["metadata", "name"])).is_null()
+    !translation
+        .value(query(config_map).field(&["metadata", "name"]))
+        .is_null()
 }
 
 fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let loaded = LOADED.first(translation, (source,))?;
     Ok(loaded.unwrap_or_else(|| {
         let message = format!("ConfigMap {} cannot be read", split(source).0);
-        Err(ListProblem::new(Reason::UnresolvedReference, message, "see the findings of the configuration"))
+        Err(ListProblem::new(
+            Reason::UnresolvedReference,
+            message,
+            "see the findings of the configuration",
+        ))
     }))
 }
 
@@ -125,13 +135,17 @@ fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     }
     let Some(content) = content.as_str() else {
         let message = format!("ConfigMap {config_map} has no text under the key {key}");
-        return Ok(unresolved(message, "add the key to its data, or name another as NAME:KEY"));
+        return Ok(unresolved(
+            message,
+            "add the key to its data, or name another as NAME:KEY",
+        ));
     };
     Ok(match parse(content) {
         Ok(networks) => Ok(super::store(translation, networks)?),
-        Err(problem) => {
-            Err(ListProblem { message: format!("ConfigMap {config_map}, key {key}: {}", problem.message), ..problem })
-        }
+        Err(problem) => Err(ListProblem {
+            message: format!("ConfigMap {config_map}, key {key}: {}", problem.message),
+            ..problem
+        }),
     })
 }
 
@@ -141,14 +155,20 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, ListProblem> {
     // An empty text is more likely a failed download than a wish for an empty list.
     if content.trim().is_empty() {
         let hint = "add networks, or a line that starts with # for an empty list";
-        return Err(ListProblem::new(Reason::InvalidValue, "the text is empty".to_owned(), hint));
+        return Err(ListProblem::new(
+            Reason::InvalidValue,
+            "the text is empty".to_owned(),
+            hint,
+        ));
     }
     let mut networks = Vec::new();
     let lines = content.lines().flat_map(|line| line.split('\r'));
     for (index, line) in lines.enumerate() {
         let number = index + 1;
         let items = line.split_once('#').map_or(line, |(items, _)| items);
-        let items = items.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty());
+        let items = items
+            .split(|c: char| c == ',' || c.is_whitespace())
+            .filter(|item| !item.is_empty());
         for (position, item) in (1_usize..).zip(items) {
             if !text::is_network(item) {
                 // Whoever reads the finding may have no access to the ConfigMap.
@@ -157,7 +177,11 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, ListProblem> {
             }
             if networks.len() == MAX_NETWORKS {
                 let message = format!("line {number} exceeds the limit of {MAX_NETWORKS} networks");
-                return Err(ListProblem::new(Reason::LimitExceeded, message, "merge or remove some networks"));
+                return Err(ListProblem::new(
+                    Reason::LimitExceeded,
+                    message,
+                    "merge or remove some networks",
+                ));
             }
             networks.push(item);
         }
@@ -167,6 +191,10 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, ListProblem> {
 
 impl ListProblem {
     fn new(reason: Reason, message: String, hint: &str) -> Self {
-        Self { reason, message, hint: hint.to_owned() }
+        Self {
+            reason,
+            message,
+            hint: hint.to_owned(),
+        }
     }
 }

@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use crate::options::Options;
 
 fn networks(count: usize) -> Vec<String> {
-    (0..count).map(|number| format!("10.{}.{}.1", number / 256, number % 256)).collect()
+    (0..count)
+        .map(|number| format!("10.{}.{}.1", number / 256, number % 256))
+        .collect()
 }
 
 /// Returns the results of the lookups for the ConfigMap `NAMESPACE/office`.
@@ -44,7 +46,10 @@ fn first_message(translated: &Translated) -> &str {
 #[test]
 fn a_short_list_needs_no_page() {
     let policy = read_policy("deny-list", &json!(networks(64)), json!({}));
-    assert_eq!(policy.emitted("_route-policies")[0]["options"]["deny-list"], json!(networks(64)));
+    assert_eq!(
+        policy.emitted("_route-policies")[0]["options"]["deny-list"],
+        json!(networks(64))
+    );
     assert!(policy.calls("map_entry").is_empty());
 }
 
@@ -52,8 +57,14 @@ fn a_short_list_needs_no_page() {
 fn a_long_list_is_stored_outside_its_policy() {
     for count in [65, 500, MAX_NETWORKS] {
         let policy = read_policy("deny-list", &json!(networks(count)), json!({}));
-        assert!(!is_closed(&policy) && !policy.calls("map_entry").is_empty(), "{count} networks");
-        assert!(policy.emitted("_route-policies")[0].to_string().len() < 1000, "{count} networks");
+        assert!(
+            !is_closed(&policy) && !policy.calls("map_entry").is_empty(),
+            "{count} networks"
+        );
+        assert!(
+            policy.emitted("_route-policies")[0].to_string().len() < 1000,
+            "{count} networks"
+        );
     }
 }
 
@@ -62,7 +73,11 @@ fn a_list_beyond_the_limit_closes_its_routes() {
     let all = networks(MAX_NETWORKS + 1);
     for policy in [
         read_policy("deny-list", &json!(all), json!({})),
-        read_policy("deny-list-config-map", &json!("office"), with_config_map("shop", &all.join("\n"))),
+        read_policy(
+            "deny-list-config-map",
+            &json!("office"),
+            with_config_map("shop", &all.join("\n")),
+        ),
     ] {
         assert!(is_closed(&policy) && policy.calls("map_entry").is_empty());
         assert!(first_message(&policy).contains("50000"), "{}", first_message(&policy));
@@ -72,8 +87,15 @@ fn a_list_beyond_the_limit_closes_its_routes() {
 #[test]
 fn a_config_map_may_have_comments_commas_and_any_line_ending() {
     let content = "\u{feff}# Offices\r\n10.0.0.9/8, 2001:DB8::/32 # two\r192.0.2.1,\n\n";
-    for (content, page) in [(content, "networks:10.0.0.0/8,192.0.2.1,2001:db8::/32"), ("# none", "networks:")] {
-        let policy = read_policy("allow-list-config-map", &json!("office"), with_config_map("shop", content));
+    for (content, page) in [
+        (content, "networks:10.0.0.0/8,192.0.2.1,2001:db8::/32"),
+        ("# none", "networks:"),
+    ] {
+        let policy = read_policy(
+            "allow-list-config-map",
+            &json!("office"),
+            with_config_map("shop", content),
+        );
         assert!(!is_closed(&policy));
         assert_eq!(policy.calls("map_entry")[0].1["value"], page);
     }
@@ -82,11 +104,31 @@ fn a_config_map_may_have_comments_commas_and_any_line_ending() {
 #[test]
 fn an_unusable_config_map_closes_the_routes_and_is_named() {
     for (source, world, reason, text) in [
-        ("other", with_config_map("shop", "::1"), "UnresolvedReference", "shop/other"),
-        ("office:v6", with_config_map("shop", "::1"), "UnresolvedReference", "key v6"),
-        ("office", with_config_map("shop", "::1\r\n# a\r\n::1/129"), "InvalidValue", "office, key networks: line 3"),
+        (
+            "other",
+            with_config_map("shop", "::1"),
+            "UnresolvedReference",
+            "shop/other",
+        ),
+        (
+            "office:v6",
+            with_config_map("shop", "::1"),
+            "UnresolvedReference",
+            "key v6",
+        ),
+        (
+            "office",
+            with_config_map("shop", "::1\r\n# a\r\n::1/129"),
+            "InvalidValue",
+            "office, key networks: line 3",
+        ),
         ("office", with_config_map("shop", " \n"), "InvalidValue", "shop/office"),
-        ("edge/office", with_config_map("edge", "::1"), "ReferenceNotPermitted", "edge/office"),
+        (
+            "edge/office",
+            with_config_map("edge", "::1"),
+            "ReferenceNotPermitted",
+            "edge/office",
+        ),
     ] {
         let policy = read_policy("deny-list-config-map", &json!(source), world);
         assert!(is_closed(&policy), "{source}");
@@ -97,16 +139,27 @@ fn an_unusable_config_map_closes_the_routes_and_is_named() {
 
 #[test]
 fn a_finding_has_the_position_in_a_config_map_but_not_its_text() {
-    let policy = read_policy("allow-list-config-map", &json!("office"), with_config_map("shop", "::1\n::2, hunter2"));
+    let policy = read_policy(
+        "allow-list-config-map",
+        &json!("office"),
+        with_config_map("shop", "::1\n::2, hunter2"),
+    );
     let message = first_message(&policy);
-    assert!(message.contains("line 2, item 2") && !message.contains("hunter2"), "{message}");
+    assert!(
+        message.contains("line 2, item 2") && !message.contains("hunter2"),
+        "{message}"
+    );
 }
 
 #[test]
 fn the_operator_can_share_a_config_map() {
     let mut world = with_config_map("edge", "::1");
     world["setting shared_configmaps"] = json!(["edge/office"]);
-    assert!(!is_closed(&read_policy("deny-list-config-map", &json!("edge/office:networks"), world)));
+    assert!(!is_closed(&read_policy(
+        "deny-list-config-map",
+        &json!("edge/office:networks"),
+        world
+    )));
 }
 
 #[test]

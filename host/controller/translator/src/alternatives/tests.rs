@@ -4,7 +4,10 @@ use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
 
 fn merged(mut object: Value, fields: &Value) -> Value {
-    object.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    object
+        .as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
     object
 }
 
@@ -69,7 +72,11 @@ fn a_token_of_a_tenant_that_cannot_log_in_is_reported() {
         ("https://id.example/A/v2.0, https://sts.windows.net/a/", &role, 0),
         ("https://id.example/a/v2.0, https://id.example/b/v2.0", &role, 1),
         ("https://sts.windows.net/b/", &role, 1),
-        ("https://id.example/b/v2.0", &json!([["roles", "reader"], ["iss", null]]), 0),
+        (
+            "https://id.example/b/v2.0",
+            &json!([["roles", "reader"], ["iss", null]]),
+            0,
+        ),
         ("https://cluster.example", &json!([["sub", "robot"]]), 0),
     ] {
         let options = json!({
@@ -90,7 +97,10 @@ fn satisfy_any_is_reported_only_if_it_voids_a_restriction() {
         (json!({ "deny-list": office }), 1),
         (json!({ "deny-list": office, "satisfy": "all" }), 0),
         (json!({ "allow-list": office, "client-address-header": "X-A" }), 1),
-        (json!({ "allow-list": office, "client-address-header": "X-A", "trusted-proxies": ["::1"] }), 0),
+        (
+            json!({ "allow-list": office, "client-address-header": "X-A", "trusted-proxies": ["::1"] }),
+            0,
+        ),
     ] {
         for credential in ["basic-auth-secret", "api-key-secret", "auth-url"] {
             let options = merged(json!({ "satisfy": "any", credential: "a" }), &lists);
@@ -106,8 +116,16 @@ fn a_restriction_that_another_source_makes_optional_is_reported() {
     for (other, annotations, expected) in [
         (password.clone(), json!({}), 1),
         (merged(password, &json!({ "satisfy": "any" })), json!({}), 0),
-        (json!({}), json!({ "nginx.ingress.kubernetes.io/auth-url": "http://auth/" }), 1),
-        (json!({}), json!({ "haptic.rs/auth-url": "http://auth/", "haptic.rs/satisfy": "any" }), 0),
+        (
+            json!({}),
+            json!({ "nginx.ingress.kubernetes.io/auth-url": "http://auth/" }),
+            1,
+        ),
+        (
+            json!({}),
+            json!({ "haptic.rs/auth-url": "http://auth/", "haptic.rs/satisfy": "any" }),
+            0,
+        ),
     ] {
         let world = json!({
             "first _route-policies shop a": { "options": office }, "first _route-policies shop b": { "options": other },

@@ -29,16 +29,24 @@ struct ClaimRequirements<'a> {
 }
 
 pub(crate) fn report(translation: &mut Translation, options: &Options, notation: Notation) {
-    let (Some(token_issuers), Some(login_issuer)) = (&options.jwt_issuer, &options.oidc_issuer) else { return };
-    let token = ClaimRequirements::new("a bearer token", "jwt-required-claims", options.jwt_required_claims.as_deref());
+    let (Some(token_issuers), Some(login_issuer)) = (&options.jwt_issuer, &options.oidc_issuer) else {
+        return;
+    };
+    let token = ClaimRequirements::new(
+        "a bearer token",
+        "jwt-required-claims",
+        options.jwt_required_claims.as_deref(),
+    );
     let login = ClaimRequirements::new("a login", LOGIN_OPTION, options.oidc_required_claims.as_deref());
     for (credential, other) in [(&token, &login), (&login, &token)] {
         let skipped = credential.skipped_claims(other).join(", ");
         if !skipped.is_empty() && !credential.selects_other_clients(other) {
             let own = notation.label(credential.option);
             let others = notation.label(other.option);
-            let message =
-                format!("{} is enough for access, and skips what {others} requires of {skipped}", credential.name);
+            let message = format!(
+                "{} is enough for access, and skips what {others} requires of {skipped}",
+                credential.name
+            );
             let hint =
                 format!("require the same in {own}, or add the claim `{ISSUER_CLAIM}` there if this is intended");
             warn(translation, message, &hint);
@@ -46,8 +54,11 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     }
 
     let Some(tenants) = &options.oidc_tenants else { return };
-    let is_listed =
-        |issuer: &str| issuer.split('/').any(|part| tenants.iter().any(|tenant| tenant.eq_ignore_ascii_case(part)));
+    let is_listed = |issuer: &str| {
+        issuer
+            .split('/')
+            .any(|part| tenants.iter().any(|tenant| tenant.eq_ignore_ascii_case(part)))
+    };
     // The administrator of another tenant can grant any role or scope.
     let has_tenants = |issuer: &str| [issuer_host(login_issuer), Some(ENTRA_V1_HOST)].contains(&issuer_host(issuer));
     let skips_tenants = |issuer: &&str| {
@@ -104,7 +115,11 @@ fn is_commonly_met(required: &RequiredClaim) -> bool {
 
 impl<'a> ClaimRequirements<'a> {
     fn new(name: &'static str, option: &'static str, required: Option<&'a [RequiredClaim]>) -> Self {
-        Self { name, option, required: required.unwrap_or_default() }
+        Self {
+            name,
+            option,
+            required: required.unwrap_or_default(),
+        }
     }
 
     fn requires(&self, claim: &str) -> bool {
@@ -133,6 +148,10 @@ impl<'a> ClaimRequirements<'a> {
     /// Returns whether this credential has a requirement that `other` lacks, which suggests that the difference is
     /// intended. An example is a scope for programs and a group for people.
     fn selects_other_clients(&self, other: &Self) -> bool {
-        self.requires(ISSUER_CLAIM) || self.required.iter().any(|own| !is_commonly_met(own) && !other.guarantees(own))
+        self.requires(ISSUER_CLAIM)
+            || self
+                .required
+                .iter()
+                .any(|own| !is_commonly_met(own) && !other.guarantees(own))
     }
 }

@@ -17,13 +17,23 @@ const NAME: &str = "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?";
 const TIME: &str = "[0-9]{1,9}(?:us|ms|s|m|h|d)?";
 /// The annotations whose invalid values are skipped with a finding. An invalid value of any other fails the Ingress,
 /// because those decide how a backend is reached and trusted.
-const DISPENSABLE: [&str; 5] = ["https-redirect", "hsts", "load-balance", "timeout-server", "timeout-connect"];
+const DISPENSABLE: [&str; 5] = [
+    "https-redirect",
+    "hsts",
+    "load-balance",
+    "timeout-server",
+    "timeout-connect",
+];
 pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
 /// The fields of [`BasicSettings::policy`], with their annotations and patterns.
 const POLICY: [(&str, &str, &str); 8] = [
     ("redirect", "https-redirect", BOOLEAN),
-    ("hsts", "hsts", "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?"),
+    (
+        "hsts",
+        "hsts",
+        "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?",
+    ),
     ("protocol", "backend-protocol", "http|https|h2c|h2|grpc|grpcs"),
     ("ca", "backend-ca-secret", NAME),
     ("client", "backend-client-secret", NAME),
@@ -31,8 +41,14 @@ const POLICY: [(&str, &str, &str); 8] = [
     ("skip_verify", "backend-skip-tls-verify", BOOLEAN),
     ("passthrough", "tls-passthrough", BOOLEAN),
 ];
-const BACKEND: [&str; 6] =
-    ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check"];
+const BACKEND: [&str; 6] = [
+    "load-balance",
+    "timeout-server",
+    "timeout-connect",
+    "request-header",
+    "backend-snippet",
+    "check",
+];
 
 #[derive(Default)]
 pub(crate) struct BasicSettings {
@@ -53,16 +69,28 @@ pub(crate) fn names<'a>() -> impl Iterator<Item = &'a str> {
 }
 
 pub(crate) fn is_basic(key: &str) -> bool {
-    key.strip_prefix(PREFIX).is_some_and(|name| names().any(|known| known == name))
+    key.strip_prefix(PREFIX)
+        .is_some_and(|name| names().any(|known| known == name))
 }
 
 pub(crate) fn parse(annotations: &OptionMap) -> BasicSettings {
-    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(to_text);
+    let written = |name: &str| {
+        annotations
+            .get(&[PREFIX, name].concat())
+            .filter(|value| !value.is_null())
+            .map(to_text)
+    };
     let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
-    let mut basic = BasicSettings { balance: DEFAULT_BALANCE.to_owned(), ..BasicSettings::default() };
+    let mut basic = BasicSettings {
+        balance: DEFAULT_BALANCE.to_owned(),
+        ..BasicSettings::default()
+    };
     for (field, name, pattern) in POLICY {
         let text = given(name).and_then(|text| basic.checked(name, text, pattern));
-        basic.policy.extend(text.filter(|text| field != "passthrough" || text == "true").map(|text| (field, text)));
+        basic.policy.extend(
+            text.filter(|text| field != "passthrough" || text == "true")
+                .map(|text| (field, text)),
+        );
     }
     basic.read_backend(given);
     basic
@@ -81,7 +109,10 @@ impl BasicSettings {
             _ if name == "hsts" => "false, or a header value such as `max-age=31536000; includeSubDomains`".to_owned(),
             words => format!("one of {}", words.replace('|', ", ")),
         };
-        let message = format!("annotation {PREFIX}{name} is not valid: `{}`; expected {expected}", excerpt(&value));
+        let message = format!(
+            "annotation {PREFIX}{name} is not valid: `{}`; expected {expected}",
+            excerpt(&value)
+        );
         let finding = Finding::invalid(message, FIX_ANNOTATION).at_annotation(&format!("{PREFIX}{name}"));
         if DISPENSABLE.contains(&name) {
             self.warnings.push(finding);
@@ -104,8 +135,12 @@ impl BasicSettings {
             );
         }
         for (kind, name) in [("server", "timeout-server"), ("connect", "timeout-connect")] {
-            let Some(text) = given(name).filter(|text| !text.is_empty()) else { continue };
-            let Some(written) = self.checked(name, text, TIME) else { continue };
+            let Some(text) = given(name).filter(|text| !text.is_empty()) else {
+                continue;
+            };
+            let Some(written) = self.checked(name, text, TIME) else {
+                continue;
+            };
             let text = with_unit(name, &written);
             if text != written {
                 let message = format!("annotation {PREFIX}{name} has no unit and is read as {text}");

@@ -33,22 +33,36 @@ pub(super) fn ambiguous_item(list: ListSource<'_>) -> Option<&str> {
 }
 
 fn unquoted(item: &str) -> &str {
-    item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.is_empty()).unwrap_or(item)
+    item.strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+        .filter(|inner| !inner.is_empty())
+        .unwrap_or(item)
 }
 
 pub(super) fn scopes(list: ListSource<'_>) -> Option<Vec<String>> {
-    checked(list.words()?, MAX_ITEMS, |scope| is_word(scope, 1..=256, "!#$%&'()*+./:;<=>?@[]^_`{|}~-"))
+    checked(list.words()?, MAX_ITEMS, |scope| {
+        is_word(scope, 1..=256, "!#$%&'()*+./:;<=>?@[]^_`{|}~-")
+    })
 }
 
 pub(super) fn algorithms(list: ListSource<'_>) -> Option<Vec<String>> {
-    let spelling =
-        |name: &String| ALGORITHMS.split(' ').find(|known| known.eq_ignore_ascii_case(name)).map(str::to_owned);
-    checked(list.words()?, MAX_ITEMS, |_| true)?.iter().map(spelling).collect()
+    let spelling = |name: &String| {
+        ALGORITHMS
+            .split(' ')
+            .find(|known| known.eq_ignore_ascii_case(name))
+            .map(str::to_owned)
+    };
+    checked(list.words()?, MAX_ITEMS, |_| true)?
+        .iter()
+        .map(spelling)
+        .collect()
 }
 
 pub(super) fn claim_headers(list: ListSource<'_>) -> Option<Vec<Header>> {
     let pairs = list.pairs(["name", "claim"], |c| c == ':')?;
-    checked_pairs(pairs, MAX_ITEMS, |name, claim| is_identity_header(name) && is_claim(claim))
+    checked_pairs(pairs, MAX_ITEMS, |name, claim| {
+        is_identity_header(name) && is_claim(claim)
+    })
 }
 
 /// Returns whether a header can carry a credential or an identity.
@@ -62,7 +76,12 @@ pub(super) fn is_identity_header(name: &str) -> bool {
 /// Returns the document for a list of names or for JSON. Any other text may be YAML.
 pub(super) fn plugin_document(text: &str) -> Option<Value> {
     if words(text).iter().all(|name| is_plugin(name)) {
-        return Some(words(text).iter().map(|name| serde_json::json!({ "name": name })).collect());
+        return Some(
+            words(text)
+                .iter()
+                .map(|name| serde_json::json!({ "name": name }))
+                .collect(),
+        );
     }
     serde_json::from_str(text).ok()
 }
@@ -72,8 +91,11 @@ pub(super) fn plugins(list: &[Value]) -> Option<Vec<PluginUse>> {
         return None;
     }
 
-    let plugin =
-        |item: &Value| parse::<PluginUse>(item).ok().filter(|plugin| item.is_object() && is_plugin(&plugin.name));
+    let plugin = |item: &Value| {
+        parse::<PluginUse>(item)
+            .ok()
+            .filter(|plugin| item.is_object() && is_plugin(&plugin.name))
+    };
     list.iter().map(plugin).collect()
 }
 

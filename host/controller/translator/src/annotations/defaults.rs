@@ -45,11 +45,17 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
     if !parsed.rejected.is_empty() {
         let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
         let hint = "fix or remove them; `haptic docs reference/annotations#value-forms` lists the forms";
-        return Err(Stop::invalid(format!("{problem}: {}", parsed.rejected.join(", ")), hint));
+        return Err(Stop::invalid(
+            format!("{problem}: {}", parsed.rejected.join(", ")),
+            hint,
+        ));
     }
     if parsed.summary.closed {
         let messages: Vec<_> = parsed.findings.iter().map(|finding| finding.message.as_str()).collect();
-        let problem = format!("spec.extraContext.default_annotations would close every route: {}", messages.join("; "));
+        let problem = format!(
+            "spec.extraContext.default_annotations would close every route: {}",
+            messages.join("; ")
+        );
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
         return Err(Stop::invalid(problem, hint));
     }
@@ -69,13 +75,20 @@ pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
         matches!(option_role(name), Some(Role::Restriction | Role::Parameter))
             && (default_auth || !OptionGroup::ExternalAuth.contains(name))
     });
-    let mut options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
+    let mut options = Options {
+        client_ca_secret: None,
+        client_subject_pattern: None,
+        ..given
+    };
     let references = References { namespace: &namespace };
     let resolved = references.resolve_access(translation, &options, &["route".to_owned()])?;
     let has_lists = address_lists::store_long(translation, &mut options)?.is_some()
         && config_maps::resolve(translation, references, &mut options, Loader::ThisUnit)?;
     let policy = if !has_lists || (options.auth_url.is_some() && resolved.auth.is_none()) {
-        Policy { addresses: vec![(AddressAction::Deny, "all".to_owned())], ..Policy::default() }
+        Policy {
+            addresses: vec![(AddressAction::Deny, "all".to_owned())],
+            ..Policy::default()
+        }
     } else {
         Some(access::build_policy(&options, resolved.auth.as_ref())?)
             .filter(Policy::restricts_access)
@@ -83,7 +96,12 @@ pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca || !has_lists;
-    let access = DefaultAccess { closed, needs_host, has_checks, policy };
+    let access = DefaultAccess {
+        closed,
+        needs_host,
+        has_checks,
+        policy,
+    };
     DEFAULT_ACCESS.emit(translation, (default_auth.to_string(),), &access);
     Ok(())
 }

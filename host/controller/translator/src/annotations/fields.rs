@@ -39,32 +39,49 @@ pub(crate) fn is_same(annotation: &Value, field: &Value) -> bool {
 
 /// Returns one list with the words of an annotation and the items of a field.
 pub(crate) fn concatenate(annotation: &Value, items: &[Value]) -> Value {
-    words(&to_text(annotation)).into_iter().map(Value::from).chain(items.iter().cloned()).collect()
+    words(&to_text(annotation))
+        .into_iter()
+        .map(Value::from)
+        .chain(items.iter().cloned())
+        .collect()
 }
 
 /// Reports and skips each field that the API server would have rejected.
 pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Result<ConvertedFields> {
     let names: Vec<String> = fields.keys().map(|field| key_name(field)).collect();
-    let mut converted =
-        ConvertedFields { tables: translation.get(Query::tables(&names))?, ..ConvertedFields::default() };
+    let mut converted = ConvertedFields {
+        tables: translation.get(Query::tables(&names))?,
+        ..ConvertedFields::default()
+    };
     converted.tables.retain(Table::is_native);
     for ((field, value), name) in fields.iter().zip(names) {
         let path = format!("spec.{field}");
-        let Some(key) =
-            converted.tables.iter().find_map(|table| table.keys.get(&name)).filter(|_| option_path(&name) == path)
+        let Some(key) = converted
+            .tables
+            .iter()
+            .find_map(|table| table.keys.get(&name))
+            .filter(|_| option_path(&name) == path)
         else {
             let known: Vec<String> =
                 translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
-            let known: Vec<_> =
-                known.iter().map(|name| option_path(name)).chain(["spec.targetRefs".to_owned()]).collect();
+            let known: Vec<_> = known
+                .iter()
+                .map(|name| option_path(name))
+                .chain(["spec.targetRefs".to_owned()])
+                .collect();
             let meant = translation.value(Query::filter("closest_name", serde_json::json!([path, known])));
-            let guess = meant.as_str().map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
+            let guess = meant
+                .as_str()
+                .map(|meant| format!("; did you mean {meant}?"))
+                .unwrap_or_default();
             translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD).at(path));
             converted.is_closed = true;
             continue;
         };
         match check_type(key, value) {
-            Ok(()) => converted.annotations.extend([(format!("{PREFIX}{name}"), value.clone())]),
+            Ok(()) => converted
+                .annotations
+                .extend([(format!("{PREFIX}{name}"), value.clone())]),
             // An empty restriction is more likely a failed substitution than a wish for none.
             Err(_) if value.is_null() && !key.access => {}
             Err(expected) => {
@@ -78,8 +95,11 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
 
 /// Fails with the type that the field must have.
 fn check_type(key: &Key, value: &Value) -> std::result::Result<(), &'static str> {
-    let are_all =
-        |test: fn(&str) -> bool| key.values.as_ref().is_some_and(|values| values.keys().all(|text| test(text)));
+    let are_all = |test: fn(&str) -> bool| {
+        key.values
+            .as_ref()
+            .is_some_and(|values| values.keys().all(|text| test(text)))
+    };
     let form = match key.form.native() {
         _ if are_all(|text| text == "true" || text == "false") => Form::Boolean,
         _ if are_all(|text| text.parse::<u64>().is_ok()) => Form::Integer,

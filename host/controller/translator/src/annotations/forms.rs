@@ -100,10 +100,18 @@ fn parse_foreign(form: &str, untrimmed: &str, input: &AnnotationInput) -> Result
         "haproxy-ingress-auth-url" => json!(haproxy::auth_url(text, &input.namespace)),
         "haproxy-ingress-location" => json!(haproxy::location(text)),
         "haproxy-ingress-auth-headers" => {
-            json!(if text == "-" { Some(Vec::new()) } else { names(ListSource::Text(text)) })
+            json!(if text == "-" {
+                Some(Vec::new())
+            } else {
+                names(ListSource::Text(text))
+            })
         }
         "haproxy-ingress-oauth-headers" => json!(haproxy::oauth_headers(text)),
-        _ => return Err(format!("a table in the setting annotation_vocabularies has the unknown form `{form}`")),
+        _ => {
+            return Err(format!(
+                "a table in the setting annotation_vocabularies has the unknown form `{form}`"
+            ));
+        }
     })
 }
 
@@ -131,7 +139,10 @@ pub(super) fn long_list_problem(list: ListSource<'_>) -> Option<String> {
     let is_item = |item: &str| item == "!" || is_network(item.trim_start_matches('!'));
     let (position, item) = all.iter().enumerate().find(|(_, item)| !is_item(item))?;
     let start: String = item.chars().take(64).collect();
-    Some(format!("IP addresses or networks, but item {} is `{start}`", position + 1))
+    Some(format!(
+        "IP addresses or networks, but item {} is `{start}`",
+        position + 1
+    ))
 }
 
 /// Returns whether the text is one line in which every `$` starts a known variable, a group or `$$`.
@@ -150,7 +161,9 @@ pub(super) fn is_template(text: &str) -> bool {
 }
 
 pub(super) fn is_url(text: &str) -> bool {
-    let rest = ["http://", "https://", "$scheme://"].iter().find_map(|scheme| text.strip_prefix(scheme));
+    let rest = ["http://", "https://", "$scheme://"]
+        .iter()
+        .find_map(|scheme| text.strip_prefix(scheme));
     rest.is_some_and(|rest| rest.starts_with(|c| c != '/')) && !text.contains(char::is_whitespace) && is_template(text)
 }
 
@@ -159,11 +172,17 @@ pub(super) fn is_location(text: &str) -> bool {
 }
 
 pub(super) fn replacements(list: ListSource<'_>) -> Option<Vec<Replacement>> {
-    checked_pairs(list.pairs(["pattern", "replacement"], char::is_whitespace)?, 20, is_replacement)
+    checked_pairs(
+        list.pairs(["pattern", "replacement"], char::is_whitespace)?,
+        20,
+        is_replacement,
+    )
 }
 
 fn is_replacement(regex: &str, target: &str) -> bool {
-    let are_words = [regex, target].iter().all(|part| !part.is_empty() && !part.contains(char::is_whitespace));
+    let are_words = [regex, target]
+        .iter()
+        .all(|part| !part.is_empty() && !part.contains(char::is_whitespace));
     are_words && pattern::is_pcre(regex) && is_template(target)
 }
 
@@ -173,7 +192,10 @@ pub(super) fn headers(list: ListSource<'_>) -> Option<Vec<Header>> {
 
 fn is_header(name: &str, value: &str) -> bool {
     // The headers that frame a message belong to HAProxy.
-    let is_framing = is_in("content-length transfer-encoding connection upgrade", &name.to_ascii_lowercase());
+    let is_framing = is_in(
+        "content-length transfer-encoding connection upgrade",
+        &name.to_ascii_lowercase(),
+    );
     is_word(name, 1..=128, "._-") && !is_framing && is_template(value)
 }
 
@@ -212,16 +234,20 @@ fn without_variables(text: &str, defined: &[String]) -> String {
     for part in parts {
         let name = word_prefix(part.trim_start_matches('{'), "_");
         known.push('$');
-        known +=
-            &if defined.contains(&name.to_ascii_lowercase()) { part.replacen(name, "args", 1) } else { part.into() };
+        known += &if defined.contains(&name.to_ascii_lowercase()) {
+            part.replacen(name, "args", 1)
+        } else {
+            part.into()
+        };
     }
     known
 }
 
 fn skip_variable(text: &str) -> Option<&str> {
     let name = word_prefix(text, "_");
-    let has_family =
-        name.split_once('_').is_some_and(|(family, rest)| is_in("http cookie arg", family) && !rest.is_empty());
+    let has_family = name
+        .split_once('_')
+        .is_some_and(|(family, rest)| is_in("http cookie arg", family) && !rest.is_empty());
     let single = text.strip_prefix(|c: char| c == '$' || c.is_ascii_digit());
     single.or((has_family || is_in(VARIABLES, name)).then(|| &text[name.len()..]))
 }
@@ -232,7 +258,9 @@ fn boolean(text: &str) -> Option<bool> {
 }
 
 fn number(text: &str) -> Option<u64> {
-    text.parse().ok().filter(|_| text.len() <= 15 && text.bytes().all(|byte| byte.is_ascii_digit()))
+    text.parse()
+        .ok()
+        .filter(|_| text.len() <= 15 && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 fn size(text: &str) -> Option<u64> {
@@ -249,7 +277,11 @@ fn statuses(list: ListSource<'_>) -> Option<Vec<u64>> {
 
 fn conditions(list: ListSource<'_>) -> Option<Vec<String>> {
     let names = distinct(list.lower_words()?);
-    if names == ["none"] { Some(names) } else { checked(names, usize::MAX, |name| is_in(RETRY_CONDITIONS, name)) }
+    if names == ["none"] {
+        Some(names)
+    } else {
+        checked(names, usize::MAX, |name| is_in(RETRY_CONDITIONS, name))
+    }
 }
 
 fn hosts(list: ListSource<'_>) -> Option<Vec<String>> {
@@ -264,9 +296,18 @@ pub(super) fn origins(list: ListSource<'_>) -> Option<Vec<String>> {
     // Browsers omit the default port.
     let plain = |origin: &str| {
         let port = if origin.starts_with("https:") { ":443" } else { ":80" };
-        origin.strip_suffix(port).filter(|_| origin.starts_with("http")).unwrap_or(origin).to_owned()
+        origin
+            .strip_suffix(port)
+            .filter(|_| origin.starts_with("http"))
+            .unwrap_or(origin)
+            .to_owned()
     };
-    Some(origins.iter().map(|origin| plain(origin.trim_end_matches('/'))).collect())
+    Some(
+        origins
+            .iter()
+            .map(|origin| plain(origin.trim_end_matches('/')))
+            .collect(),
+    )
 }
 
 fn rates(list: ListSource<'_>) -> Option<Vec<Rate>> {

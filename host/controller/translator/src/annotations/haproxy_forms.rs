@@ -67,25 +67,41 @@ pub(super) fn headers(text: &str) -> Option<Vec<Header>> {
     let translate = |line: &str| {
         let (name, rest) = line.split_at(line.find(|c: char| c == ':' || c.is_whitespace())?);
         let value = rest.trim_start().strip_prefix(':').unwrap_or(rest).trim_start();
-        let unquoted =
-            value.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).map(|inner| inner.replace("\\\"", "\""));
-        Some(format!("{name}: {}\n", log_format(unquoted.as_deref().unwrap_or(value))?))
+        let unquoted = value
+            .strip_prefix('"')
+            .and_then(|inner| inner.strip_suffix('"'))
+            .map(|inner| inner.replace("\\\"", "\""));
+        Some(format!(
+            "{name}: {}\n",
+            log_format(unquoted.as_deref().unwrap_or(value))?
+        ))
     };
-    forms::headers(ListSource::Text(&lines(text).map(translate).collect::<Option<String>>()?))
+    forms::headers(ListSource::Text(
+        &lines(text).map(translate).collect::<Option<String>>()?,
+    ))
 }
 
 pub(super) fn rewrites(text: &str) -> Option<Vec<Replacement>> {
     let translate = |line: &str| {
         let (regex, target) = line.split_once(char::is_whitespace).unwrap_or(("(.*)", line));
-        Some(format!("{regex} {}\n", regex!(r"\\([1-9])").replace_all(&log_format(target.trim())?, "$$${1}")))
+        Some(format!(
+            "{regex} {}\n",
+            regex!(r"\\([1-9])").replace_all(&log_format(target.trim())?, "$$${1}")
+        ))
     };
-    forms::replacements(ListSource::Text(&lines(text).map(translate).collect::<Option<String>>()?))
+    forms::replacements(ListSource::Text(
+        &lines(text).map(translate).collect::<Option<String>>()?,
+    ))
 }
 
 /// Returns the method and the path of a health check.
 pub(super) fn health_check_request(text: &str) -> Option<[String; 2]> {
     let mut words = text.split_whitespace();
-    let (method, path) = if text.starts_with('/') { ("OPTIONS", text) } else { (words.next()?, words.next()?) };
+    let (method, path) = if text.starts_with('/') {
+        ("OPTIONS", text)
+    } else {
+        (words.next()?, words.next()?)
+    };
     let is_path = path.starts_with('/') && is_word(path, 1..=256, "._~/?=&+,:@-");
     (is_in("GET HEAD OPTIONS POST", method) && is_path).then(|| pair(method, path))
 }
@@ -111,8 +127,11 @@ pub(super) fn allow_list(text: &str) -> Option<AllowList> {
 }
 
 pub(super) fn alternatives(text: &str) -> Option<String> {
-    Some(format!("(?:{})", text.split_whitespace().collect::<Vec<_>>().join(")|(?:")))
-        .filter(|regex| pattern::is_pcre(regex))
+    Some(format!(
+        "(?:{})",
+        text.split_whitespace().collect::<Vec<_>>().join(")|(?:")
+    ))
+    .filter(|regex| pattern::is_pcre(regex))
 }
 
 /// Converts haproxy-ingress's `auth-url` to options. A `svc://` URL also sets `auth-service`.
@@ -121,8 +140,15 @@ pub(super) fn auth_url(text: &str, namespace: &str) -> Option<Value> {
     else {
         return forms::is_url(text).then(|| json!({ "auth-url": text }));
     };
-    let url = format!("http://$host{}", found.get(3).map_or("/", |path| path.as_str()).replace('$', "$$"));
-    let service = format!("{}/{}", found.get(1).map_or(namespace, |given| given.as_str()), &found[2]);
+    let url = format!(
+        "http://$host{}",
+        found.get(3).map_or("/", |path| path.as_str()).replace('$', "$$")
+    );
+    let service = format!(
+        "{}/{}",
+        found.get(1).map_or(namespace, |given| given.as_str()),
+        &found[2]
+    );
     forms::is_url(&url).then(|| json!({ "auth-url": url, "auth-service": service }))
 }
 
@@ -136,10 +162,14 @@ pub(super) fn oauth_headers(text: &str) -> Option<Vec<String>> {
     let header_name = |item: &str| {
         let (name, source) = item.split_once(':').unwrap_or((item, ""));
         let source = source.strip_prefix("req.auth_response_header.").unwrap_or(source);
-        let source = source.replace("auth_response_email", "x-auth-request-email").replace('_', "-");
+        let source = source
+            .replace("auth_response_email", "x-auth-request-email")
+            .replace('_', "-");
         (source.is_empty() || source.eq_ignore_ascii_case(name)).then(|| format!("{name},"))
     };
-    forms::names(ListSource::Text(&items(text).map(header_name).collect::<Option<String>>()?))
+    forms::names(ListSource::Text(
+        &items(text).map(header_name).collect::<Option<String>>()?,
+    ))
 }
 
 fn header_variable(name: &str) -> String {

@@ -56,31 +56,57 @@ struct KeyCombiner {
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let given = reader.options.clone();
     let own = reader.parameters()?;
-    let mut keys = KeyCombiner { given, own, effective: reader.with_defaults()?, derived: Options::default() };
+    let mut keys = KeyCombiner {
+        given,
+        own,
+        effective: reader.with_defaults()?,
+        derived: Options::default(),
+    };
     keys.paths();
     keys.headers();
-    keys.addresses(reader.options.deny_list.clone().or(reader.input.defaults.deny_list.clone()).unwrap_or_default());
+    keys.addresses(
+        reader
+            .options
+            .deny_list
+            .clone()
+            .or(reader.input.defaults.deny_list.clone())
+            .unwrap_or_default(),
+    );
     keys.authentication(reader);
     keys.backends(&reader.input.spec);
     reader.options.overlay(keys.derived);
-    keys.own.auth.iter().chain(&keys.own.balance).try_for_each(|values| reader.options.set_all(values))?;
+    keys.own
+        .auth
+        .iter()
+        .chain(&keys.own.balance)
+        .try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
     Ok(())
 }
 
 impl KeyCombiner {
     fn paths(&mut self) {
-        let Self { given, own, derived, .. } = self;
+        let Self {
+            given, own, derived, ..
+        } = self;
         if given.path_type == Some(PathType::Regex) {
             derived.regex_case = Some(true);
         }
         derived.replace_match = own.rewrite.as_ref().map(|target| target.replace('\\', "$"));
-        derived.replace_prefix = own.rewrite.take().map(|target| regex!(r"\\[1-9]").replace_all(&target, "").into());
+        derived.replace_prefix = own
+            .rewrite
+            .take()
+            .map(|target| regex!(r"\\[1-9]").replace_all(&target, "").into());
         derived.https_redirect = own.ssl_redirect.map(HttpsRedirect::with_tls_if);
     }
 
     fn headers(&mut self) {
-        let Self { given, own, effective, derived } = self;
+        let Self {
+            given,
+            own,
+            effective,
+            derived,
+        } = self;
         let both = |set: Option<Vec<Header>>, add| [set, add].map(Option::unwrap_or_default).concat();
         let mut request = both(own.request_set.take().or(own.headers.take()), own.request_add.take());
         let mut removed = given.remove_request_headers.take().unwrap_or_default();
@@ -100,10 +126,21 @@ impl KeyCombiner {
         derived.remove_request_headers = non_empty(removed);
         derived.response_headers = non_empty(both(own.response_set.take(), own.response_add.take()));
         if own.hsts.or(own.hsts_subdomains).or(own.hsts_preload).is_some() || own.hsts_age.is_some() {
-            let subdomains = if is_on(effective.hsts_subdomains) { "; includeSubDomains" } else { "" };
+            let subdomains = if is_on(effective.hsts_subdomains) {
+                "; includeSubDomains"
+            } else {
+                ""
+            };
             let preload = if is_on(effective.hsts_preload) { "; preload" } else { "" };
-            let value = format!("max-age={}{subdomains}{preload}", effective.hsts_age.unwrap_or(15_768_000));
-            derived.hsts = Some(if effective.hsts == Some(false) { "false".to_owned() } else { value });
+            let value = format!(
+                "max-age={}{subdomains}{preload}",
+                effective.hsts_age.unwrap_or(15_768_000)
+            );
+            derived.hsts = Some(if effective.hsts == Some(false) {
+                "false".to_owned()
+            } else {
+                value
+            });
         }
         if let (Some(pattern), Some(origins)) = (&given.cors_origin_pattern, &given.cors_origins)
             && !origins.iter().any(|origin| origin == "*")
@@ -122,14 +159,23 @@ impl KeyCombiner {
     }
 
     fn authentication(&mut self, reader: &mut TableReader<'_>) {
-        let Self { given, own, effective, derived } = self;
+        let Self {
+            given,
+            own,
+            effective,
+            derived,
+        } = self;
         if own.auth.is_some() {
             derived.auth_response_headers = given.auth_response_headers.take().or(Some(vec!["*".to_owned()]));
             derived.auth_signin_parameter = Some(String::new());
             derived.auth_fail_any = given.auth_signin.is_some().then_some(true);
             derived.auth_relay = given.auth_signin.is_none().then_some(true);
         } else if own.oauth.is_some() {
-            let prefix = effective.oauth_prefix.as_deref().unwrap_or("/oauth2").trim_end_matches('/');
+            let prefix = effective
+                .oauth_prefix
+                .as_deref()
+                .unwrap_or("/oauth2")
+                .trim_end_matches('/');
             reader.progress.pending.oauth_path = Some(prefix.to_owned());
             let Some(service) = &reader.input.resolved.oauth_service else {
                 let message = format!(
@@ -141,17 +187,29 @@ impl KeyCombiner {
                 );
             };
             derived.auth_url = Some(format!("http://$host{prefix}/auth"));
-            derived.auth_service = Some(format!("{}/{}:{}", reader.input.namespace, service.name, service.port()));
+            derived.auth_service = Some(format!(
+                "{}/{}:{}",
+                reader.input.namespace,
+                service.name,
+                service.port()
+            ));
             derived.auth_signin = Some(format!("{prefix}/start?rd=$escaped_request_uri"));
             derived.auth_fail_any = Some(true);
             derived.auth_exempt_path = Some(format!("{prefix}/"));
-            derived.auth_response_headers =
-                effective.oauth_headers.take().or(Some(vec!["X-Auth-Request-Email".to_owned()]));
+            derived.auth_response_headers = effective
+                .oauth_headers
+                .take()
+                .or(Some(vec!["X-Auth-Request-Email".to_owned()]));
         }
     }
 
     fn backends(&mut self, spec: &Spec) {
-        let Self { given, own, effective, derived } = self;
+        let Self {
+            given,
+            own,
+            effective,
+            derived,
+        } = self;
         let protocol = match own.protocol {
             protocol if !is_on(own.secure) => protocol,
             Some(BackendProtocol::H2c | BackendProtocol::H2) => Some(BackendProtocol::H2),
@@ -167,7 +225,9 @@ impl KeyCombiner {
             derived.backend_ca_secret = effective.ca_secret.take();
             derived.backend_client_secret = own.client_secret.take();
         }
-        let directives = [own.config_early.take(), own.config.take(), own.config_late.take()].into_iter().flatten();
+        let directives = [own.config_early.take(), own.config.take(), own.config_late.take()]
+            .into_iter()
+            .flatten();
         derived.backend_directives = non_empty(directives.collect()).map(|lines| lines.join("\n"));
         derived.check_interval = positive(given.check_interval).or(own.check_interval);
         derived.affinity_cookie =

@@ -42,7 +42,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let options = Options {
         allow_list: given.allow_list.or(own.whitelist).or(own.allowlist),
         deny_list: given.deny_list.or(own.blacklist).or(own.denylist),
-        redirect: own.redirect.map(|target| [scheme_for(&target), &target, "${request_uri}"].concat()),
+        redirect: own
+            .redirect
+            .map(|target| [scheme_for(&target), &target, "${request_uri}"].concat()),
         remove_request_headers: (own.forwarded_for == Some(false)).then(|| vec!["X-Forwarded-For".to_owned()]),
         cors_preflight: given.cors.map(|_| is_on(given.cors_preflight)),
         cors_methods: given
@@ -55,10 +57,17 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         ..Options::default()
     };
     reader.options.overlay(options);
-    own.balance.iter().chain(&own.origin).try_for_each(|values| reader.options.set_all(values))?;
+    own.balance
+        .iter()
+        .chain(&own.origin)
+        .try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
     if reader.input.origin == Origin::Defaults {
-        let names = reader.options.names().into_iter().filter(|name| GLOBAL_RULES.contains(&name.as_str()));
+        let names = reader
+            .options
+            .names()
+            .into_iter()
+            .filter(|name| GLOBAL_RULES.contains(&name.as_str()));
         reader.options.global_rules = non_empty(names.collect());
     }
     Ok(())
@@ -76,12 +85,17 @@ pub(super) fn add_global_rules(defaults: &Options, own: &mut Options, findings: 
             own.deny_list = Some(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
             let message = "every client gets 403, because none is in both the allow list of the Ingress and \
                 haproxy.org/allow-list of default_annotations";
-            findings.push(Finding::warning(Reason::InvalidValue, message, "add the clients to both lists"));
+            findings.push(Finding::warning(
+                Reason::InvalidValue,
+                message,
+                "add the clients to both lists",
+            ));
         }
     }
     let requests = own.request_headers.as_mut().zip(defaults.request_headers.as_ref());
-    for (own, global) in
-        requests.into_iter().chain(own.response_headers.as_mut().zip(defaults.response_headers.as_ref()))
+    for (own, global) in requests
+        .into_iter()
+        .chain(own.response_headers.as_mut().zip(defaults.response_headers.as_ref()))
     {
         let mut others = global.clone();
         others.retain(|[name, _]| !own.iter().any(|[own, _]| own.eq_ignore_ascii_case(name)));
@@ -101,9 +115,15 @@ fn intersection(one: &[String], other: &[String]) -> Vec<String> {
         // Aggregated networks are sorted and disjoint, so only one can contain another network.
         let is_covered = |network: &&IpNet| {
             let before = &outer[..outer.partition_point(|outer_network| outer_network.network() <= network.network())];
-            before.last().is_some_and(|outer_network| outer_network.contains(*network))
+            before
+                .last()
+                .is_some_and(|outer_network| outer_network.contains(*network))
         };
-        inner.iter().filter(is_covered).map(IpNet::to_string).collect::<Vec<_>>()
+        inner
+            .iter()
+            .filter(is_covered)
+            .map(IpNet::to_string)
+            .collect::<Vec<_>>()
     };
     distinct([within(&one, &other), within(&other, &one)].concat())
 }
@@ -123,6 +143,10 @@ fn check(reader: &mut TableReader<'_>, given: &Options) {
         && keys.iter().any(|key| key.ends_with("ssl-passthrough"))
     {
         let message = format!("annotation haproxy.org/ssl-passthrough of Service {name} is not supported");
-        reader.close(Finding::warning(Reason::UnsupportedAnnotation, message, "move it to the Ingress"));
+        reader.close(Finding::warning(
+            Reason::UnsupportedAnnotation,
+            message,
+            "move it to the Ingress",
+        ));
     }
 }

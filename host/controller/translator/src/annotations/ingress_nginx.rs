@@ -83,7 +83,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         derived.forwarded_prefix = nginx.forwarded_prefix;
     }
     let temporal = nginx.temporal.zip(nginx.temporal_code.or(Some(302)));
-    let (redirect, redirect_code) = temporal.or(nginx.permanent.zip(nginx.permanent_code.or(Some(301)))).unzip();
+    let (redirect, redirect_code) = temporal
+        .or(nginx.permanent.zip(nginx.permanent_code.or(Some(301))))
+        .unzip();
     let location = [nginx.redirect_from, nginx.redirect_to].into_iter().flatten().collect();
     let rate = |count, period| {
         positive(count).map(|requests| Rate(requests, period, requests * positive(nginx.burst).unwrap_or(5)))
@@ -102,7 +104,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         replace_cookie_path: replacements(reader, "proxy-cookie-path", nginx.cookie_path),
         replace_cookie_domain: replacements(reader, "proxy-cookie-domain", nginx.cookie_domain),
         allow_list: given.allow_list.or(nginx.whitelist),
-        auth_request_headers: nginx.request_redirect.map(|value| vec![pair("X-Auth-Request-Redirect", &value)]),
+        auth_request_headers: nginx
+            .request_redirect
+            .map(|value| vec![pair("X-Auth-Request-Redirect", &value)]),
         rate_limit: nginx.rps.or(nginx.rpm).map(|_| rates.collect()),
         limit_exempt: given.limit_exempt.or(nginx.limit_whitelist),
         bandwidth_limit: nginx.kibibytes.map(|kibibytes| kibibytes * 1024),
@@ -114,16 +118,24 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         response_timeout: timeout,
         tunnel_timeout: timeout,
         retries: positive(nginx.tries).map(|tries| tries - 1),
-        load_balance: nginx.balance.map(|name| if name == "ewma" { "leastconn" } else { "roundrobin" }.to_owned()),
+        load_balance: nginx
+            .balance
+            .map(|name| if name == "ewma" { "leastconn" } else { "roundrobin" }.to_owned()),
         affinity_cookie: is_on(nginx.affinity).then(|| nginx.cookie_name.unwrap_or("INGRESSCOOKIE".to_owned())),
         affinity_cookie_max_age: given.affinity_cookie_max_age.or(nginx.cookie_expires),
         error_statuses: is_on(nginx.keep_errors).then(Vec::new),
         ..derived
     };
     reader.options.overlay(options);
-    reader.options.others.extend(given.auth_url.map(|_| ("nginx-has-auth".to_owned(), true.into())));
+    reader
+        .options
+        .others
+        .extend(given.auth_url.map(|_| ("nginx-has-auth".to_owned(), true.into())));
     let is_inherited = |name: &str| reader.input.origin == Origin::Defaults && forms::is_in(INHERITED, name);
-    reader.options.others.retain(|name, _| !name.starts_with(Parameters::PREFIX) || is_inherited(name));
+    reader
+        .options
+        .others
+        .retain(|name, _| !name.starts_with(Parameters::PREFIX) || is_inherited(name));
     Ok(())
 }
 
@@ -132,7 +144,10 @@ fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<Ht
         return Some(HttpsRedirect::Always);
     }
     let lifts_default = reader.input.defaults.others.contains_key("nginx-force-ssl-redirect");
-    effective.ssl_redirect.or(lifts_default.then_some(true)).map(HttpsRedirect::with_tls_if)
+    effective
+        .ssl_redirect
+        .or(lifts_default.then_some(true))
+        .map(HttpsRedirect::with_tls_if)
 }
 
 /// Returns the one timeout that HAProxy has for reading and sending, unless it is the setting `server_timeout`.
@@ -153,11 +168,20 @@ fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
         let first = super::reader::excerpt(first);
         let message = format!("annotation {key}: entries that are no origin are skipped, such as `{first}`");
         reader.report(
-            Finding::warning(Reason::IgnoredAnnotation, message, "write SCHEME://HOST[:PORT], or remove them")
-                .at_optional(reader.field("cors-allow-origin")),
+            Finding::warning(
+                Reason::IgnoredAnnotation,
+                message,
+                "write SCHEME://HOST[:PORT], or remove them",
+            )
+            .at_optional(reader.field("cors-allow-origin")),
         );
     }
-    valid.into_iter().map(ListSource::Text).filter_map(forms::origins).flatten().collect()
+    valid
+        .into_iter()
+        .map(ListSource::Text)
+        .filter_map(forms::origins)
+        .flatten()
+        .collect()
 }
 
 /// Removes the keys that would change the default authentication.
@@ -180,7 +204,10 @@ fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
     for (key, option) in AUTH_KEYS {
         if names.iter().any(|name| name == option) {
             reader.options.retain(|name| name != option);
-            let message = format!("annotation {}{key} has no effect without auth-url", reader.table.prefix());
+            let message = format!(
+                "annotation {}{key} has no effect without auth-url",
+                reader.table.prefix()
+            );
             let hint = "add auth-url to replace the default authentication, or remove the annotation";
             reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint).at_optional(reader.field(key)));
         }
@@ -198,11 +225,17 @@ pub(super) fn next_upstream(text: &str) -> Option<Vec<&str>> {
             "invalid_header" => "junk-response",
             "non_idempotent" => "non-idempotent",
             "off" => "none",
-            _ => word.strip_prefix("http_").filter(|status| forms::is_in("403 404 429 500 502 503 504", status))?,
+            _ => word
+                .strip_prefix("http_")
+                .filter(|status| forms::is_in("403 404 429 500 502 503 504", status))?,
         };
         conditions.extend(meaning.split(' '));
     }
-    Some(if conditions.contains("none") { vec!["none"] } else { conditions.into_iter().collect() })
+    Some(if conditions.contains("none") {
+        vec!["none"]
+    } else {
+        conditions.into_iter().collect()
+    })
 }
 
 /// Parses the arguments of `proxy_cookie_path` or `proxy_cookie_domain`.
@@ -244,7 +277,10 @@ fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
 fn replacements(reader: &mut TableReader<'_>, name: &str, words: Option<Vec<String>>) -> Option<Vec<Replacement>> {
     let words = words?;
     let from = words.first().filter(|from| !forms::is_in("off default", from))?;
-    let found = words.get(1).and_then(|to| translate(name, from, to)).filter(|[regex, _]| pattern::is_pcre(regex));
+    let found = words
+        .get(1)
+        .and_then(|to| translate(name, from, to))
+        .filter(|[regex, _]| pattern::is_pcre(regex));
     if found.is_none() {
         let key = format!("{}{name}", reader.table.prefix());
         let message =
@@ -256,7 +292,12 @@ fn replacements(reader: &mut TableReader<'_>, name: &str, words: Option<Vec<Stri
 
 fn translate(name: &str, from: &str, to: &str) -> Option<Replacement> {
     if let Some(regex) = from.strip_prefix('~') {
-        return Some([regex.strip_prefix('*').map_or(regex.to_owned(), |rest| format!("(?i){rest}")), to.to_owned()]);
+        return Some([
+            regex
+                .strip_prefix('*')
+                .map_or(regex.to_owned(), |rest| format!("(?i){rest}")),
+            to.to_owned(),
+        ]);
     }
     let literal = pattern::escape(from, "_$");
     let literal = regex!(r"\$scheme\b").replace_all(&literal, "https?");
@@ -265,7 +306,10 @@ fn translate(name: &str, from: &str, to: &str) -> Option<Replacement> {
         None
     } else if name.ends_with("domain") {
         let domain = literal.strip_prefix(r"\.").unwrap_or(&literal);
-        Some([format!(r"(?i)^(\.?){domain}$"), format!("${{1}}{}", to.trim_start_matches('.'))])
+        Some([
+            format!(r"(?i)^(\.?){domain}$"),
+            format!("${{1}}{}", to.trim_start_matches('.')),
+        ])
     } else {
         Some([format!("^{literal}(.*)$"), format!("{to}$1")])
     }

@@ -37,7 +37,10 @@ pub(super) fn finish_native(reader: &mut TableReader<'_>) -> Result<(), String> 
         let snippets = reader.parameters::<Parameters>()?;
         let translated = read(reader, &given, &snippets);
         reader.options.overlay(translated);
-        reader.options.others.retain(|name, _| !NATIVE_KEYS.contains(&name.as_str()));
+        reader
+            .options
+            .others
+            .retain(|name, _| !NATIVE_KEYS.contains(&name.as_str()));
     }
     Ok(())
 }
@@ -45,18 +48,47 @@ pub(super) fn finish_native(reader: &mut TableReader<'_>) -> Result<(), String> 
 pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) -> Options {
     let mut options = Options::default();
     for (context, name, text, block) in [
-        ("server", "server-snippet", &nginx.server_snippet, &mut options.server_block),
-        ("location", "configuration-snippet", &nginx.location_snippet, &mut options.location_block),
+        (
+            "server",
+            "server-snippet",
+            &nginx.server_snippet,
+            &mut options.server_block,
+        ),
+        (
+            "location",
+            "configuration-snippet",
+            &nginx.location_snippet,
+            &mut options.location_block,
+        ),
         ("auth", "auth-snippet", &nginx.auth_snippet, &mut options.auth_block),
     ] {
         let Some(text) = text else { continue };
         reader.progress.pending.snippets.insert(context, text.clone());
         let message = "the plugin nginx is not in spec.plugins".to_owned();
-        let problems = vec![Directive { line: 1, message, restricts: true, ..Directive::default() }];
-        let untranslated = Snippet { problems, ..Snippet::default() };
+        let problems = vec![Directive {
+            line: 1,
+            message,
+            restricts: true,
+            ..Directive::default()
+        }];
+        let untranslated = Snippet {
+            problems,
+            ..Snippet::default()
+        };
         let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
-        let mut ignored = distinct(translation.ignored.iter().map(|directive| directive.directive.clone()).collect());
-        let mut applies = |name: &str| ignored.extract_if(.., |ignored_name| ignored_name == name).next().map(|_| true);
+        let mut ignored = distinct(
+            translation
+                .ignored
+                .iter()
+                .map(|directive| directive.directive.clone())
+                .collect(),
+        );
+        let mut applies = |name: &str| {
+            ignored
+                .extract_if(.., |ignored_name| ignored_name == name)
+                .next()
+                .map(|_| true)
+        };
         options.underscores_in_headers = applies("underscores_in_headers").or(options.underscores_in_headers);
         if regex!(r#"(?i)\bproxy_pass_header\s+["']?server\b"#).is_match(text) {
             options.backend_server_header = applies("proxy_pass_header");
@@ -89,20 +121,35 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
 
 fn report(reader: &mut TableReader<'_>, label: &str, field: Option<String>, translation: &Snippet, ignored: &[String]) {
     let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
-    for Directive { line, directive, message, restricts } in restricting.into_iter().chain(others).take(MAX_FINDINGS) {
+    for Directive {
+        line,
+        directive,
+        message,
+        restricts,
+    } in restricting.into_iter().chain(others).take(MAX_FINDINGS)
+    {
         let closes = *restricts && reader.closes_unenforced();
         reader.is_closed |= closes;
-        let subject = if directive.is_empty() { "the snippet".to_owned() } else { format!("`{directive}`") };
+        let subject = if directive.is_empty() {
+            "the snippet".to_owned()
+        } else {
+            format!("`{directive}`")
+        };
         let risk = if *restricts { " and may restrict access" } else { "" };
         let message = format!("{label}, line {line}: {subject} is not translated{risk}: {message}");
         let hint = "replace it with an annotation; `haptic docs annotations#nginx-snippets` lists what is translated";
         reader.report(
-            Finding::warning(Reason::UntranslatedSnippet, message, hint).at_optional(field.clone()).error_if(closes),
+            Finding::warning(Reason::UntranslatedSnippet, message, hint)
+                .at_optional(field.clone())
+                .error_if(closes),
         );
     }
     for [variable, _] in &translation.block.auth_set {
         let texts = reader.options.to_map();
-        let mentions = texts.values().filter_map(Value::as_str).flat_map(|text| text.split('$').skip(1));
+        let mentions = texts
+            .values()
+            .filter_map(Value::as_str)
+            .flat_map(|text| text.split('$').skip(1));
         if mentions
             .filter(|mention| word_prefix(mention.trim_start_matches('{'), "_").eq_ignore_ascii_case(variable))
             .count()
@@ -122,6 +169,12 @@ fn report(reader: &mut TableReader<'_>, label: &str, field: Option<String>, tran
 
 fn reads_auth_response(block: &Block) -> bool {
     !block.auth_set.is_empty()
-        || block.locations.iter().any(|location| reads_auth_response(&location.block))
-        || block.rules.iter().any(|rule| matches!(rule, Rule::If { block, .. } if reads_auth_response(block)))
+        || block
+            .locations
+            .iter()
+            .any(|location| reads_auth_response(&location.block))
+        || block
+            .rules
+            .iter()
+            .any(|rule| matches!(rule, Rule::If { block, .. } if reads_auth_response(block)))
 }

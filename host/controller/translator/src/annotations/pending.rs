@@ -37,7 +37,12 @@ pub(super) struct LookupResults {
 
 impl PendingLookups {
     pub(super) fn resolve(self, translation: &mut Translation, input: &AnnotationInput) -> Result<LookupResults> {
-        let form = |name: String| (name.clone(), translation.value(Query::setting("annotation_forms").field(&[&name])));
+        let form = |name: String| {
+            (
+                name.clone(),
+                translation.value(Query::setting("annotation_forms").field(&[&name])),
+            )
+        };
         let mut resolved = LookupResults {
             forms: self.forms.into_iter().map(form).collect(),
             matches: self.matches,
@@ -64,7 +69,9 @@ impl PendingLookups {
         }
         for (context, text) in self.snippets {
             let snippet = translation.value(Query::filter("nginx_snippet", json!([text, context, variables])));
-            resolved.snippets.extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
+            resolved
+                .snippets
+                .extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
         }
         Ok(LookupResults { variables, ..resolved })
     }
@@ -72,5 +79,7 @@ impl PendingLookups {
 
 fn service_at(spec: &Spec, wanted: &str) -> Option<ServiceRef> {
     let is_wanted = |path: &&Path| path.written().unwrap_or_default().trim_end_matches('/') == wanted;
-    spec.paths().filter(is_wanted).find_map(|path| ServiceRef::parse(&path.backend))
+    spec.paths()
+        .filter(is_wanted)
+        .find_map(|path| ServiceRef::parse(&path.backend))
 }

@@ -24,16 +24,32 @@ pub fn resolve_keys<'a>(keys: impl Iterator<Item = &'a String>, tables: &[Table]
     let annotations: OptionMap = keys.map(|key| (key.clone(), Value::from(""))).collect();
     let (annotations, shadowed) = candidates(&annotations, tables);
     let fallback = fallback_rank(&annotations, tables);
-    let shadowed = shadowed.into_iter().map(|(key, twin)| (key, KeyResolution { rank: None, winner: Some(twin) }));
+    let shadowed = shadowed.into_iter().map(|(key, twin)| {
+        (
+            key,
+            KeyResolution {
+                rank: None,
+                winner: Some(twin),
+            },
+        )
+    });
     let mut resolutions = shadowed.collect::<BTreeMap<_, _>>();
     let mut owners = BTreeMap::new();
     for table in tables {
-        for annotation in annotations.iter().filter(|annotation| table.reads(annotation.prefix, fallback)) {
-            let Some(row) = table.keys.get(annotation.name) else { continue };
+        for annotation in annotations
+            .iter()
+            .filter(|annotation| table.reads(annotation.prefix, fallback))
+        {
+            let Some(row) = table.keys.get(annotation.name) else {
+                continue;
+            };
             let option = row.option.as_deref().unwrap_or(annotation.name);
             let (rank, key) = *owners.entry(option).or_insert((table.rank(), annotation.key));
             let yields = rank < table.rank() && !is_cumulative(option) && row.class != Class::Unsupported;
-            let resolution = KeyResolution { rank: Some(table.rank()), winner: yields.then(|| key.to_owned()) };
+            let resolution = KeyResolution {
+                rank: Some(table.rank()),
+                winner: yields.then(|| key.to_owned()),
+            };
             resolutions.entry(annotation.key.to_owned()).or_insert(resolution);
         }
     }

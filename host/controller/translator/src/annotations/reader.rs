@@ -31,7 +31,13 @@ pub(super) struct TableReader<'a> {
 
 impl<'a> TableReader<'a> {
     pub(super) fn new(input: &'a AnnotationInput, table: &'a Table, progress: &'a mut ParseProgress) -> Self {
-        Self { input, table, progress, options: Options::default(), is_closed: false }
+        Self {
+            input,
+            table,
+            progress,
+            options: Options::default(),
+            is_closed: false,
+        }
     }
 
     /// Returns the options, or `None` if the table has none of the keys.
@@ -94,7 +100,9 @@ impl<'a> TableReader<'a> {
 
     /// Removes a controller's parameters. Those of the defaults stay, to be combined with the keys of each Ingress.
     pub(super) fn remove_parameters<T: Fields>(&mut self) {
-        self.options.others.retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
+        self.options
+            .others
+            .retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
     }
 
     fn read_key(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<(), String> {
@@ -105,7 +113,9 @@ impl<'a> TableReader<'a> {
         };
         let is_policy = self.input.origin == Origin::Policy;
         let is_reported = self.input.origin == Origin::Ingress || is_policy || service.is_some();
-        let owner = service.map(|name| format!(" of Service {}/{name}", self.input.namespace)).unwrap_or_default();
+        let owner = service
+            .map(|name| format!(" of Service {}/{name}", self.input.namespace))
+            .unwrap_or_default();
         let (label, hint) = if is_policy {
             (fields::option_path(annotation.name), fields::FIX_FIELD)
         } else {
@@ -127,7 +137,9 @@ impl<'a> TableReader<'a> {
                     &key.text,
                 );
                 self.report(
-                    finding.at_optional(self.input.field(annotation.key)).error_if(closes && service.is_none()),
+                    finding
+                        .at_optional(self.input.field(annotation.key))
+                        .error_if(closes && service.is_none()),
                 );
             }
             return Ok(());
@@ -161,7 +173,11 @@ impl<'a> TableReader<'a> {
     fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
         let option = key.option.as_deref().unwrap_or(annotation.name);
         let is_native = self.table.is_native();
-        let text = if is_native { &spellings::plain(option, &annotation.text) } else { annotation.text.trim() };
+        let text = if is_native {
+            &spellings::plain(option, &annotation.text)
+        } else {
+            annotation.text.trim()
+        };
         let is_address_list = key.access
             && option != "trusted-proxies"
             && ["networks", "haproxy-ingress-allowlist"].contains(&key.form.as_str());
@@ -187,8 +203,16 @@ impl<'a> TableReader<'a> {
         };
         let most = positive(key.max).unwrap_or(if key.form == Form::Size { 1 << 60 } else { (1 << 31) - 1 });
         if key.form != FormName::None && value.as_u64().is_some_and(|number| !(key.min..=most).contains(&number)) {
-            let unit = if ["duration", "seconds", "haproxy-time"].contains(&key.form.as_str()) { " ms" } else { "" };
-            return Ok(Some(format!("{}, from {} to {most}{unit}", self.expected(key), key.min)));
+            let unit = if ["duration", "seconds", "haproxy-time"].contains(&key.form.as_str()) {
+                " ms"
+            } else {
+                ""
+            };
+            return Ok(Some(format!(
+                "{}, from {} to {most}{unit}",
+                self.expected(key),
+                key.min
+            )));
         }
         if value.is_null() {
             return Ok(Some(self.expected(key)));
@@ -200,7 +224,10 @@ impl<'a> TableReader<'a> {
         });
         let is_parameter = is_parameter || (is_native && nginx_snippets::NATIVE_KEYS.contains(&option));
         if key.access && !is_parameter && !Options::is_known(option) {
-            let message = format!("annotation {} restricts access with the unknown option {option}", annotation.key);
+            let message = format!(
+                "annotation {} restricts access with the unknown option {option}",
+                annotation.key
+            );
             let finding = Finding::invalid(message, "fix its entry in the setting annotation_vocabularies");
             self.close(finding.at_optional(self.input.field(annotation.key)));
         }
@@ -226,7 +253,10 @@ impl<'a> TableReader<'a> {
         }
 
         let document = check_forms::plugin_document(annotation.text.trim()).unwrap_or_else(|| {
-            self.progress.pending.documents.insert(annotation.key.to_owned(), annotation.text.clone());
+            self.progress
+                .pending
+                .documents
+                .insert(annotation.key.to_owned(), annotation.text.clone());
             self.input.resolved.documents[annotation.key].clone()
         });
         json!(document.as_array().and_then(|items| check_forms::plugins(items)))
@@ -247,7 +277,10 @@ impl<'a> TableReader<'a> {
         key.expected.clone().unwrap_or_else(|| {
             let form = key.form.as_str();
             self.progress.pending.forms.push(form.to_owned());
-            self.input.resolved.forms[form]["expected"].as_str().unwrap_or(form).to_owned()
+            self.input.resolved.forms[form]["expected"]
+                .as_str()
+                .unwrap_or(form)
+                .to_owned()
         })
     }
 }
@@ -256,9 +289,9 @@ impl<'a> TableReader<'a> {
 fn may_hold_credentials(name: &str, key: &Key) -> bool {
     match key.form.native() {
         Some(Form::Headers | Form::Lines | Form::Body) => true,
-        Some(Form::Text | Form::Regex) | None => {
-            ["header", "snippet", "check-http"].iter().any(|word| name.contains(word))
-        }
+        Some(Form::Text | Form::Regex) | None => ["header", "snippet", "check-http"]
+            .iter()
+            .any(|word| name.contains(word)),
         Some(_) => false,
     }
 }
@@ -284,7 +317,12 @@ pub(super) fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
             compiled.clear();
         }
 
-        let regex = compiled.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok());
-        regex.as_ref().filter(|_| text.is_ascii()).map(|regex| regex.is_match(text))
+        let regex = compiled
+            .entry(pattern.to_owned())
+            .or_insert_with(|| Regex::new(pattern).ok());
+        regex
+            .as_ref()
+            .filter(|_| text.is_ascii())
+            .map(|regex| regex.is_match(text))
     })
 }

@@ -44,7 +44,9 @@ pub(super) fn restricts_in_go_haptic(key: &str, text: &str) -> bool {
         Some("allowed-consumer-groups" | "allowed-methods" | "mock-response" | "require-headers" | "waf-policy") => {
             true
         }
-        Some(name) => ["api-key-", "auth-tls-match-", "hmac-", "jwt-"].iter().any(|start| name.starts_with(start)),
+        Some(name) => ["api-key-", "auth-tls-match-", "hmac-", "jwt-"]
+            .iter()
+            .any(|start| name.starts_with(start)),
         None => false,
     }
 }

@@ -20,8 +20,16 @@ pub(super) fn plain(option: &str, text: &str) -> String {
             values::milliseconds(text).map(|time| format!("{time}ms"))
         }
         "shared-rate-limit-key" => {
-            let (kind, name) = text.split_once(':').map_or((text, None), |(kind, name)| (kind, Some(name.trim())));
-            Some([&*kind.trim().to_ascii_lowercase()].into_iter().chain(name).collect::<Vec<_>>().join(":"))
+            let (kind, name) = text
+                .split_once(':')
+                .map_or((text, None), |(kind, name)| (kind, Some(name.trim())));
+            Some(
+                [&*kind.trim().to_ascii_lowercase()]
+                    .into_iter()
+                    .chain(name)
+                    .collect::<Vec<_>>()
+                    .join(":"),
+            )
         }
         _ => None,
     };
@@ -31,7 +39,11 @@ pub(super) fn plain(option: &str, text: &str) -> String {
 /// Browsers send the standard methods in upper case.
 pub(super) fn method(name: &str) -> String {
     let upper = name.to_ascii_uppercase();
-    if is_in("GET HEAD POST PUT PATCH DELETE OPTIONS", &upper) { upper } else { name.to_owned() }
+    if is_in("GET HEAD POST PUT PATCH DELETE OPTIONS", &upper) {
+        upper
+    } else {
+        name.to_owned()
+    }
 }
 
 /// RFC 6797 allows the directives in any order and letter case, and the age in quotes.
@@ -51,5 +63,7 @@ fn hsts(text: &str) -> Option<String> {
         };
         parts[index].replace(plain).is_none().then_some(())?;
     }
-    parts[0].is_some().then(|| parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
+    parts[0]
+        .is_some()
+        .then(|| parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }

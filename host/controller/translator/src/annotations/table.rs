@@ -61,18 +61,35 @@ pub(super) fn candidates<'a>(
     let mut shadowed = BTreeMap::new();
     for (key, value) in annotations.iter().collect::<BTreeMap<_, _>>() {
         let (prefix, name) = split(key);
-        if name == key && !tables.iter().any(|table| table.reads(NO_PREFIX, None) && table.keys.contains_key(key)) {
+        if name == key
+            && !tables
+                .iter()
+                .any(|table| table.reads(NO_PREFIX, None) && table.keys.contains_key(key))
+        {
             continue;
         }
-        let mut twins = tables.iter().flat_map(|table| &table.prefixes).map(|prefix| format!("{prefix}{name}"));
+        let mut twins = tables
+            .iter()
+            .flat_map(|table| &table.prefixes)
+            .map(|prefix| format!("{prefix}{name}"));
         if [LEGACY_PREFIX, NO_PREFIX].contains(&prefix)
             && let Some(twin) = twins.find(|twin| twin != key && annotations.contains_key(twin))
         {
             shadowed.insert(key.clone(), twin);
         } else {
             let items = value.as_array().filter(|_| prefix == PREFIX).map(Vec::as_slice);
-            let text = if matches!(items, Some([])) { String::new() } else { crate::translation::to_text(value) };
-            found.push(Annotation { key, prefix, name, text, items });
+            let text = if matches!(items, Some([])) {
+                String::new()
+            } else {
+                crate::translation::to_text(value)
+            };
+            found.push(Annotation {
+                key,
+                prefix,
+                name,
+                text,
+                items,
+            });
         }
     }
     (found, shadowed)
@@ -85,9 +102,16 @@ pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) ->
         let shared = annotations
             .iter()
             .filter(|annotation| annotation.prefix != NO_PREFIX && table.falls_back_to(annotation.prefix));
-        shared.filter(|annotation| table.keys.contains_key(annotation.name)).count()
+        shared
+            .filter(|annotation| table.keys.contains_key(annotation.name))
+            .count()
     };
-    tables.iter().rev().max_by_key(known).filter(|table| known(table) > 0).map(|table| table.rank)
+    tables
+        .iter()
+        .rev()
+        .max_by_key(known)
+        .filter(|table| known(table) > 0)
+        .map(|table| table.rank)
 }
 
 /// Returns the prefix and the name of a key.
@@ -101,7 +125,11 @@ impl Annotation<'_> {
     /// Returns the value for a finding. The items of a list appear without JSON's brackets and quotes.
     pub(super) fn as_written(&self) -> String {
         match self.items {
-            Some(items) => items.iter().map(crate::translation::to_text).collect::<Vec<_>>().join(", "),
+            Some(items) => items
+                .iter()
+                .map(crate::translation::to_text)
+                .collect::<Vec<_>>()
+                .join(", "),
             None => self.text.trim().to_owned(),
         }
     }
@@ -119,7 +147,13 @@ impl Annotation<'_> {
 impl Table {
     /// Creates a table that only names its keys.
     pub fn new(rank: i64, prefixes: Vec<String>, fallback_prefixes: Vec<String>, keys: BTreeMap<String, Key>) -> Self {
-        Self { rank, prefixes, fallback_prefixes, keys, ..Self::default() }
+        Self {
+            rank,
+            prefixes,
+            fallback_prefixes,
+            keys,
+            ..Self::default()
+        }
     }
 
     /// Returns the tables with only the rows for these keys, because reading all rows would cost more than the rest.

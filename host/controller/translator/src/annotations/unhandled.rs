@@ -11,8 +11,13 @@ use serde_json::json;
 use super::{basic, restricting::restricts_in_go_haptic};
 use crate::options::{self, OptionMap};
 
-const ALLOW_LISTS: [&str; 5] =
-    ["whitelist-source-range", "allowlist-source-range", "whitelist", "allowlist", "allow-list"];
+const ALLOW_LISTS: [&str; 5] = [
+    "whitelist-source-range",
+    "allowlist-source-range",
+    "whitelist",
+    "allowlist",
+    "allow-list",
+];
 /// The other keys of other controllers that restrict access.
 const FOREIGN_ACCESS: [&str; 10] = [
     "denylist-source-range",
@@ -49,7 +54,10 @@ pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, han
     translation.spend_comparisons(annotations.len(), handled.len() + claimed.len())?;
 
     let mut found = UnhandledKeys::default();
-    for key in annotations.keys().filter(|key| !handled.contains(key) && !claimed.contains(key)) {
+    for key in annotations
+        .keys()
+        .filter(|key| !handled.contains(key) && !claimed.contains(key))
+    {
         let text = annotations.get(key).map(to_text).unwrap_or_default();
         if let Some(name) = controller_key_name(key) {
             found.add_foreign(translation, key, name, text.trim(), annotations)?;
@@ -62,15 +70,30 @@ pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, han
     let closes = !found.access.is_empty() && translation.setting::<String>("unenforced_access_control")? != "serve";
     if let Some((keys, field)) = list(found.access) {
         let (state, remedy, setting) = if closes {
-            ("closed with 403", "correct or remove the annotation, load a library that enforces it", "serve")
+            (
+                "closed with 403",
+                "correct or remove the annotation, load a library that enforces it",
+                "serve",
+            )
         } else {
-            ("open to everybody", "enforce access control in the application", "close")
+            (
+                "open to everybody",
+                "enforce access control in the application",
+                "close",
+            )
         };
         let message = format!("the routes are {state}, because no loaded library enforces {keys}");
         let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
-        let reason = if closes { Reason::InvalidValue } else { Reason::RouteUnprotected };
+        let reason = if closes {
+            Reason::InvalidValue
+        } else {
+            Reason::RouteUnprotected
+        };
         translation.warn(
-            &Finding::warning(reason, message, &hint).at(field).with_detail(Detail::UnenforcedKeys).error_if(closes),
+            &Finding::warning(reason, message, &hint)
+                .at(field)
+                .with_detail(Detail::UnenforcedKeys)
+                .error_if(closes),
         );
     }
     if let Some((keys, field)) = list(found.misplaced) {
@@ -84,8 +107,11 @@ pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, han
     if let Some((keys, field)) = list(found.foreign) {
         let message = format!("annotations of another ingress controller have no effect: {keys}");
         let hint = "load the library for that controller, or remove them";
-        translation
-            .warn(&Finding::warning(Reason::TemplateWarning, message, hint).at(field).with_detail(Detail::ForeignKeys));
+        translation.warn(
+            &Finding::warning(Reason::TemplateWarning, message, hint)
+                .at(field)
+                .with_detail(Detail::ForeignKeys),
+        );
     }
     if let Some((keys, field)) = list(found.unknown) {
         let hint = if native_names(translation)?.is_empty() {
@@ -95,9 +121,13 @@ pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, han
             "`haptic docs reference/annotations` lists the keys".to_owned()
         };
         translation.warn(
-            &Finding::warning(Reason::InvalidValue, format!("unknown annotations have no effect: {keys}"), &hint)
-                .at(field)
-                .with_detail(Detail::UnknownKeys),
+            &Finding::warning(
+                Reason::InvalidValue,
+                format!("unknown annotations have no effect: {keys}"),
+                &hint,
+            )
+            .at(field)
+            .with_detail(Detail::UnknownKeys),
         );
     }
     Ok(closes)
@@ -127,7 +157,10 @@ fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Re
 
 impl UnhandledKey {
     fn new(key: &str, label: String) -> Self {
-        Self { key: key.to_owned(), label }
+        Self {
+            key: key.to_owned(),
+            label,
+        }
     }
 }
 
@@ -185,8 +218,10 @@ impl UnhandledKeys {
     fn add_native(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
         let loaded = native_names(translation)?;
         let names: Vec<String> = options::restricting_options().chain(loaded).collect();
-        let known: Vec<&str> =
-            basic::names().chain([POLICY_ANNOTATION]).chain(names.iter().map(String::as_str)).collect();
+        let known: Vec<&str> = basic::names()
+            .chain([POLICY_ANNOTATION])
+            .chain(names.iter().map(String::as_str))
+            .collect();
         let by_start = match name {
             _ if regex!("^(?:allow|white)-?list").is_match(name) => Some("allow-list"),
             _ if regex!("^(?:deny|black|block)-?list").is_match(name) => Some("deny-list"),

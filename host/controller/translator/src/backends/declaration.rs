@@ -63,7 +63,13 @@ struct Section<'a> {
 
 pub(crate) fn publish_common_lines(translation: &mut Translation) -> Result<()> {
     for (name, rules) in [("plain", &BackendRules::default()), ("timed", &BackendRules::timed())] {
-        let request = LineRequest { is_http: true, has_default_retries: true, rules, external: None, own_rules: "" };
+        let request = LineRequest {
+            is_http: true,
+            has_default_retries: true,
+            rules,
+            external: None,
+            own_rules: "",
+        };
         let lines = request.render(translation)?;
         COMMON_LINES.emit(translation, (name,), &lines);
     }
@@ -78,7 +84,15 @@ pub(crate) fn declare_shared(translation: &mut Translation, key: Value) -> Resul
     let (namespace, service, port, variant) = key;
     let name = format!("{namespace}_-_{service}_{port}:{variant}");
     let kind = BackendKind::Shared;
-    let backend = Backend { name, namespace, service, port: port.into(), kind, policy, ..Backend::default() };
+    let backend = Backend {
+        name,
+        namespace,
+        service,
+        port: port.into(),
+        kind,
+        policy,
+        ..Backend::default()
+    };
     declare(translation, backend, BackendOwner::Option)
 }
 
@@ -119,7 +133,12 @@ pub(crate) fn declare(translation: &mut Translation, backend: Backend, owner: Ba
 
     let lines = [&lines.before.join("\n"), own_rules.as_str(), &lines.after].join("\n");
     let weight = translation.value(Query::setting("server_weight"));
-    let section = Section { resolved: &resolved, lines, weight, check_milliseconds };
+    let section = Section {
+        resolved: &resolved,
+        lines,
+        weight,
+        check_milliseconds,
+    };
     section.declare(translation, &backend.name, &resolved.servers)?;
     section.declare_copies(translation, backend)
 }
@@ -132,7 +151,10 @@ fn own_rules(translation: &mut Translation, backend: &Backend, owner: BackendOwn
         BackendOwner::Ingress => &INGRESS_HOOKS,
         BackendOwner::Route | BackendOwner::Template => &ROUTE_HOOKS,
     };
-    if hooks.iter().all(|hook| translation.value(Query::is_blank(hook)) == true) {
+    if hooks
+        .iter()
+        .all(|hook| translation.value(Query::is_blank(hook)) == true)
+    {
         return Ok(String::new());
     }
 
@@ -143,7 +165,11 @@ fn read_service(translation: &mut Translation, backend: Backend, own_rules: Stri
     let key = [backend.namespace.as_str(), &backend.service];
     let service = Query::object("services", &key);
     let mut spec = translation.get::<Option<_>>(service.clone().field(&["spec"]))?;
-    if spec.is_none() && !translation.value(service.clone().field(&["metadata", "name"])).is_null() {
+    if spec.is_none()
+        && !translation
+            .value(service.clone().field(&["metadata", "name"]))
+            .is_null()
+    {
         spec = Some(super::ServiceSpec::default());
     }
 
@@ -164,8 +190,16 @@ fn declare_retry_hop(translation: &mut Translation, backend: &str, rules: &Backe
     if let [count, conditions @ ..] = &rules.route_retry[..]
         && !conditions.is_empty()
     {
-        let codes: String = conditions.iter().filter(|name| *name != "response-timeout").cloned().collect();
-        translation.map_entry("retried-backends.map", backend, &format!("retries={count}&codes={codes}"));
+        let codes: String = conditions
+            .iter()
+            .filter(|name| *name != "response-timeout")
+            .cloned()
+            .collect();
+        translation.map_entry(
+            "retried-backends.map",
+            backend,
+            &format!("retries={count}&codes={codes}"),
+        );
     }
 }
 
@@ -209,7 +243,12 @@ impl LineRequest<'_> {
 
 impl Section<'_> {
     fn declare(&self, translation: &mut Translation, name: &str, endpoints: &[Server]) -> Result<()> {
-        let ResolvedBackend { profile, external, keywords, .. } = self.resolved;
+        let ResolvedBackend {
+            profile,
+            external,
+            keywords,
+            ..
+        } = self.resolved;
         let mut servers = Vec::new();
         if let Some(external) = external.as_ref().filter(|external| !external.is_address) {
             servers.push(external.cache_server(translation));
@@ -218,7 +257,12 @@ impl Section<'_> {
             servers.push(self.server(endpoint));
             servers.extend(self.spare_server(translation, endpoint)?);
         }
-        translation.perform(Action::Backend { name, keywords: json!(profile), lines: &self.lines, servers })?;
+        translation.perform(Action::Backend {
+            name,
+            keywords: json!(profile),
+            lines: &self.lines,
+            servers,
+        })?;
 
         if is_http2(keywords) {
             let scheme = if has_flag(keywords, "ssl") { "https" } else { "http" };
@@ -264,8 +308,12 @@ impl Section<'_> {
     /// Returns the server that takes the requests while outlier detection has ejected all others. A cookie of its own lets
     /// affinity leave an ejected one.
     fn spare_server(&self, translation: &mut Translation, endpoint: &Server) -> Result<Option<host::Server>> {
-        let Server(.., Some(name)) = endpoint else { return Ok(None) };
-        let key = translation.setting::<Option<String>>("affinity_cookie_key")?.unwrap_or("haptic".to_owned());
+        let Server(.., Some(name)) = endpoint else {
+            return Ok(None);
+        };
+        let key = translation
+            .setting::<Option<String>>("affinity_cookie_key")?
+            .unwrap_or("haptic".to_owned());
         let digest = to_text(&translation.value(Query::filter("hmac_sha256", json!([name, key]))));
 
         let mut keywords = self.resolved.spare_keywords.clone();
@@ -275,8 +323,15 @@ impl Section<'_> {
 
     fn with_keywords(&self, name: &str, endpoint: &Server, mut keywords: OptionMap) -> host::Server {
         let Server(_, address, port, is_disabled, _) = endpoint;
-        keywords.extend(into_map(json!({ "weight": self.weight, "merge": true, "disabled": is_disabled })));
-        host::Server { name: name.to_owned(), address: address.clone(), port: port.clone(), keywords: keywords.into() }
+        keywords.extend(into_map(
+            json!({ "weight": self.weight, "merge": true, "disabled": is_disabled }),
+        ));
+        host::Server {
+            name: name.to_owned(),
+            address: address.clone(),
+            port: port.clone(),
+            keywords: keywords.into(),
+        }
     }
 }
 
@@ -287,6 +342,11 @@ impl ExternalName {
     fn cache_server(&self, translation: &mut Translation) -> host::Server {
         let family = translation.value(Query::setting("external_names").field(&["prefer"]));
         let keywords = json!({ "weight": 0, "resolve_prefer": family });
-        host::Server { name: "dns_cache".to_owned(), address: self.host.clone(), port: self.port.clone(), keywords }
+        host::Server {
+            name: "dns_cache".to_owned(),
+            address: self.host.clone(),
+            port: self.port.clone(),
+            keywords,
+        }
     }
 }

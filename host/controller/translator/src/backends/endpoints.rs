@@ -13,8 +13,15 @@ use crate::{
 };
 
 /// The keywords with which a server is ejected and returns.
-const OUTLIER_KEYWORDS: [&str; 7] =
-    ["observe", "error_limit", "on_error", "downinter", "fastinter", "rise", "slowstart"];
+const OUTLIER_KEYWORDS: [&str; 7] = [
+    "observe",
+    "error_limit",
+    "on_error",
+    "downinter",
+    "fastinter",
+    "rise",
+    "slowstart",
+];
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -93,9 +100,16 @@ fn with_port<'a>(slices: &'a [Slice], name: &'a str) -> impl Iterator<Item = (&'
             && matches!(slice_port.protocol.as_deref(), None | Some("" | "TCP"))
             && port_to_text(&slice_port.name) == name
     };
-    let slices = slices.iter().filter(|slice| matches!(slice.address_type.as_deref(), Some("IPv4" | "IPv6")));
+    let slices = slices
+        .iter()
+        .filter(|slice| matches!(slice.address_type.as_deref(), Some("IPv4" | "IPv6")));
     slices.flat_map(move |slice| {
-        slice.ports.iter().flatten().filter(is_wanted).map(move |slice_port| (slice, &slice_port.port))
+        slice
+            .ports
+            .iter()
+            .flatten()
+            .filter(is_wanted)
+            .map(move |slice_port| (slice, &slice_port.port))
     })
 }
 
@@ -104,14 +118,28 @@ fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
     let mut servers = Vec::new();
     for (slice, port) in with_port(slices, port_name) {
         for endpoint in slice.endpoints.iter().flatten() {
-            let Conditions { serving, terminating, .. } = endpoint.conditions.unwrap_or_default();
+            let Conditions {
+                serving, terminating, ..
+            } = endpoint.conditions.unwrap_or_default();
             let address = endpoint.addresses.iter().flatten().next();
-            let Some(address) = address.filter(|_| endpoint.is_ready() || terminating == Some(true)) else { continue };
-            let pod = endpoint.target_ref.as_ref().and_then(|pod| pod.name.clone()).filter(|name| !name.is_empty());
+            let Some(address) = address.filter(|_| endpoint.is_ready() || terminating == Some(true)) else {
+                continue;
+            };
+            let pod = endpoint
+                .target_ref
+                .as_ref()
+                .and_then(|pod| pod.name.clone())
+                .filter(|name| !name.is_empty());
             let name = pod.unwrap_or_else(|| format!("{address}-{}", to_text(port)));
             // A terminating endpoint is drained, unless it still serves and no other is ready.
             let is_disabled = !endpoint.is_ready() && (serving == Some(false) || has_ready);
-            servers.push(Server(shortened(name), address.clone(), port.clone(), is_disabled, None));
+            servers.push(Server(
+                shortened(name),
+                address.clone(),
+                port.clone(),
+                is_disabled,
+                None,
+            ));
         }
     }
     servers
@@ -125,7 +153,10 @@ fn add_spares(resolved: &mut ResolvedBackend) {
     let keywords = &mut resolved.spare_keywords;
     keywords.clone_from(&resolved.keywords);
     // `downinter` marks health checks that only end ejections.
-    keywords.insert("check".to_owned(), (!resolved.keywords.contains_key("downinter")).into());
+    keywords.insert(
+        "check".to_owned(),
+        (!resolved.keywords.contains_key("downinter")).into(),
+    );
     keywords.insert("backup".to_owned(), true.into());
     keywords.retain(|keyword, _| !OUTLIER_KEYWORDS.contains(&keyword.as_str()));
 }
@@ -153,10 +184,15 @@ impl BackendInput {
         let backend = &self.backend;
         let port_name = port_to_text(port_name);
         resolved.servers = servers(&self.slices, &port_name);
-        if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|server| server.1.parse::<IpAddr>().is_err())
+        if let Some(Server(_, address, ..)) = resolved
+            .servers
+            .iter()
+            .find(|server| server.1.parse::<IpAddr>().is_err())
         {
-            let message =
-                format!("an endpoint of {} is skipped, because `{address}` is not an IP address", backend.label());
+            let message = format!(
+                "an endpoint of {} is skipped, because `{address}` is not an IP address",
+                backend.label()
+            );
             let hint = "write its IP address, or use a Service of the type ExternalName";
             translation.warn(&Finding::warning(Reason::InvalidValue, message, hint));
             resolved.servers.retain(|server| server.1.parse::<IpAddr>().is_ok());
@@ -187,8 +223,14 @@ impl BackendInput {
         let message = format!(
             "no IPv4 or IPv6 EndpointSlice of {} has a TCP port {}{}",
             self.backend.label(),
-            if wanted.is_empty() { "without a name".to_owned() } else { format!("named `{wanted}`") },
-            meant.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default()
+            if wanted.is_empty() {
+                "without a name".to_owned()
+            } else {
+                format!("named `{wanted}`")
+            },
+            meant
+                .map(|name| format!("; did you mean `{name}`?"))
+                .unwrap_or_default()
         );
         let hint = "give the port the same name in the Service and its EndpointSlices; until then clients get 503";
         let finding =
@@ -204,9 +246,14 @@ impl BackendInput {
         port_name: &str,
         blocking_directive: Option<&str>,
     ) -> Result<Vec<NearbyCopy>> {
-        let distribution = service.traffic_distribution.clone().filter(|distribution| !distribution.is_empty());
-        let has_mode =
-            self.topology_mode.as_str().is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("disabled"));
+        let distribution = service
+            .traffic_distribution
+            .clone()
+            .filter(|distribution| !distribution.is_empty());
+        let has_mode = self
+            .topology_mode
+            .as_str()
+            .is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("disabled"));
         let is_requested = distribution.is_some() || has_mode;
         let adds_backends = self.haproxy >= HaproxyVersion(3, 4);
         if let Some(blocking_directive) = blocking_directive.filter(|_| is_requested) {
@@ -222,10 +269,18 @@ impl BackendInput {
         }
         let slices = self.slices.iter().map(|slice| json!(slice)).collect();
         let mut copies = Vec::new();
-        for group in nearby::groups(NearbyInput { distribution, slices, adds_backends }) {
+        for group in nearby::groups(NearbyInput {
+            distribution,
+            slices,
+            adds_backends,
+        }) {
             let slices: Vec<Slice> = decode(&Value::from(group.slices).to_string())?;
             let name = shortened(format!("{}:{}", self.backend.name, group.name));
-            copies.push(NearbyCopy { name, place: group.place, servers: servers(&slices, port_name) });
+            copies.push(NearbyCopy {
+                name,
+                place: group.place,
+                servers: servers(&slices, port_name),
+            });
         }
         Ok(copies)
     }

@@ -22,17 +22,26 @@ pub(super) fn complete(
     if host.rsplit_once('.').is_some_and(|(_, last)| last == "svc") {
         return format!("{host}.{domain}");
     }
-    let qualified = if host.contains('.') { host.clone() } else { format!("{host}.{}", backend.namespace) };
+    let qualified = if host.contains('.') {
+        host.clone()
+    } else {
+        format!("{host}.{}", backend.namespace)
+    };
     let mut labels = qualified.rsplit('.');
     let namespace = labels.next().unwrap_or_default();
     let name = labels.next().unwrap_or_default();
-    let exists = !translation.value(Query::object("services", &[namespace, name]).field(&["spec"])).is_null();
+    let exists = !translation
+        .value(Query::object("services", &[namespace, name]).field(&["spec"]))
+        .is_null();
     let full_name = format!("{qualified}.svc.{domain}");
     if exists && namespace == backend.namespace {
         return full_name;
     }
     if exists || namespace == backend.namespace {
-        let message = format!("the externalName {host} of {} is resolved without search domains", backend.label());
+        let message = format!(
+            "the externalName {host} of {} is resolved without search domains",
+            backend.label()
+        );
         let hint = format!("write {full_name} for a Service, or end any other name with a dot");
         translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, &hint));
     }
@@ -44,7 +53,9 @@ pub(super) fn check(translation: &mut Translation, backend: &Backend, host: &str
     let settings = translation.value(Query::setting("external_names"));
     let has_own_dns = translation.value(Query::setting("dns_servers")).get(0).is_some();
     let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", to_text(&settings["cluster_domain"])));
-    let owner = inside("svc").or(inside("pod")).and_then(|labels| labels.rsplit('.').next());
+    let owner = inside("svc")
+        .or(inside("pod"))
+        .and_then(|labels| labels.rsplit('.').next());
     if owner.is_some_and(|owner| owner != backend.namespace) && settings["cross_namespace"] != true && !has_own_dns {
         let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());
         let hint = "set extraContext.external_names.cross_namespace; until then clients get 503";

@@ -37,7 +37,10 @@ pub(super) fn keywords(
     let connection = || Connection {
         backend,
         port,
-        server_name: external.map_or_else(|| format!("{}.{}.svc", backend.service, backend.namespace), str::to_owned),
+        server_name: external.map_or_else(
+            || format!("{}.{}.svc", backend.service, backend.namespace),
+            str::to_owned,
+        ),
         is_external: external.is_some(),
         has_health_check: backend.keywords.get("check").is_some_and(|check| check == true),
     };
@@ -59,7 +62,9 @@ pub(super) fn keywords(
 }
 
 fn report_external(translation: &mut Translation, backend: &Backend, keywords: &OptionMap) {
-    let Some(name) = keywords.get("verifyhost").and_then(Value::as_str) else { return };
+    let Some(name) = keywords.get("verifyhost").and_then(Value::as_str) else {
+        return;
+    };
     let subject = format!("the ExternalName {}", backend.label());
 
     trust::report_address(translation, &subject, name, "backend-skip-tls-verify");
@@ -90,15 +95,30 @@ impl Connection<'_> {
         }
         let mut keywords = into_map(protocol.keywords.unwrap_or_default());
         let mut outage = None;
-        for SecretFile { keyword, secret: [namespace, secret], key, name, is_optional } in protocol.files {
+        for SecretFile {
+            keyword,
+            secret: [namespace, secret],
+            key,
+            name,
+            is_optional,
+        } in protocol.files
+        {
             // The path is null without the Secret, and empty without the key.
-            match translation.value(Query::new("secret-file", &name, json!([namespace, secret, key, keyword]))) {
+            match translation.value(Query::new(
+                "secret-file",
+                &name,
+                json!([namespace, secret, key, keyword]),
+            )) {
                 Value::String(path) if !path.is_empty() => _ = keywords.insert(keyword.to_owned(), path.into()),
                 Value::String(_) if is_optional => {}
                 _ => {
                     let message = format!("Secret {namespace}/{secret} does not exist or has no {key}");
                     let hint = "create the Secret and load the library ssl; until then clients get 503";
-                    let option = if keyword == "crt" { "backend-client-secret" } else { "backend-ca-secret" };
+                    let option = if keyword == "crt" {
+                        "backend-client-secret"
+                    } else {
+                        "backend-ca-secret"
+                    };
                     let finding =
                         Finding::warning(Reason::UnresolvedReference, &message, hint).with_detail(Detail::NotFound);
                     translation
@@ -129,15 +149,25 @@ impl Connection<'_> {
     }
 
     fn gateway_keywords(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
-        let Backend { policy: given, kind, .. } = self.backend;
+        let Backend {
+            policy: given, kind, ..
+        } = self.backend;
         let has_policy = gateway.has_tls_policies && gateway.protocol != "tcp";
-        let policy = if has_policy { self.tls_policy(translation)? } else { None };
+        let policy = if has_policy {
+            self.tls_policy(translation)?
+        } else {
+            None
+        };
         if let Some(outage) = policy.as_ref().and_then(|policy| self.policy_outage(policy)) {
             return Ok(Err(outage));
         }
         let named = given.get("protocol").and_then(Value::as_str);
         let is_http = *kind != BackendKind::Tcp;
-        let chosen = named.or(self.port.app_protocol.as_deref()).filter(|_| is_http).unwrap_or_default().to_lowercase();
+        let chosen = named
+            .or(self.port.app_protocol.as_deref())
+            .filter(|_| is_http)
+            .unwrap_or_default()
+            .to_lowercase();
         let is_h2c = CLEARTEXT_HTTP2.contains(&&*chosen);
         let is_http2 = gateway.protocol == "grpc" || is_h2c || ["h2", "grpc", "grpcs"].contains(&&*chosen);
         let has_tls = policy.is_some() || ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"].contains(&&*chosen);
@@ -161,8 +191,10 @@ impl Connection<'_> {
         }
         if has_tls && !gateway.client.is_empty() && !keywords.contains_key("crt") {
             // The Gateway has checked its use of the Secret.
-            keywords
-                .insert("crt".to_owned(), translation.value(Query::new("gateway-client", &gateway.client, json!([]))));
+            keywords.insert(
+                "crt".to_owned(),
+                translation.value(Query::new("gateway-client", &gateway.client, json!([]))),
+            );
         }
         // Few servers accept WebSockets over HTTP/2, and a port that declares it usually speaks HTTP/1.1 too.
         if gateway.protocol == "http" && named.is_none() && is_h2c {

@@ -11,8 +11,15 @@ const DEFAULT_RETRIES: u64 = 3;
 /// With outlier detection, a health check would otherwise last as long as its interval.
 const OUTLIER_HEALTH_CHECK_TIMEOUT: u64 = 5000;
 /// The directives that work the same in a copy of a backend.
-const COPYABLE: [&str; 7] =
-    ["http-request", "http-response", "http-after-response", "option", "retries", "retry-on", "timeout"];
+const COPYABLE: [&str; 7] = [
+    "http-request",
+    "http-response",
+    "http-after-response",
+    "option",
+    "retries",
+    "retry-on",
+    "timeout",
+];
 
 /// The major and the minor version of HAProxy.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd, Deserialize)]
@@ -97,11 +104,17 @@ impl BackendRules {
             || self.retry_on.as_ref().is_some_and(|retry| retry.is_for_all_methods);
         self.compression = options.compression;
         let by_path = options.check_path.map(|path| vec!["GET".to_owned(), path]);
-        self.check_request =
-            options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));
-        let outlier_check_timeout = self
-            .detects_outliers
-            .then(|| options.check_timeout.filter(|timeout| *timeout > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
+        self.check_request = options
+            .check_request
+            .and_then(non_empty)
+            .or(by_path)
+            .filter(|_| options.check != Some(false));
+        let outlier_check_timeout = self.detects_outliers.then(|| {
+            options
+                .check_timeout
+                .filter(|timeout| *timeout > 0)
+                .unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT)
+        });
         // From 3.4 on, a rule sets the first two for each request.
         let fixed = |time: Option<u64>| time.filter(|_| haproxy < HaproxyVersion(3, 4));
         let timeouts = [
@@ -109,16 +122,26 @@ impl BackendRules {
             ("queue", fixed(options.queue_timeout)),
             ("check", outlier_check_timeout.or(options.check_timeout)),
         ];
-        self.timeouts = timeouts.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?.to_string()))).collect();
+        self.timeouts = timeouts
+            .into_iter()
+            .filter_map(|(kind, time)| Some(pair(kind, &time?.to_string())))
+            .collect();
         let written = [("server", options.timeout_server), ("connect", options.timeout_connect)];
-        self.timeouts.extend(written.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
+        self.timeouts
+            .extend(written.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
         let lists = [("allow-list", options.allow_list), ("deny-list", options.deny_list)];
-        self.networks = lists.into_iter().filter_map(|(name, list)| Some((name, non_empty(list?)?))).collect();
+        self.networks = lists
+            .into_iter()
+            .filter_map(|(name, list)| Some((name, non_empty(list?)?)))
+            .collect();
     }
 
     /// Returns the rules of a backend that only takes its timeouts from each request's route.
     pub(super) fn timed() -> Self {
-        Self { has_route_timeouts: true, ..Self::default() }
+        Self {
+            has_route_timeouts: true,
+            ..Self::default()
+        }
     }
 
     pub(super) fn has_retries(&self) -> bool {
@@ -127,15 +150,27 @@ impl BackendRules {
 
     /// Returns the first directive, also among `others`, that may not work in a copy of the backend.
     pub(super) fn uncopyable<'a>(&'a self, others: &'a str) -> Option<&'a str> {
-        let lines = self.directives.iter().flat_map(|text| text.lines()).chain(others.lines());
+        let lines = self
+            .directives
+            .iter()
+            .flat_map(|text| text.lines())
+            .chain(others.lines());
         let mut keywords = lines.filter_map(|line| line.split('#').next()?.split_whitespace().next());
-        self.has_affinity.then_some("cookie").or(keywords.find(|keyword| !COPYABLE.contains(keyword)))
+        self.has_affinity
+            .then_some("cookie")
+            .or(keywords.find(|keyword| !COPYABLE.contains(keyword)))
     }
 }
 
 impl RetryOn {
     fn new(mut conditions: Vec<String>) -> Self {
-        let is_for_all_methods = conditions.extract_if(.., |condition| condition == "non-idempotent").count() > 0;
-        Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods }
+        let is_for_all_methods = conditions
+            .extract_if(.., |condition| condition == "non-idempotent")
+            .count()
+            > 0;
+        Self {
+            conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]),
+            is_for_all_methods,
+        }
     }
 }

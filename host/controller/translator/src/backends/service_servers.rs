@@ -42,14 +42,29 @@ pub(crate) struct PodServer {
 }
 
 pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<Vec<PodServer>> {
-    let ServersCall { namespace, name, port, options, drained, service, slices, haproxy } = call;
+    let ServersCall {
+        namespace,
+        name,
+        port,
+        options,
+        drained,
+        service,
+        slices,
+        haproxy,
+    } = call;
     let port = match &service {
         Some(service) => find_port(translation, &format!("{namespace}/{name}"), service, port),
         None => Some(port),
     };
     let mut endpoints = Vec::new();
     if let Some(port) = port {
-        let backend = Backend { namespace, service: name, port, kind: BackendKind::Tcp, ..Backend::default() };
+        let backend = Backend {
+            namespace,
+            service: name,
+            port,
+            kind: BackendKind::Tcp,
+            ..Backend::default()
+        };
         let mut input = BackendInput {
             backend,
             service,
@@ -66,15 +81,32 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
     let options = shared_options(translation, options, servers.len());
     for server in &mut servers {
         let is_drained = drained.contains(&server.name);
-        server.options = if is_drained { format!("{options} weight 0") } else { options.clone() };
+        server.options = if is_drained {
+            format!("{options} weight 0")
+        } else {
+            options.clone()
+        };
     }
-    for pod in drained.iter().filter(|pod| servers.iter().all(|server| server.name != **pod)) {
+    for pod in drained
+        .iter()
+        .filter(|pod| servers.iter().all(|server| server.name != **pod))
+    {
         let message = format!("`drained` names `{pod}`, which is not a pod of the Service");
-        translation.warn(&Finding::warning(Reason::UnresolvedReference, message, "correct the name, or remove it"));
+        translation.warn(&Finding::warning(
+            Reason::UnresolvedReference,
+            message,
+            "correct the name, or remove it",
+        ));
     }
     if servers.is_empty() {
         let name = PLACEHOLDER.to_owned();
-        servers.push(PodServer { name, address: "127.0.0.1".to_owned(), port: 1.into(), is_disabled: true, options });
+        servers.push(PodServer {
+            name,
+            address: "127.0.0.1".to_owned(),
+            port: 1.into(),
+            is_disabled: true,
+            options,
+        });
     }
     Ok(servers)
 }
@@ -94,7 +126,10 @@ fn find_port(translation: &mut Translation, label: &str, service: &ServiceSpec, 
     let hint = if choices.is_empty() {
         "give the Service a TCP port; until then clients get 503".to_owned()
     } else {
-        format!("use one of its ports: {}; until then clients get 503", choices.join(", "))
+        format!(
+            "use one of its ports: {}; until then clients get 503",
+            choices.join(", ")
+        )
     };
     let message = format!("Service {label} has no port {wanted} for TCP");
     translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));
@@ -116,7 +151,13 @@ fn describe(port: &ServicePort) -> String {
 fn one_for_each_pod(endpoints: Vec<Server>) -> Vec<PodServer> {
     let mut servers: Vec<PodServer> = Vec::new();
     for Server(name, address, port, is_disabled, ..) in endpoints {
-        let server = PodServer { name, address, port, is_disabled, options: String::new() };
+        let server = PodServer {
+            name,
+            address,
+            port,
+            is_disabled,
+            options: String::new(),
+        };
         match servers.iter_mut().find(|known| known.name == server.name) {
             Some(known) if known.is_disabled && !is_disabled => *known = server,
             Some(_) => {}
@@ -136,12 +177,22 @@ fn shared_options(translation: &mut Translation, options: String, pod_count: usi
     }
     let word_count = words.len();
     for keyword in UNIQUE_KEYWORDS {
-        let Some(position) = words.windows(2).position(|pair| pair[0] == keyword) else { continue };
+        let Some(position) = words.windows(2).position(|pair| pair[0] == keyword) else {
+            continue;
+        };
         let message = format!("the option `{keyword}` must be unique, so it is skipped while there are several pods");
-        translation.warn(&Finding::warning(Reason::InvalidValue, message, "remove it from the options"));
+        translation.warn(&Finding::warning(
+            Reason::InvalidValue,
+            message,
+            "remove it from the options",
+        ));
         if pod_count > 1 {
             words.drain(position..position + 2);
         }
     }
-    if words.len() == word_count { options } else { words.join(" ") }
+    if words.len() == word_count {
+        options
+    } else {
+        words.join(" ")
+    }
 }

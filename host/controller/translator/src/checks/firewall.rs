@@ -15,9 +15,16 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
     let hint = if known.is_empty() {
         "add it to the setting firewall_agents".to_owned()
     } else if !known.contains(&application) {
-        format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))
+        format!(
+            "use one of {}, or add it to the setting firewall_agents",
+            known.join(", ")
+        )
     } else {
-        let check = Check { id: application, name: Check::FIREWALL.to_owned(), ..Check::default() };
+        let check = Check {
+            id: application,
+            name: Check::FIREWALL.to_owned(),
+            ..Check::default()
+        };
         return Ok(Some(DeclaredCheck {
             check,
             stage: CheckStage::Firewall,

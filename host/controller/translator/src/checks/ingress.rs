@@ -32,7 +32,9 @@ pub(crate) struct IngressChecks {
 /// Reports the OIDC redirect paths of an Ingress that are routed to another Ingress.
 pub(crate) fn report_taken_callbacks(translation: &mut Translation, Ingress { metadata, .. }: Ingress) -> Result<()> {
     let callbacks = CALLBACKS.all(translation, (&metadata.namespace, &metadata.name))?;
-    callbacks.iter().try_for_each(|callback| callback.report_if_taken(translation))
+    callbacks
+        .iter()
+        .try_for_each(|callback| callback.report_if_taken(translation))
 }
 
 impl IngressChecks {
@@ -48,7 +50,11 @@ impl IngressChecks {
         let mut default_filters = Filters::default();
         if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");
-            let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts: String::new() };
+            let settings = TargetSettings {
+                https_redirect: false,
+                public_https_port: 443,
+                hsts: String::new(),
+            };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
             defaults = super::read_default_checks(translation)?;
         }
@@ -78,7 +84,11 @@ impl IngressChecks {
             translation.warn(&Finding::warning(Reason::RouteConflict, problem, ""));
             return Ok(None);
         }
-        Ok(Some(Self { defaults, own, default_filters }))
+        Ok(Some(Self {
+            defaults,
+            own,
+            default_filters,
+        }))
     }
 
     /// Removes the edits of the headers that the checks of the defaults set.
@@ -94,10 +104,17 @@ impl IngressChecks {
     /// Adds the checks of the defaults to a target that has the Ingress's own.
     pub(crate) fn complete(&self, translation: &mut Translation, target: &mut Target) {
         if !self.defaults.is_empty() {
-            let mut filters = Filters { body: target.filters.body, ..self.default_filters.clone() };
+            let mut filters = Filters {
+                body: target.filters.body,
+                ..self.default_filters.clone()
+            };
             outer::share_transport(&mut filters, &target.filters);
             let checks = super::to_model_checks(&self.defaults);
-            let mut level = OuterPolicy { checks, filters, ..OuterPolicy::default() };
+            let mut level = OuterPolicy {
+                checks,
+                filters,
+                ..OuterPolicy::default()
+            };
             // The Ingress's options have the defaults' CORS, unless it replaces that.
             outer::set_cors(&mut level, &target.filters);
             target.enclose(&[level]);
@@ -116,24 +133,40 @@ impl IngressChecks {
         ingress: &Metadata,
         matches: &[(&str, &Match)],
     ) {
-        for domain in self.own.iter().filter_map(|check| check.cookie_domain.as_ref()).filter(|_| !matches.is_empty()) {
+        for domain in self
+            .own
+            .iter()
+            .filter_map(|check| check.cookie_domain.as_ref())
+            .filter(|_| !matches.is_empty())
+        {
             if let Some(finding) = callbacks::foreign_cookie_domain(domain, matches.iter().map(|(host, _)| *host)) {
                 translation.warn(&finding);
             }
         }
-        for (login, path) in self.own.iter().filter_map(|own| Some((&own.check.id, own.callback.as_ref()?))) {
+        for (login, path) in self
+            .own
+            .iter()
+            .filter_map(|own| Some((&own.check.id, own.callback.as_ref()?)))
+        {
             let mut lengths = BTreeMap::new();
             for (host, matching) in matches {
                 let longest = lengths.entry(*host).or_default();
                 *longest = match_length([*matching], path).max(*longest);
             }
             let covers = |host: &str| lengths.get(host).is_some_and(Option::is_some);
-            if lengths.keys().any(|host| ![*host, &parent_wildcard(host), ""].into_iter().any(covers)) {
+            if lengths
+                .keys()
+                .any(|host| ![*host, &parent_wildcard(host), ""].into_iter().any(covers))
+            {
                 translation.warn(&callbacks::uncovered(path));
             }
             for (host, length) in lengths.into_iter().filter_map(|(host, length)| Some((host, length?))) {
-                let callback =
-                    Callback { login: login.clone(), listener: None, host: host.to_owned(), path: path.clone() };
+                let callback = Callback {
+                    login: login.clone(),
+                    listener: None,
+                    host: host.to_owned(),
+                    path: path.clone(),
+                };
                 callback.cover(translation, length);
                 CALLBACKS.emit(translation, (&ingress.namespace, &ingress.name), &callback);
             }

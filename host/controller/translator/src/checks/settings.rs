@@ -18,7 +18,10 @@ const REQUIRED: [(&str, &str); 8] = [
     ("shared-rate-limit", "shared-rate-limit"),
     ("api-key-", "api-key-secret"),
 ];
-const EXCLUSIVE: [[&str; 2]; 2] = [["jwt-jwks-url", "jwt-jwks-secret"], ["issuer-ca-secret", "issuer-ca-config-map"]];
+const EXCLUSIVE: [[&str; 2]; 2] = [
+    ["jwt-jwks-url", "jwt-jwks-secret"],
+    ["issuer-ca-secret", "issuer-ca-config-map"],
+];
 
 /// An item of the option `plugins`.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -70,14 +73,23 @@ pub(crate) fn find_problem(
     let names = own.names();
     let has = |option: &str| names.iter().any(|name| name == option);
     if let Some([first, second]) = EXCLUSIVE.iter().find(|pair| pair.iter().all(|option| has(option))) {
-        return Some(((*first).to_owned(), format!("{} and {} exclude each other", label(first), label(second))));
+        return Some((
+            (*first).to_owned(),
+            format!("{} and {} exclude each other", label(first), label(second)),
+        ));
     }
-    let issuer_option =
-        names.iter().find(|option| option.starts_with("issuer-") && CheckFamily::for_option(option).is_some());
+    let issuer_option = names
+        .iter()
+        .find(|option| option.starts_with("issuer-") && CheckFamily::for_option(option).is_some());
     if let Some(given) = issuer_option.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
         return Some((
             given.clone(),
-            format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")),
+            format!(
+                "{} needs {} or {}",
+                label(given),
+                label("jwt-issuer"),
+                label("oidc-issuer")
+            ),
         ));
     }
     REQUIRED.iter().find_map(|(start, required)| {
@@ -91,7 +103,11 @@ pub(crate) fn find_problem(
 /// Returns the checks of some options, in their order.
 pub(super) fn list(options: &Options) -> Vec<PendingCheck> {
     let plugins = options.plugins.iter().flatten().cloned().map(plugin);
-    let mut all: Vec<_> = [login(options), limit(options)].into_iter().flatten().chain(plugins).collect();
+    let mut all: Vec<_> = [login(options), limit(options)]
+        .into_iter()
+        .flatten()
+        .chain(plugins)
+        .collect();
     all.sort_by_key(|pending| pending.stage);
     all
 }
@@ -108,9 +124,20 @@ fn login(options: &Options) -> Option<PendingCheck> {
         }
         (jwt, oidc) => jwt.or(oidc)?,
     };
-    pending.secrets.extend(Secret::new("issuer-ca-secret", options.issuer_ca_secret.as_ref(), "ca.crt"));
-    pending.secrets.extend(Secret::new("issuer-token-secret", options.issuer_token_secret.as_ref(), "token"));
-    add_if_set(&mut pending.definition, [("ca_config_map", json!(options.issuer_ca_config_map))]);
+    pending.secrets.extend(Secret::new(
+        "issuer-ca-secret",
+        options.issuer_ca_secret.as_ref(),
+        "ca.crt",
+    ));
+    pending.secrets.extend(Secret::new(
+        "issuer-token-secret",
+        options.issuer_token_secret.as_ref(),
+        "token",
+    ));
+    add_if_set(
+        &mut pending.definition,
+        [("ca_config_map", json!(options.issuer_ca_config_map))],
+    );
     Some(pending)
 }
 
@@ -130,14 +157,22 @@ fn jwt(options: &Options) -> Option<PendingCheck> {
         ("pass_preflight", json!(options.jwt_pass_preflight)),
     ];
     add_if_set(&mut settings, optional);
-    let secrets = Secret::new("jwt-jwks-secret", options.jwt_jwks_secret.as_ref(), "jwks.json").into_iter().collect();
-    Some(PendingCheck { secrets, ..PendingCheck::new("the JWT check", CheckStage::Login, "jwt", settings) })
+    let secrets = Secret::new("jwt-jwks-secret", options.jwt_jwks_secret.as_ref(), "jwks.json")
+        .into_iter()
+        .collect();
+    Some(PendingCheck {
+        secrets,
+        ..PendingCheck::new("the JWT check", CheckStage::Login, "jwt", settings)
+    })
 }
 
 /// Splits a list of issuers that has a URL. Any other text is one issuer, such as `Example, Inc.` or an LDAP name.
 pub(crate) fn issuers(text: &str) -> Vec<&str> {
     let items: Vec<_> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
-    if items.iter().any(|item| item.starts_with("https://") || item.starts_with("http://")) {
+    if items
+        .iter()
+        .any(|item| item.starts_with("https://") || item.starts_with("http://"))
+    {
         items
     } else {
         vec![text]
@@ -171,7 +206,13 @@ fn oidc(options: &Options) -> Option<PendingCheck> {
     add_if_set(&mut settings, optional);
     let secret = Secret::new("oidc-secret", options.oidc_secret.as_ref(), "client-secret");
     Some(PendingCheck {
-        secrets: secret.map(|secret| Secret { optional_keys: &["session-secret"], ..secret }).into_iter().collect(),
+        secrets: secret
+            .map(|secret| Secret {
+                optional_keys: &["session-secret"],
+                ..secret
+            })
+            .into_iter()
+            .collect(),
         callback: Some(callback.to_owned()),
         cookie_domain: options.oidc_cookie_domain.clone(),
         ..PendingCheck::new("the OIDC login", CheckStage::Login, "oidc", settings)
@@ -180,7 +221,10 @@ fn oidc(options: &Options) -> Option<PendingCheck> {
 
 /// Skips what is null or false. An agent rejects a field that it does not know, and it may be older during an upgrade.
 fn add_if_set<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) {
-    for (name, value) in fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false) {
+    for (name, value) in fields
+        .into_iter()
+        .filter(|(_, value)| !value.is_null() && *value != false)
+    {
         object[name] = value;
     }
 }
@@ -188,19 +232,35 @@ fn add_if_set<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) {
 fn limit(options: &Options) -> Option<PendingCheck> {
     let rate = |&Rate(requests, period, more)| json!({ "requests": requests, "period_ms": period, "burst": more + 1 });
     let rates: Value = options.shared_rate_limit.as_ref()?.iter().map(rate).collect();
-    let (stage, key) = match options.shared_rate_limit_key.as_deref().and_then(|key| key.split_once(':')) {
+    let (stage, key) = match options
+        .shared_rate_limit_key
+        .as_deref()
+        .and_then(|key| key.split_once(':'))
+    {
         None => (CheckStage::LimitByAddress, json!("address")),
         Some(("header", name)) => (CheckStage::LimitByKey, json!({ "header": name.to_ascii_lowercase() })),
         Some((_, name)) => (CheckStage::LimitByKey, json!({ "claim": name })),
     };
     let has_local_limit = options.rate_limit.is_some() || options.connection_limit.is_some();
     let header = key["header"].as_str().map(str::to_owned);
-    let limit = Some(LimitFacts { header, has_unused_exemption: options.limit_exempt.is_some() && !has_local_limit });
+    let limit = Some(LimitFacts {
+        header,
+        has_unused_exemption: options.limit_exempt.is_some() && !has_local_limit,
+    });
     let settings = json!({ "rates": rates, "key": key, "status": options.limit_status.unwrap_or(429) });
-    Some(PendingCheck { limit, ..PendingCheck::new("the shared rate limit", stage, "rate-limit", settings) })
+    Some(PendingCheck {
+        limit,
+        ..PendingCheck::new("the shared rate limit", stage, "rate-limit", settings)
+    })
 }
 
-fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> PendingCheck {
+fn plugin(
+    PluginUse {
+        name,
+        settings,
+        failure_policy,
+    }: PluginUse,
+) -> PendingCheck {
     let mut pending = PendingCheck::new(
         &format!("the plugin {name}"),
         CheckStage::Plugin,
@@ -216,7 +276,12 @@ fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> PendingChe
 
 impl Secret {
     fn new(option: &'static str, name: Option<&String>, key: &'static str) -> Option<Self> {
-        Some(Self { option, name: name?.clone(), keys: [key], optional_keys: &[] })
+        Some(Self {
+            option,
+            name: name?.clone(),
+            keys: [key],
+            optional_keys: &[],
+        })
     }
 }
 

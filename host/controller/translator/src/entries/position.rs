@@ -33,7 +33,12 @@ pub(super) fn field_at(json: &str, offset: usize) -> String {
         Step::Field(name) => format!(".{name}"),
         Step::Item(index) => format!("[{index}]"),
     };
-    steps.iter().map(step).collect::<String>().trim_start_matches('.').to_owned()
+    steps
+        .iter()
+        .map(step)
+        .collect::<String>()
+        .trim_start_matches('.')
+        .to_owned()
 }
 
 #[cfg(test)]
@@ -44,10 +49,17 @@ mod tests {
     fn an_error_names_its_field() {
         for (route, expected) in [
             (r#"{"hosts":"a"}"#, "`hosts`: invalid type"),
-            (r#"{"name":"a\",[","targets":[{"backend":"a"},{"backend":7}]}"#, "`targets[1].backend`: invalid type"),
+            (
+                r#"{"name":"a\",[","targets":[{"backend":"a"},{"backend":7}]}"#,
+                "`targets[1].backend`: invalid type",
+            ),
             (r#"{"name":"a","host":[]}"#, "unknown field `host`"),
         ] {
-            assert!(parse(route).is_err_and(|error| error.starts_with(expected)), "{:?}", parse(route).err());
+            assert!(
+                parse(route).is_err_and(|error| error.starts_with(expected)),
+                "{:?}",
+                parse(route).err()
+            );
         }
     }
 }

@@ -34,15 +34,26 @@ pub(crate) fn check_key_pair(
 ) -> Result<KeyPairCheck> {
     let namespace = reference.namespace_or(referrer.namespace);
     let name = &reference.name;
-    let missing = |problem| Ok(KeyPairCheck { exists: false, problem: Some(problem) });
+    let missing = |problem| {
+        Ok(KeyPairCheck {
+            exists: false,
+            problem: Some(problem),
+        })
+    };
     if !reference.is_core() || reference.kind_or("Secret") != "Secret" {
-        return missing(Problem(reason, format!("the certificate {name} is not a Secret; refer to a TLS Secret")));
+        return missing(Problem(
+            reason,
+            format!("the certificate {name} is not a Secret; refer to a TLS Secret"),
+        ));
     }
     if let Err(problem) = referrer.check_grant(translation, "Secret", namespace, name) {
         return missing(problem);
     }
     let Some(KeyPair { error }) = translation.get(Query::key_pair(namespace, name))? else {
-        return missing(Problem(reason, format!("Secret {namespace}/{name} does not exist; create it")));
+        return missing(Problem(
+            reason,
+            format!("Secret {namespace}/{name} does not exist; create it"),
+        ));
     };
     let problem = error.map(|error| Problem(reason, format!("Secret {namespace}/{name} is not usable: {error}")));
     Ok(KeyPairCheck { exists: true, problem })
@@ -61,8 +72,12 @@ pub(crate) fn check_ca_references(
         let namespace = reference.namespace_or(referrer.namespace);
         let name = &reference.name;
         let label = format!("{kind} {namespace}/{name}");
-        let unusable =
-            |error: &str| Some(Problem(Reason::InvalidCACertificateRef, format!("{label} is not usable: {error}")));
+        let unusable = |error: &str| {
+            Some(Problem(
+                Reason::InvalidCACertificateRef,
+                format!("{label} is not usable: {error}"),
+            ))
+        };
         let resource = match kind {
             "Secret" if reference.is_core() => "secrets",
             "ConfigMap" if reference.is_core() => "configmaps",

@@ -75,11 +75,17 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
         namespace: metadata.namespace.clone(),
         allowed_sets: spec.allowed_listeners.namespaces("None"),
         frontend_tls: spec.tls["frontend"].clone(),
-        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(crate::translation::to_text),
+        minimum_tls_version: metadata
+            .annotation(MINIMUM_TLS_VERSION)
+            .map(crate::translation::to_text),
         ..Gateway::default()
     };
     gateway.read_addresses(&spec);
-    if gateway.minimum_tls_version.take_if(|version| !["TLSv1.2", "TLSv1.3"].contains(&version.as_str())).is_some() {
+    if gateway
+        .minimum_tls_version
+        .take_if(|version| !["TLSv1.2", "TLSv1.3"].contains(&version.as_str()))
+        .is_some()
+    {
         let message = format!("the annotation {MINIMUM_TLS_VERSION} must be TLSv1.2 or TLSv1.3");
         gateway.problem = Some(Problem(Reason::Invalid, message));
     }
@@ -105,7 +111,10 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
     }
     let client = &spec.tls["backend"]["clientCertificateRef"];
     if let Some(client) = read::<Option<Reference>>("spec.tls.backend.clientCertificateRef", client)? {
-        let referrer = Referrer { kind: "Gateway", namespace: &metadata.namespace };
+        let referrer = Referrer {
+            kind: "Gateway",
+            namespace: &metadata.namespace,
+        };
         gateway.client_problem =
             check_key_pair(translation, referrer, &client, Reason::InvalidClientCertificateRef)?.problem;
         if gateway.client_problem.is_none() {
@@ -121,15 +130,25 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
     let parent: Reference = read("spec.parentRef", &input.item["spec"]["parentRef"])?;
     let id = format!("{}/{}", parent.namespace_or(&metadata.namespace), parent.name);
     let is_gateway = parent.is_gateway_api() && parent.kind_or("Gateway") == "Gateway";
-    let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else { return Ok(()) };
+    let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else {
+        return Ok(());
+    };
     report_failure(translation);
     let mut host_conflicts = None;
-    let problem = if !admits(translation, &gateway.allowed_sets, &gateway.namespace, &metadata.namespace) {
+    let problem = if !admits(
+        translation,
+        &gateway.allowed_sets,
+        &gateway.namespace,
+        &metadata.namespace,
+    ) {
         let message =
             format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
         Some(Problem(Reason::NotAllowed, message))
     } else if gateway.problem.is_some() {
-        Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
+        Some(Problem(
+            Reason::ParentNotAccepted,
+            format!("Gateway {id} is not accepted; see its status"),
+        ))
     } else {
         let owner = ListenerOwner::from_set(&metadata);
         let spec: GatewaySpec = input.spec()?;
@@ -142,14 +161,20 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
         claim_hosts(translation, &id, &owner, listeners.map(|(_, listener)| listener));
         None
     };
-    let set = ListenerSet { gateway: id, problem, host_conflicts };
+    let set = ListenerSet {
+        gateway: id,
+        problem,
+        host_conflicts,
+    };
     LISTENER_SETS.emit(translation, (&metadata.namespace, &metadata.name), &set);
     Ok(())
 }
 
 /// Returns the listener host names that are wider than `host`: its wildcards, and then the empty name.
 pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
-    crate::gateway::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
+    crate::gateway::permissions::with_wildcards(host)
+        .chain([String::new()])
+        .filter(move |wider| wider != host)
 }
 
 fn claim_hosts<'a>(
@@ -159,7 +184,9 @@ fn claim_hosts<'a>(
     all: impl Iterator<Item = &'a Listener>,
 ) {
     for listener in all {
-        let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
+        let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else {
+            continue;
+        };
         HOST_CLAIMS.emit(translation, (id, port, family, &listener.hostname, owner.0), owner);
         if family == ProtocolFamily::Tls {
             for wider in wider_hosts(&listener.hostname) {
@@ -216,7 +243,9 @@ impl Gateway {
     ) {
         let rank = owner.0;
         for (index, listener) in spec.listeners.iter().enumerate() {
-            let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
+            let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else {
+                continue;
+            };
             PORT_CLAIMS.emit(translation, (id, port, rank), &PortClaim(family, owner.clone()));
 
             let request = PortRequest(id.to_owned(), port, usable_addresses(&self.addresses).to_vec());
@@ -265,8 +294,11 @@ impl ListenerOwner {
 
 /// Returns each Gateway and port that has a claim.
 pub(crate) fn claimed_ports(translation: &mut Translation) -> Result<Vec<Value>> {
-    let mut ports: Vec<_> =
-        PORT_CLAIMS.keys(translation, ())?.into_iter().map(|(id, port, _)| json!([id, port])).collect();
+    let mut ports: Vec<_> = PORT_CLAIMS
+        .keys(translation, ())?
+        .into_iter()
+        .map(|(id, port, _)| json!([id, port]))
+        .collect();
     ports.dedup();
     Ok(ports)
 }

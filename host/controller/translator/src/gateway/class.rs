@@ -49,7 +49,10 @@ pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Resu
     conditions.report(translation, ACCEPTED, problem.as_ref(), "");
     check_versions(translation, &mut conditions);
     let features: Vec<_> = FEATURES.split(' ').map(|name| json!({ "name": name })).collect();
-    translation.status(Phase::Rendered, json!({ "conditions": conditions, "supportedFeatures": features }));
+    translation.status(
+        Phase::Rendered,
+        json!({ "conditions": conditions, "supportedFeatures": features }),
+    );
     CLASSES.emit(translation, (input.metadata()?.name,), &problem.is_none());
     Ok(())
 }
@@ -62,7 +65,9 @@ fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
     for resource in RESOURCES.split(' ') {
         let query = Query::object("customresourcedefinitions", &[&format!("{resource}.{GROUP}")]);
         let metadata = translation.value(query.field(&["metadata"]));
-        let version = metadata["annotations"][format!("{GROUP}/bundle-version")].as_str().unwrap_or("no version");
+        let version = metadata["annotations"][format!("{GROUP}/bundle-version")]
+            .as_str()
+            .unwrap_or("no version");
         versions.extend((!metadata.is_null()).then(|| version.to_owned()));
     }
     if versions.is_empty() {
@@ -72,9 +77,17 @@ fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
         );
         return conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
     }
-    let is_tested =
-        versions.iter().all(|version| RELEASES.iter().any(|release| version.starts_with(&format!("{release}."))));
+    let is_tested = versions.iter().all(|version| {
+        RELEASES
+            .iter()
+            .any(|release| version.starts_with(&format!("{release}.")))
+    });
     let found = Vec::from_iter(versions).join(" and ");
     let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {supported}");
-    conditions.add(SUPPORTED_VERSION, (!is_tested).then_some(Problem(Reason::UnsupportedVersion, message)).as_ref());
+    conditions.add(
+        SUPPORTED_VERSION,
+        (!is_tested)
+            .then_some(Problem(Reason::UnsupportedVersion, message))
+            .as_ref(),
+    );
 }

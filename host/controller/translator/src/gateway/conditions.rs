@@ -75,6 +75,7 @@ impl Conditions {
     }
 
     pub(crate) fn push(&mut self, kind: &str, status: &str, reason: Value, message: &str) {
-        self.0.push(json!({ "type": kind, "status": status, "reason": reason, "message": message }));
+        self.0
+            .push(json!({ "type": kind, "status": status, "reason": reason, "message": message }));
     }
 }

@@ -110,27 +110,51 @@ struct ObjectListeners<'a> {
 
 pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(()) };
+    let Some(gateway) = Gateway::find(translation, &metadata.id())? else {
+        return Ok(());
+    };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
     let owner = ListenerOwner::from_gateway(&metadata);
     let settings = &input.settings;
-    ObjectListeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts: None }
-        .declare(translation)
+    ObjectListeners {
+        id,
+        gateway: &gateway,
+        owner,
+        all: &spec.listeners,
+        settings,
+        host_conflicts: None,
+    }
+    .declare(translation)
 }
 
 pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(()) };
-    let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(()) };
+    let Some(set) = ListenerSet::find(translation, &metadata)? else {
+        return Ok(());
+    };
+    let Some(gateway) = Gateway::find(translation, &set.gateway)? else {
+        return Ok(());
+    };
     report_failure(translation);
-    let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
+    let spec = if set.problem.is_none() {
+        input.spec()?
+    } else {
+        GatewaySpec::default()
+    };
     let owner = ListenerOwner::from_set(&metadata);
     let settings = &input.settings;
     let host_conflicts = set.host_conflicts;
-    ObjectListeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts }
-        .declare(translation)
+    ObjectListeners {
+        id: &set.gateway,
+        gateway: &gateway,
+        owner,
+        all: &spec.listeners,
+        settings,
+        host_conflicts,
+    }
+    .declare(translation)
 }
 
 // === impl ParentListener ===
@@ -168,12 +192,20 @@ impl ParentListener {
     /// Returns the intersections of a route's host names with that of the listener.
     pub(crate) fn names<'a>(&'a self, hostnames: &'a [String]) -> Vec<&'a str> {
         let narrower = |host: &'a String| {
-            if covers(&self.host, host) { Some(&**host) } else { covers(host, &self.host).then_some(&*self.host) }
+            if covers(&self.host, host) {
+                Some(&**host)
+            } else {
+                covers(host, &self.host).then_some(&*self.host)
+            }
         };
         if hostnames.is_empty() {
             vec![&self.host]
         } else {
-            hostnames.iter().filter(|hostname| is_name(hostname)).filter_map(narrower).collect()
+            hostnames
+                .iter()
+                .filter(|hostname| is_name(hostname))
+                .filter_map(narrower)
+                .collect()
         }
     }
 }
@@ -221,7 +253,10 @@ impl ObjectListeners<'_> {
                     HTTP3_PORTS.insert(translation, (self.id, &listener.port));
                 }
             }
-            let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.port_mode(self.id, port));
+            let shared_mode = listener
+                .port
+                .as_u64()
+                .and_then(|port| self.settings.sharing.port_mode(self.id, port));
             let id = report.id.clone();
             let shared = shared_mode == Some(listener.mode());
             let section = ParentListener {
@@ -238,8 +273,11 @@ impl ObjectListeners<'_> {
             sections.push(section);
             reports.push(report);
         }
-        let parent =
-            RouteParent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };
+        let parent = RouteParent {
+            gateway: self.id.to_owned(),
+            client: self.gateway.client.clone(),
+            listeners: sections,
+        };
         PARENTS.emit(translation, self.owner.key(), &parent);
         REPORTS.emit(translation, self.owner.key(), &reports);
         if self.owner.is_set() && reports.iter().any(|report| report.valid) {
@@ -250,8 +288,18 @@ impl ObjectListeners<'_> {
 
     fn listener_id(&self, listener: &Listener) -> String {
         let ListenerOwner(_, namespace, name) = &self.owner;
-        let parts: [&str; 4] = [namespace, name, if self.owner.is_set() { "set" } else { "" }, &listener.name];
-        parts.iter().filter(|part| !part.is_empty()).map(|part| text::encode(part, "")).collect::<Vec<_>>().join("/")
+        let parts: [&str; 4] = [
+            namespace,
+            name,
+            if self.owner.is_set() { "set" } else { "" },
+            &listener.name,
+        ];
+        parts
+            .iter()
+            .filter(|part| !part.is_empty())
+            .map(|part| text::encode(part, ""))
+            .collect::<Vec<_>>()
+            .join("/")
     }
 
     fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &GatewayPort) {
@@ -262,7 +310,14 @@ impl ObjectListeners<'_> {
 
         MODES.insert(translation, (mode.name(),));
         if mode.terminates_tls() && port.client_validation.is_some() {
-            MODES.insert(translation, (if mode == ListenerMode::Https { "mtls" } else { "stream-mtls" },));
+            MODES.insert(
+                translation,
+                (if mode == ListenerMode::Https {
+                    "mtls"
+                } else {
+                    "stream-mtls"
+                },),
+            );
         }
     }
 
@@ -273,7 +328,9 @@ impl ObjectListeners<'_> {
         listener: &Listener,
         host: &str,
     ) -> Result<Option<ListenerOwner>> {
-        let Some(family) = listener.family() else { return Ok(None) };
+        let Some(family) = listener.family() else {
+            return Ok(None);
+        };
         HOST_CLAIMS.first(translation, (self.id, &listener.port, family, host))
     }
 }
@@ -281,8 +338,13 @@ impl ObjectListeners<'_> {
 /// Returns the entries of `listeners.map` that direct a host name to its listener. An invalid listener gets them too,
 /// so that its requests never reach a listener with a wider host name.
 fn host_entries(listener: &Listener, port: &GatewayPort, id: &str) -> Vec<HostEntry> {
-    let entry =
-        |suffix: &str, target: &str| [[&port.socket, suffix].concat(), listener.hostname.clone(), target.to_owned()];
+    let entry = |suffix: &str, target: &str| {
+        [
+            [&port.socket, suffix].concat(),
+            listener.hostname.clone(),
+            target.to_owned(),
+        ]
+    };
     if port.family != ProtocolFamily::Tls || port.shared.is_some() {
         return vec![entry("", id)];
     }

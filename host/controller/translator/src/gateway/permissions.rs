@@ -53,7 +53,13 @@ pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, n
         Some("Selector") if selector.is_object() => {
             let labels = translation.value(Query::object("namespaces", &[namespace]).field(&["metadata", "labels"]));
             let name = Value::from(namespace);
-            let label = |key: &str| if key == "kubernetes.io/metadata.name" { Some(&name) } else { labels.get(key) };
+            let label = |key: &str| {
+                if key == "kubernetes.io/metadata.name" {
+                    Some(&name)
+                } else {
+                    labels.get(key)
+                }
+            };
             let has_labels = match &selector["matchLabels"] {
                 Value::Object(required_labels) => required_labels.iter().all(|(key, value)| label(key) == Some(value)),
                 other => other.is_null(),
@@ -61,7 +67,10 @@ pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, n
             let is_satisfied = |term: &Value| matches(term, label(term["key"].as_str().unwrap_or_default()));
             let expressions = &selector["matchExpressions"];
             has_labels
-                && (expressions.is_null() || expressions.as_array().is_some_and(|terms| terms.iter().all(is_satisfied)))
+                && (expressions.is_null()
+                    || expressions
+                        .as_array()
+                        .is_some_and(|terms| terms.iter().all(is_satisfied)))
         }
         _ => false,
     }
@@ -83,7 +92,9 @@ pub(crate) fn with_wildcards(name: &str) -> impl Iterator<Item = String> {
     const MAX_SUFFIX_BYTES: usize = 512;
 
     let suffixes = name.match_indices('.').map(|(dot, _)| &name[dot..]);
-    let wildcards = suffixes.filter(|suffix| suffix.len() <= MAX_SUFFIX_BYTES).map(|suffix| format!("*{suffix}"));
+    let wildcards = suffixes
+        .filter(|suffix| suffix.len() <= MAX_SUFFIX_BYTES)
+        .map(|suffix| format!("*{suffix}"));
     [name.to_owned()].into_iter().chain(wildcards)
 }
 

@@ -41,17 +41,26 @@ pub(crate) struct BackendTlsPolicy {
 pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let validation = &input.item["spec"]["validation"];
-    let references: Vec<Reference> =
-        match read("spec.validation.caCertificateRefs is skipped", &validation["caCertificateRefs"]) {
-            Err(Stop::Failed(finding)) => {
-                translation.warn(&finding);
-                Vec::new()
-            }
-            other => other?,
-        };
-    let referrer = Referrer { kind: "BackendTLSPolicy", namespace: &metadata.namespace };
+    let references: Vec<Reference> = match read(
+        "spec.validation.caCertificateRefs is skipped",
+        &validation["caCertificateRefs"],
+    ) {
+        Err(Stop::Failed(finding)) => {
+            translation.warn(&finding);
+            Vec::new()
+        }
+        other => other?,
+    };
+    let referrer = Referrer {
+        kind: "BackendTLSPolicy",
+        namespace: &metadata.namespace,
+    };
     let authorities = check_ca_references(translation, referrer, &references, Reason::InvalidKind)?;
-    let hostname = validation.get("hostname").filter(|hostname| !hostname.is_null()).map(to_text).unwrap_or_default();
+    let hostname = validation
+        .get("hostname")
+        .filter(|hostname| !hostname.is_null())
+        .map(to_text)
+        .unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
     let well_known = &validation["wellKnownCACertificates"];
     let alternatives = &validation["subjectAltNames"];
@@ -67,13 +76,18 @@ pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput)
             .filter(|_| is_set(&validation["caCertificateRefs"]))
     } else {
         let message = "the policy has no usable CA certificate; fix caCertificateRefs";
-        authorities.certificates.is_empty().then(|| Problem::new(Reason::NoValidCACertificate, message))
+        authorities
+            .certificates
+            .is_empty()
+            .then(|| Problem::new(Reason::NoValidCACertificate, message))
     };
     let verified = verified.unwrap_or(&hostname);
     let limitation = if verified == hostname {
         (items(alternatives).len() > 1).then(|| format!("of the subjectAltNames, only {verified} is accepted"))
     } else {
-        Some(format!("only {verified} is accepted, and it replaces {hostname} as the SNI name"))
+        Some(format!(
+            "only {verified} is accepted, and it replaces {hostname} as the SNI name"
+        ))
     };
     let policy = BackendTlsPolicy {
         name: metadata.name.clone(),
@@ -102,7 +116,10 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
         let ports = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "ports"]));
         let users = TLS_POLICY_USERS.keys(translation, (namespace, service))?;
         gateways.extend(users.into_iter().map(|(.., gateway)| gateway));
-        let older = policies.first().map(|policy| policy.name.clone()).filter(|name| *name != metadata.name);
+        let older = policies
+            .first()
+            .map(|policy| policy.name.clone())
+            .filter(|name| *name != metadata.name);
         own = policies.into_iter().find(|policy| policy.name == metadata.name);
         if let Some(older) = older.filter(|_| own.is_some()) {
             let message = format!("the older policy {older} applies to Service {service}; remove one of them");
@@ -114,9 +131,15 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
             ));
         }
     }
-    let Some(policy) = own.filter(|_| !gateways.is_empty()) else { return Ok(()) };
+    let Some(policy) = own.filter(|_| !gateways.is_empty()) else {
+        return Ok(());
+    };
     // The policy has no condition `Programmed`. A new CA needs a reload, until which HAProxy does not verify the backend.
-    let phase = if problem.is_none() && policy.problem.is_none() { Phase::Deployed } else { Phase::Rendered };
+    let phase = if problem.is_none() && policy.problem.is_none() {
+        Phase::Deployed
+    } else {
+        Phase::Rendered
+    };
     let mut conditions = Conditions::default();
     match (problem.or(policy.problem), policy.limitation) {
         (None, Some(limitation)) => {
@@ -134,7 +157,11 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
             &Finding::warning(Reason::UnsupportedValue, "spec.options has no effect", "remove it").at("spec.options"),
         );
     }
-    for (namespace, name) in gateways.iter().take(MAX_ANCESTORS).filter_map(|gateway| gateway.split_once('/')) {
+    for (namespace, name) in gateways
+        .iter()
+        .take(MAX_ANCESTORS)
+        .filter_map(|gateway| gateway.split_once('/'))
+    {
         let gateway = json!({ "group": GROUP, "kind": "Gateway", "namespace": namespace, "name": name });
         let ancestor =
             json!({ "controllerName": input.settings.controller, "conditions": conditions, "ancestorRef": gateway });
@@ -148,7 +175,9 @@ fn verified_name<'a>(hostname: &'a str, alternatives: &'a Value) -> Option<&'a s
     if !is_set(alternatives) {
         return Some(hostname);
     }
-    let names = items(alternatives).iter().filter(|alternative| alternative["type"] == "Hostname");
+    let names = items(alternatives)
+        .iter()
+        .filter(|alternative| alternative["type"] == "Hostname");
     names
         .filter_map(|alternative| alternative["hostname"].as_str())
         .filter(|name| is_dns_name(name))
@@ -164,8 +193,12 @@ fn targets(input: &GatewayInput) -> impl Iterator<Item = (&str, &str)> {
     let services = items(&input.item["spec"]["targetRefs"])
         .iter()
         .filter(|target| !is_set(&target["group"]) && target["kind"] == "Service");
-    let named = services
-        .filter_map(|target| Some((target["name"].as_str()?, target["sectionName"].as_str().unwrap_or_default())));
+    let named = services.filter_map(|target| {
+        Some((
+            target["name"].as_str()?,
+            target["sectionName"].as_str().unwrap_or_default(),
+        ))
+    });
     named.filter(|(name, _)| !name.is_empty())
 }
 
@@ -193,7 +226,10 @@ impl BackendTlsPolicy {
     /// Returns why the policy is invalid. The backends of such a policy have no servers.
     pub(crate) fn backend_problem(&self, namespace: &str) -> Option<Problem> {
         let Problem(reason, message) = self.problem.as_ref()?;
-        Some(Problem(*reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", self.name)))
+        Some(Problem(
+            *reason,
+            format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", self.name),
+        ))
     }
 }
 

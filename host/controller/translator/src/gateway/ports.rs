@@ -95,10 +95,17 @@ struct PodPorts {
 
 /// Binds each listener to its own port. The older Gateway keeps a contested one.
 pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let mut reserved =
-        ["http_port", "https_port", "metrics_port"].map(|name| translation.value(Query::setting(name))).to_vec();
+    let mut reserved = ["http_port", "https_port", "metrics_port"]
+        .map(|name| translation.value(Query::setting(name)))
+        .to_vec();
     let services = translation.value(Query::setting("tcp_services"));
-    reserved.extend(services.as_object().into_iter().flatten().map(|(_, service)| service["port"].clone()));
+    reserved.extend(
+        services
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(_, service)| service["port"].clone()),
+    );
     let mut bound_gateways: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
     for PortRequest(gateway, port, addresses) in requests(translation, &input.settings)? {
         let bound_gateways = bound_gateways.entry(port).or_default();
@@ -106,8 +113,9 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
         let overlaps = |bound_addresses: &[String]| {
             bound_addresses.is_empty() || bound_addresses.iter().any(|address| addresses.contains(address))
         };
-        let conflicting_gateway =
-            bound_gateways.iter().find(|(_, bound_addresses)| addresses.is_empty() || overlaps(bound_addresses));
+        let conflicting_gateway = bound_gateways
+            .iter()
+            .find(|(_, bound_addresses)| addresses.is_empty() || overlaps(bound_addresses));
         let problem = if reserved.contains(&port.into()) {
             Some(format!(
                 "haptic itself listens on port {port}; choose another port, or change it in http_port, https_port, \
@@ -124,8 +132,15 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
         let address = addresses.first().or(input.settings.bind_address.as_ref()).cloned();
         let problem = problem.map(|message| Problem(Reason::PortUnavailable, message));
         let second_address = addresses.get(1).cloned();
-        PortBinding { port, bind_port: Some(port), address, second_address, shared: None, problem }
-            .emit(translation, &gateway);
+        PortBinding {
+            port,
+            bind_port: Some(port),
+            address,
+            second_address,
+            shared: None,
+            problem,
+        }
+        .emit(translation, &gateway);
     }
     Ok(())
 }
@@ -140,28 +155,60 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
     let all = Query::objects("services", &[&input.settings.namespace]);
     let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
     let ports = translation.value(all.field(&["spec", "ports"]));
-    let services: BTreeMap<&str, &[Value]> =
-        names.iter().map(String::as_str).zip(items(&ports).iter().map(items)).collect();
-    let own = services.iter().filter(|(name, _)| name.starts_with("gw-")).flat_map(|(_, ports)| *ports);
+    let services: BTreeMap<&str, &[Value]> = names
+        .iter()
+        .map(String::as_str)
+        .zip(items(&ports).iter().map(items))
+        .collect();
+    let own = services
+        .iter()
+        .filter(|(name, _)| name.starts_with("gw-"))
+        .flat_map(|(_, ports)| *ports);
     let mut pool = PodPortPool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
     let mut counts = BTreeMap::new();
     for PortRequest(gateway, port, _) in requests {
         if input.settings.sharing.includes(&gateway) {
-            let problem = Some(Problem(Reason::PortUnavailable, input.settings.sharing.other_port_problem()));
-            PortBinding { port, problem, ..PortBinding::default() }.emit(translation, &gateway);
+            let problem = Some(Problem(
+                Reason::PortUnavailable,
+                input.settings.sharing.other_port_problem(),
+            ));
+            PortBinding {
+                port,
+                problem,
+                ..PortBinding::default()
+            }
+            .emit(translation, &gateway);
             continue;
         }
-        if *counts.entry(gateway.clone()).and_modify(|count| *count += 1).or_insert(1) > MAX_PORTS {
+        if *counts
+            .entry(gateway.clone())
+            .and_modify(|count| *count += 1)
+            .or_insert(1)
+            > MAX_PORTS
+        {
             continue;
         }
-        let service = services.get(&*services::name(translation, &input.settings, &gateway)?).copied();
+        let service = services
+            .get(&*services::name(translation, &input.settings, &gateway)?)
+            .copied();
         let current = service.unwrap_or_default().iter().find(|entry| entry["port"] == port);
-        let bind_port =
-            pool.assign(&format!("{gateway}:{port}"), current.and_then(|entry| entry["targetPort"].as_u64()));
+        let bind_port = pool.assign(
+            &format!("{gateway}:{port}"),
+            current.and_then(|entry| entry["targetPort"].as_u64()),
+        );
         let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
-        let problem = bind_port.is_none().then(|| Problem::new(Reason::PortUnavailable, message));
+        let problem = bind_port
+            .is_none()
+            .then(|| Problem::new(Reason::PortUnavailable, message));
         let address = input.settings.bind_address.clone();
-        PortBinding { port, bind_port, address, problem, ..PortBinding::default() }.emit(translation, &gateway);
+        PortBinding {
+            port,
+            bind_port,
+            address,
+            problem,
+            ..PortBinding::default()
+        }
+        .emit(translation, &gateway);
     }
     Ok(())
 }
@@ -169,12 +216,18 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
 /// Emits the settings of one port, and the hops from its SNI to its TLS termination.
 pub(crate) fn publish_port(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (id, number): (String, u64) = parse(&input.item)?;
-    let Some(port) = configure_port(translation, &input.settings, &id, number)? else { return Ok(()) };
+    let Some(port) = configure_port(translation, &input.settings, &id, number)? else {
+        return Ok(());
+    };
 
     if port.family == ProtocolFamily::Tls {
         for mode in ["https", "terminate"] {
             let hop: String = translation.get(Query::new("hop-name", "", json!([id, number, mode])))?;
-            translation.map_entry("routes.map", &format!("{}/{mode}||/", port.socket), &format!("gateway-hop:{hop}"));
+            translation.map_entry(
+                "routes.map",
+                &format!("{}/{mode}||/", port.socket),
+                &format!("gateway-hop:{hop}"),
+            );
         }
     }
     PORTS.emit(translation, (id, number), &port);
@@ -194,18 +247,36 @@ fn configure_port(
         return Ok(None);
     };
     let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
-    let PortBinding { bind_port, address, second_address, shared, problem, .. } = binding.unwrap_or(PortBinding {
+    let PortBinding {
+        bind_port,
+        address,
+        second_address,
+        shared,
+        problem,
+        ..
+    } = binding.unwrap_or(PortBinding {
         problem: Some(Problem::new(Reason::PortUnavailable, message)),
         ..PortBinding::default()
     });
-    let own = items(&gateway.frontend_tls["perPort"]).iter().find(|entry| entry["port"] == number);
+    let own = items(&gateway.frontend_tls["perPort"])
+        .iter()
+        .find(|entry| entry["port"] == number);
     let validation = &own.map_or(&gateway.frontend_tls["default"], |entry| &entry["tls"])["validation"];
     let is_validated = !validation.is_null() && *validation != json!({});
-    let mode = validation["mode"].as_str().filter(|mode| !mode.is_empty()).unwrap_or("AllowValidOnly");
+    let mode = validation["mode"]
+        .as_str()
+        .filter(|mode| !mode.is_empty())
+        .unwrap_or("AllowValidOnly");
     let applies = is_validated && family == ProtocolFamily::Tls;
-    let references: Vec<Reference> =
-        if applies { read("caCertificateRefs", &validation["caCertificateRefs"])? } else { Vec::new() };
-    let referrer = Referrer { kind: "Gateway", namespace: &gateway.namespace };
+    let references: Vec<Reference> = if applies {
+        read("caCertificateRefs", &validation["caCertificateRefs"])?
+    } else {
+        Vec::new()
+    };
+    let referrer = Referrer {
+        kind: "Gateway",
+        namespace: &gateway.namespace,
+    };
     let mut authorities = check_ca_references(translation, referrer, &references, Reason::InvalidCACertificateKind)?;
     if authorities.revocation_problem.is_some() {
         // No revoked certificate may be accepted.
@@ -227,7 +298,10 @@ fn configure_port(
         problem,
         family,
         owner,
-        socket: format!("routes:{id}:{}", shared.map_or_else(|| number.to_string(), |mode| mode.name().to_owned())),
+        socket: format!(
+            "routes:{id}:{}",
+            shared.map_or_else(|| number.to_string(), |mode| mode.name().to_owned())
+        ),
         files: format!("gateway_{}_{number}", id.replace('/', "_")),
         minimum_tls_version: gateway.minimum_tls_version.clone(),
         client_validation: applies.then(|| mode.to_owned()),
@@ -240,8 +314,12 @@ fn configure_port(
 
 /// Returns whether any port of a Gateway accepts clients without a valid certificate.
 pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
-    let per_port = items(&gateway.frontend_tls["perPort"]).iter().map(|entry| &entry["tls"]);
-    per_port.chain([&gateway.frontend_tls["default"]]).any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
+    let per_port = items(&gateway.frontend_tls["perPort"])
+        .iter()
+        .map(|entry| &entry["tls"]);
+    per_port
+        .chain([&gateway.frontend_tls["default"]])
+        .any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
 }
 
 /// Returns the distinct port requests: those of Gateways before those of ListenerSets, and the oldest first. A request
@@ -259,11 +337,19 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
     let mut shared_ports = BTreeMap::new();
     requests.retain(|request| seen.insert(request.clone()));
     requests.retain(|PortRequest(gateway, port, _)| {
-        let Some(mode) = settings.sharing.port_mode(gateway, *port) else { return true };
+        let Some(mode) = settings.sharing.port_mode(gateway, *port) else {
+            return true;
+        };
         let first = *shared_ports.entry((gateway.clone(), mode.name())).or_insert(*port);
         let message = format!("the ports {first} and {port} are the same port of the Ingresses; use only {first}");
         let problem = (first != *port).then_some(Problem(Reason::PortUnavailable, message));
-        PortBinding { port: *port, shared: Some(mode), problem, ..PortBinding::default() }.emit(translation, gateway);
+        PortBinding {
+            port: *port,
+            shared: Some(mode),
+            problem,
+            ..PortBinding::default()
+        }
+        .emit(translation, gateway);
         false
     });
     Ok(requests)
@@ -296,7 +382,12 @@ impl PodPortPool {
     pub(crate) fn new(first: u64, count: u64, used: impl Iterator<Item = u64>) -> Self {
         let count = count.min(65_536_u64.saturating_sub(first));
         let used = used.filter(|port| (first..first + count).contains(port)).collect();
-        Self { first, count, used, assigned: BTreeSet::new() }
+        Self {
+            first,
+            count,
+            used,
+            assigned: BTreeSet::new(),
+        }
     }
 
     /// Keeps the current port if possible. The search for a new one starts at a hash, so that the port of a deleted
@@ -307,7 +398,9 @@ impl PodPortPool {
         let steps = if (self.used.len() as u64) < count { count } else { 0 };
         let kept = current.filter(|port| (first..first + count).contains(port) && !self.assigned.contains(port));
         let port = kept.or_else(|| {
-            (0..steps).map(|step| first + (start + step) % count).find(|candidate| self.used.insert(*candidate))
+            (0..steps)
+                .map(|step| first + (start + step) % count)
+                .find(|candidate| self.used.insert(*candidate))
         });
         self.assigned.extend(port);
         port

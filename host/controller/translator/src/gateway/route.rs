@@ -134,7 +134,14 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
         let name = format!("{}/{}", route.kind, route.metadata.id());
         let kind = route.rule_kind();
-        let mut scope = RouteScope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
+        let mut scope = RouteScope {
+            name,
+            kind,
+            route: &route,
+            group: &group,
+            access: &access,
+            used: &mut used,
+        };
         routes.extend(scope.rules(translation, &mut problems)?);
     }
     for attachment in attachments.iter().filter(|_| problems.is_served) {
@@ -142,7 +149,8 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
     }
     let Metadata { namespace, name, .. } = &route.metadata;
     let sections = route.rule_names();
-    used.policies.extend(route.policies.iter().map(|policy| policy.name.clone()));
+    used.policies
+        .extend(route.policies.iter().map(|policy| policy.name.clone()));
     used.policies.extend(route.inheritance.policies.iter().cloned());
     for policy in &used.policies {
         report_use(translation, policy, [namespace, route.kind, name], &sections);
@@ -150,10 +158,18 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
     route.publish_callbacks(translation, used.callbacks);
     callbacks::report_cookie_domains(translation, &used.cookie_domains);
     route.report_closed_hosts(translation, &attachments);
-    let entries: Vec<_> =
-        parents.iter().filter(|parent| parent.problem.is_none()).map(|parent| &parent.entry).collect();
+    let entries: Vec<_> = parents
+        .iter()
+        .filter(|parent| parent.problem.is_none())
+        .map(|parent| &parent.entry)
+        .collect();
     let resource = format!("{}s", route.kind.to_ascii_lowercase());
-    let user = BackendUser { resource, namespace, name, parents: entries };
+    let user = BackendUser {
+        resource,
+        namespace,
+        name,
+        parents: entries,
+    };
     for backend in used.backends {
         BACKEND_USERS.emit(translation, (backend,), &user);
     }
@@ -165,9 +181,15 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
 
 impl RuleRoutes {
     fn new(matches: Vec<Match>, places: Vec<Place>, targets: Vec<Target>) -> Self {
-        let restricts_access =
-            targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND);
-        Self { matches, places, targets, restricts_access }
+        let restricts_access = targets
+            .iter()
+            .any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND);
+        Self {
+            matches,
+            places,
+            targets,
+            restricts_access,
+        }
     }
 }
 
@@ -182,7 +204,16 @@ impl<'a> Route<'a> {
         let hostnames = Vec::new();
         let policies = Vec::new();
         let inheritance = IngressInheritance::default();
-        Ok(Self { kind, metadata, spec, hostnames, settings, policies, inheritance, has_certificate: false })
+        Ok(Self {
+            kind,
+            metadata,
+            spec,
+            hostnames,
+            settings,
+            policies,
+            inheritance,
+            has_certificate: false,
+        })
     }
 
     fn rule_kind(&self) -> RouteKind {
@@ -194,13 +225,18 @@ impl<'a> Route<'a> {
     }
 
     fn rule_names(&self) -> Vec<&str> {
-        items(&self.spec["rules"]).iter().filter_map(|rule| rule["name"].as_str()).collect()
+        items(&self.spec["rules"])
+            .iter()
+            .filter_map(|rule| rule["name"].as_str())
+            .collect()
     }
 
     /// Returns the filters of all rules and backends.
     fn filters(&self) -> impl Iterator<Item = &Value> {
         let rules = items(&self.spec["rules"]);
-        let owners = rules.iter().chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"])));
+        let owners = rules
+            .iter()
+            .chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"])));
         owners.flat_map(|owner| items(&owner["filters"]))
     }
 }
@@ -213,7 +249,10 @@ impl RouteScope<'_> {
     }
 
     pub(crate) fn port(&self) -> ListenerPort {
-        self.group.first().map(|attachment| attachment.context.port.clone()).unwrap_or_default()
+        self.group
+            .first()
+            .map(|attachment| attachment.context.port.clone())
+            .unwrap_or_default()
     }
 
     fn rules(&mut self, translation: &mut Translation, problems: &mut RouteProblems) -> Result<Vec<RuleRoutes>> {
@@ -222,17 +261,25 @@ impl RouteScope<'_> {
         for (index, rule) in rules.iter().enumerate() {
             let field = format!("spec.rules[{index}]");
             let translated = rule::translate(translation, self, &field, read(&field, rule)?)?;
-            if let Some(error) =
-                translated.invalid_matches.first().filter(|_| self.is_closed() || translated.is_restricted)
+            if let Some(error) = translated
+                .invalid_matches
+                .first()
+                .filter(|_| self.is_closed() || translated.is_restricted)
             {
                 let hint = "fix the match; until then the namespace's routes for these hosts are closed";
-                return Err(Stop::Failed(Finding::invalid(error.clone(), hint).at(format!("{field}.matches"))));
+                return Err(Stop::Failed(
+                    Finding::invalid(error.clone(), hint).at(format!("{field}.matches")),
+                ));
             }
             let hosts: usize = self.group.iter().map(|attachment| attachment.hosts.len()).sum();
             translation.spend_names(translated.matches.len().saturating_mul(hosts))?;
             problems.add(&field, &translated, self.is_closed());
             self.publish_shared(translation, &translated);
-            let TranslatedRule { matches, targets: mut by_match, .. } = translated;
+            let TranslatedRule {
+                matches,
+                targets: mut by_match,
+                ..
+            } = translated;
             if by_match.len() == 1 {
                 routes.extend(self.routes(translation, matches, by_match.remove(0)));
                 continue;
@@ -247,7 +294,10 @@ impl RouteScope<'_> {
 
     /// Emits the matches of a rule on a shared Gateway. `sharing::moving` needs them while the Ingresses own the host.
     fn publish_shared(&self, translation: &mut Translation, translated: &TranslatedRule) {
-        let is_shared = self.group.iter().any(|attachment| self.route.settings.sharing.includes(&attachment.gateway));
+        let is_shared = self
+            .group
+            .iter()
+            .any(|attachment| self.route.settings.sharing.includes(&attachment.gateway));
         if !is_shared || self.kind == RouteKind::Stream {
             return;
         }
@@ -283,12 +333,23 @@ impl RouteScope<'_> {
         let is_general =
             |matching: &Match| matching.path == "/" && matching.tests.iter().all(|test| test.0 != Subject::Path);
         let mut others = Vec::new();
-        for matching in matches.iter_mut().filter(|matching| self.kind == RouteKind::Grpc && is_general(matching)) {
+        for matching in matches
+            .iter_mut()
+            .filter(|matching| self.kind == RouteKind::Grpc && is_general(matching))
+        {
             others.push(matching.clone());
             let pattern = "application/grpc.*".to_owned();
-            matching.tests.push(Test(Subject::Header, "content-type".to_owned(), Operator::Matches, pattern));
+            matching.tests.push(Test(
+                Subject::Header,
+                "content-type".to_owned(),
+                Operator::Matches,
+                pattern,
+            ));
         }
         let last = non_empty(others).map(|matches| RuleRoutes::new(matches, self.places(true), targets.clone()));
-        [RuleRoutes::new(matches, self.places(false), targets)].into_iter().chain(last).collect()
+        [RuleRoutes::new(matches, self.places(false), targets)]
+            .into_iter()
+            .chain(last)
+            .collect()
     }
 }

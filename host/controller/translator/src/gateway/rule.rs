@@ -43,7 +43,9 @@ struct NamedValue {
 impl NamedValue {
     /// Returns the value without the line break with which a block scalar of YAML ends.
     fn header_value(&self) -> String {
-        crate::translation::to_text(&self.value).trim_matches(['\r', '\n']).to_owned()
+        crate::translation::to_text(&self.value)
+            .trim_matches(['\r', '\n'])
+            .to_owned()
     }
 }
 
@@ -113,18 +115,31 @@ pub(crate) fn translate(
     for (index, matching) in rule.matches.iter().enumerate() {
         match matching.read(scope.kind) {
             Ok(matching) => output.matches.push(matching),
-            Err(error) => output.invalid_matches.push(format!("{field}.matches[{index}]: {error}")),
+            Err(error) => output
+                .invalid_matches
+                .push(format!("{field}.matches[{index}]: {error}")),
         }
     }
-    let mut translator =
-        RuleTranslator { is_closed: scope.is_closed(), translation, scope, field, rule: &rule, output };
+    let mut translator = RuleTranslator {
+        is_closed: scope.is_closed(),
+        translation,
+        scope,
+        field,
+        rule: &rule,
+        output,
+    };
     let targets = translator.targets()?;
-    Ok(TranslatedRule { targets, ..translator.output })
+    Ok(TranslatedRule {
+        targets,
+        ..translator.output
+    })
 }
 
 /// Returns the matches of a rule, with `None` for an invalid one.
 pub(crate) fn parse_matches(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
-    let Ok(mut matches) = read::<Vec<RuleMatch>>("matches", &rule["matches"]) else { return vec![None] };
+    let Ok(mut matches) = read::<Vec<RuleMatch>>("matches", &rule["matches"]) else {
+        return vec![None];
+    };
     if matches.is_empty() {
         matches.push(RuleMatch::default());
     }
@@ -133,15 +148,19 @@ pub(crate) fn parse_matches(rule: &Value, kind: RouteKind) -> Vec<Option<Match>>
 
 /// Returns the filters of a backend. A value that is not a list counts as one filter, so that it is not ignored.
 fn reference_filters(reference: &Value) -> &[Value] {
-    reference
-        .get("filters")
-        .map_or(&[], |filters| filters.as_array().map_or(std::slice::from_ref(filters), Vec::as_slice))
+    reference.get("filters").map_or(&[], |filters| {
+        filters.as_array().map_or(std::slice::from_ref(filters), Vec::as_slice)
+    })
 }
 
 /// Returns the first entry of each name, because only that one counts.
 fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(String, &NamedValue)> {
     let mut seen = BTreeSet::new();
-    entries.iter().map(|entry| (name(&entry.name), entry)).filter(|(name, _)| seen.insert(name.clone())).collect()
+    entries
+        .iter()
+        .map(|entry| (name(&entry.name), entry))
+        .filter(|(name, _)| seen.insert(name.clone()))
+        .collect()
 }
 
 impl RuleTranslator<'_, '_, '_> {
@@ -155,14 +174,22 @@ impl RuleTranslator<'_, '_, '_> {
         };
         let RuleSettings { filters, retry, .. } = self.settings();
         let options = self.session_options();
-        let shared = self.filters(&rule.filters, CombinedFilters { filters, options, ..CombinedFilters::default() })?;
+        let shared = self.filters(
+            &rule.filters,
+            CombinedFilters {
+                filters,
+                options,
+                ..CombinedFilters::default()
+            },
+        )?;
         // Each backend gets a copy of the rule's filters for each match.
         let target_count = rule.backend_refs.len().saturating_mul(rule.matches.len());
         self.translation.spend_names(target_count)?;
         self.translation.spend_copies(target_count, &rule.filters)?;
         if !shared.options.is_empty() {
             // With session persistence, each target lists all backends.
-            self.translation.spend_names(rule.backend_refs.len().saturating_pow(2))?;
+            self.translation
+                .spend_names(rule.backend_refs.len().saturating_pow(2))?;
         }
 
         let mut by_backend = Vec::new();
@@ -170,14 +197,21 @@ impl RuleTranslator<'_, '_, '_> {
             let earlier_error = self.output.error.take();
             let filtered = self.filters(reference_filters(reference), shared.clone())?;
             if let Some(error) = self.output.error.take_if(|_| reference["weight"] == 0) {
-                self.output
-                    .limited
-                    .push(format!("{error}; that backend has the weight 0, so the others serve the rule"));
+                self.output.limited.push(format!(
+                    "{error}; that backend has the weight 0, so the others serve the rule"
+                ));
             }
             self.output.error = self.output.error.take().or(earlier_error);
-            let Effect { mut targets, variant, fallback, .. } = self.effect(&filtered, Some(reference))?;
+            let Effect {
+                mut targets,
+                variant,
+                fallback,
+                ..
+            } = self.effect(&filtered, Some(reference))?;
             let resolved = self.scope.resolve(self.translation, reference, &retry, variant)?;
-            let backend = self.usable(resolved).map_or(failing.to_owned(), |name| fallback.unwrap_or(name));
+            let backend = self
+                .usable(resolved)
+                .map_or(failing.to_owned(), |name| fallback.unwrap_or(name));
             match reference.get("weight").map_or(Some(1), Value::as_u64) {
                 Some(0) => {}
                 weight @ Some(..=Target::MAX_WEIGHT) => {
@@ -192,12 +226,25 @@ impl RuleTranslator<'_, '_, '_> {
         }
         if by_backend.is_empty() {
             let targets = self.effect(&shared, None)?.targets.into_iter();
-            let backend = self.scope.default_backend().filter(|_| rule.backend_refs.is_empty()).unwrap_or(failing);
-            by_backend.push(targets.map(|target| Target { backend: backend.to_owned(), ..target }).collect());
+            let backend = self
+                .scope
+                .default_backend()
+                .filter(|_| rule.backend_refs.is_empty())
+                .unwrap_or(failing);
+            by_backend.push(
+                targets
+                    .map(|target| Target {
+                        backend: backend.to_owned(),
+                        ..target
+                    })
+                    .collect(),
+            );
         }
         let mut by_match = Vec::new();
         for index in 0..by_backend.iter().map(Vec::len).max().unwrap_or_default().max(1) {
-            let match_targets = by_backend.iter().filter_map(|targets| targets.get(index).or(targets.first()));
+            let match_targets = by_backend
+                .iter()
+                .filter_map(|targets| targets.get(index).or(targets.first()));
             let mut targets: Vec<_> = match_targets.cloned().collect();
             if !sessions::span_backends(&mut targets) {
                 self.serve_without("affinity to one of its backends, because their filters differ");
@@ -216,15 +263,23 @@ impl RuleTranslator<'_, '_, '_> {
         }
         if self.is_closed || self.output.error.is_some() || self.output.blocked.is_some() {
             let guard = self.output.is_restricted && kind != RouteKind::Stream;
-            return Ok(vec![vec![Target { guard, ..Target::new(failing) }]]);
+            return Ok(vec![vec![Target {
+                guard,
+                ..Target::new(failing)
+            }]]);
         }
         Ok(by_match)
     }
 
     /// Applies the policies to the filters of one backend.
     fn effect(&mut self, filtered: &CombinedFilters, backend: Option<&Value>) -> Result<Effect> {
-        let mut effect =
-            self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
+        let mut effect = self.scope.effect(
+            self.translation,
+            &self.rule.name,
+            filtered,
+            &self.output.matches,
+            backend,
+        )?;
         self.output.is_restricted |= effect.is_restricted;
         self.output.has_access_control |= effect.is_restricted;
         for _ in &effect.callbacks {
@@ -248,7 +303,10 @@ impl RuleTranslator<'_, '_, '_> {
         let settings = settings::read(&rule.timeouts, rule.retry.as_ref())
             .inspect_err(|problem| self.fail(problem))
             .unwrap_or_default();
-        settings.limitation.iter().for_each(|limitation| self.serve_without(limitation));
+        settings
+            .limitation
+            .iter()
+            .for_each(|limitation| self.serve_without(limitation));
         settings
     }
 
@@ -270,12 +328,17 @@ impl RuleTranslator<'_, '_, '_> {
     }
 
     fn has_policy_rules(&mut self) -> bool {
-        self.translation.value(Query::setting_keys("annotation_vocabularies")).get(0).is_some()
+        self.translation
+            .value(Query::setting_keys("annotation_vocabularies"))
+            .get(0)
+            .is_some()
     }
 
     fn filters(&mut self, listed: &[Value], mut filtered: CombinedFilters) -> Result<CombinedFilters> {
         for filter in listed {
-            self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"].iter().any(|kind| filter["type"] == *kind);
+            self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"]
+                .iter()
+                .any(|kind| filter["type"] == *kind);
             self.output.has_access_control |= filter["type"] == "ExternalAuth";
             match parse(filter) {
                 Ok(filter) => self.add_filter(filter, &mut filtered)?,
@@ -323,7 +386,11 @@ impl RuleTranslator<'_, '_, '_> {
                 if self.scope.kind == RouteKind::Grpc {
                     self.serve_without("its mirror, because gRPC calls cannot be mirrored");
                 } else if let Some(backend) = backend {
-                    filtered.filters.mirror.get_or_insert_default().push(format!("{}:{backend}", mirror.per_million()));
+                    filtered
+                        .filters
+                        .mirror
+                        .get_or_insert_default()
+                        .push(format!("{}:{backend}", mirror.per_million()));
                 }
             }
             _ => match filter.apply(&mut filtered.filters, &self.rule.matches, &self.scope.port()) {
@@ -346,11 +413,15 @@ impl RuleTranslator<'_, '_, '_> {
     }
 
     fn report_unresolved(&mut self, Problem(reason, message): &Problem) {
-        self.output.unresolved.get_or_insert(Problem(*reason, format!("{}: {message}", self.field)));
+        self.output
+            .unresolved
+            .get_or_insert(Problem(*reason, format!("{}: {message}", self.field)));
     }
 
     fn serve_without(&mut self, setting: &str) {
-        self.output.limited.push(format!("{} is served without {setting}", self.field));
+        self.output
+            .limited
+            .push(format!("{} is served without {setting}", self.field));
     }
 
     fn fail(&mut self, error: &str) {

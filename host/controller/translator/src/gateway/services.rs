@@ -50,8 +50,15 @@ struct Services {
 pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, gateway: &str) -> Result<String> {
     let existing = EXISTING_SERVICES.first(translation, (gateway,))?;
     Ok(existing.unwrap_or_else(|| {
-        let start: String = format!("gw-{}", regex!("[^a-z0-9]+").replace_all(gateway, "-")).chars().take(46).collect();
-        format!("{}-{}", start.trim_matches('-'), text::digest(&format!("{} {gateway}", settings.controller), 16))
+        let start: String = format!("gw-{}", regex!("[^a-z0-9]+").replace_all(gateway, "-"))
+            .chars()
+            .take(46)
+            .collect();
+        format!(
+            "{}-{}",
+            start.trim_matches('-'),
+            text::digest(&format!("{} {gateway}", settings.controller), 16)
+        )
     }))
 }
 
@@ -84,7 +91,10 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
         };
         ports = items(&existing["ports"]).iter().map(kept).collect();
         addresses = Vec::from_iter(
-            existing["loadBalancerIP"].as_str().filter(|address| !address.is_empty()).map(str::to_owned),
+            existing["loadBalancerIP"]
+                .as_str()
+                .filter(|address| !address.is_empty())
+                .map(str::to_owned),
         );
         families = items(&existing["ipFamilies"]).len();
     }
@@ -102,8 +112,11 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     if !services.external_traffic_policy.is_empty() && services.kind != "ClusterIP" {
         spec["externalTrafficPolicy"] = services.external_traffic_policy.into();
     }
-    let Infrastructure { mut labels, mut annotations, .. } =
-        read("spec.infrastructure", &input.item["spec"]["infrastructure"])?;
+    let Infrastructure {
+        mut labels,
+        mut annotations,
+        ..
+    } = read("spec.infrastructure", &input.item["spec"]["infrastructure"])?;
     labels.extend(services.labels);
     let own = [
         ("gateway.networking.k8s.io/gateway-name", &*metadata.name),
@@ -125,7 +138,10 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     if services.aliases && metadata.namespace != settings.namespace {
         let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
         let target = format!("{name}.{}.svc.{domain}", settings.namespace);
-        translation.resource(manifest(&metadata.namespace, json!({ "type": "ExternalName", "externalName": target })));
+        translation.resource(manifest(
+            &metadata.namespace,
+            json!({ "type": "ExternalName", "externalName": target }),
+        ));
     }
     Ok(())
 }
@@ -133,10 +149,20 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 fn ports(translation: &mut Translation, gateway: &str) -> Result<Vec<Value>> {
     let quic = HTTP3_PORTS.keys(translation, (gateway,))?;
     let mut ports = Vec::new();
-    for PortBinding { port: number, bind_port, .. } in PortBinding::usable(translation, gateway)? {
+    for PortBinding {
+        port: number,
+        bind_port,
+        ..
+    } in PortBinding::usable(translation, gateway)?
+    {
         let has_quic = quic.iter().any(|(_, other)| *other == number);
         for (prefix, protocol) in [("port", "TCP")].into_iter().chain(has_quic.then_some(("quic", "UDP"))) {
-            ports.push(port(&format!("{prefix}-{number}").into(), protocol, &number.into(), &bind_port.into()));
+            ports.push(port(
+                &format!("{prefix}-{number}").into(),
+                protocol,
+                &number.into(),
+                &bind_port.into(),
+            ));
         }
     }
     Ok(ports)
@@ -150,15 +176,25 @@ fn port(name: &Value, protocol: &str, number: &Value, target: &Value) -> Value {
 /// together.
 fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option<&'a str> {
     let annotations = input.item["spec"]["infrastructure"]["annotations"].as_object();
-    let texts = || annotations.into_iter().flatten().filter_map(|(_, value)| value.as_str());
+    let texts = || {
+        annotations
+            .into_iter()
+            .flatten()
+            .filter_map(|(_, value)| value.as_str())
+    };
     let is_annotated = |address: &str| addresses.len() > 1 && texts().any(|text| text.contains(address));
-    addresses.first().map(String::as_str).filter(|address| !is_annotated(address))
+    addresses
+        .first()
+        .map(String::as_str)
+        .filter(|address| !is_annotated(address))
 }
 
 /// Emits the name of a Service that haptic has created for a Gateway.
 pub(crate) fn publish_existing(translation: &mut Translation, service: Value) -> Result<()> {
     let metadata: crate::translation::Metadata = crate::translation::parse(&service["metadata"])?;
-    let is_owned = metadata.labels["haptic.rs/owner"].as_str().is_some_and(|owner| !owner.is_empty());
+    let is_owned = metadata.labels["haptic.rs/owner"]
+        .as_str()
+        .is_some_and(|owner| !owner.is_empty());
     if let Some(gateway) = metadata.annotation("haptic.rs/gateway").and_then(Value::as_str)
         && is_owned
         && service["spec"]["type"] != "ExternalName"
@@ -173,7 +209,9 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
         return Ok(());
     }
 
-    translation.perform(haptic_model::translation::Action::KeepResources { snippet: "gateway-service" })
+    translation.perform(haptic_model::translation::Action::KeepResources {
+        snippet: "gateway-service",
+    })
 }
 
 /// Returns whether a Gateway's Service must be protected from deletion although this render may not declare it.
@@ -185,28 +223,40 @@ fn needs_protection(translation: &mut Translation, input: &GatewayInput) -> Resu
     let settings = &input.settings;
     let class = gateway_class(input);
     let name = name(translation, settings, &metadata.id())?;
-    let has_class =
-        !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();
+    let has_class = !translation
+        .value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"]))
+        .is_null();
     let is_served = CLASSES.count(translation, (class,))? > 0;
     let selector = Services::read(translation)?.selector;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
-    let alias = service.is_null().then(|| translation.value(Query::object("services", &[&metadata.namespace, &name])));
+    let alias = service
+        .is_null()
+        .then(|| translation.value(Query::object("services", &[&metadata.namespace, &name])));
     let recorded = alias.as_ref().unwrap_or(&service);
     // A name that is too long for a label is not recorded.
     let label = Some(class).filter(|class| class.len() <= MAX_LABEL_BYTES);
     let has_moved = has_class && !recorded.is_null() && recorded["metadata"]["labels"][CLASS_LABEL].as_str() != label;
-    let needs_no_protection =
-        if is_served { !service.is_null() || settings.sharing.includes(&metadata.id()) } else { has_moved };
+    let needs_no_protection = if is_served {
+        !service.is_null() || settings.sharing.includes(&metadata.id())
+    } else {
+        has_moved
+    };
     if needs_no_protection {
         return Ok(false);
     }
     if !service.is_null() && service["spec"]["selector"] == selector {
         let problem = format!(
             "GatewayClass {class} {}",
-            if has_class { "belongs to another controller" } else { "does not exist" }
+            if has_class {
+                "belongs to another controller"
+            } else {
+                "does not exist"
+            }
         );
-        let message =
-            format!("{problem}; Service {}/{name} keeps the Gateway's address, but serves nothing", settings.namespace);
+        let message = format!(
+            "{problem}; Service {}/{name} keeps the Gateway's address, but serves nothing",
+            settings.namespace
+        );
         let hint = "restore the class or the controller name, or delete the Service";
         translation.warn(&Finding::warning(Reason::ServiceKept, message, hint));
         // Only the controller of the class may write the status. If the class does not exist, haptic keeps the address

@@ -45,7 +45,10 @@ pub(crate) fn report_settings(translation: &mut Translation) -> Result<()> {
         }
     }
 
-    if !translation.get::<Vec<String>>(Query::hook("frontend-gateway"))?.is_empty() {
+    if !translation
+        .get::<Vec<String>>(Query::hook("frontend-gateway"))?
+        .is_empty()
+    {
         let message = "the hook frontend-gateway does not apply to the listeners on the ports of the Ingresses";
         let hint = "move its rules to the hook routed, with the condition `{ var(txn.listener) -m found }`";
         translation.warn(&Finding::warning(Reason::TemplateWarning, message, hint));
@@ -83,7 +86,10 @@ impl SharingSettings {
             (Some(self.http_port), ListenerMode::Http),
             (self.https_port, ListenerMode::Https),
         ];
-        ports.into_iter().find(|(number, _)| *number == Some(port) && self.includes(gateway)).map(|(_, mode)| mode)
+        ports
+            .into_iter()
+            .find(|(number, _)| *number == Some(port) && self.includes(gateway))
+            .map(|(_, mode)| mode)
     }
 
     /// Returns why a shared Gateway, which has no Service, cannot have another port.

@@ -24,7 +24,9 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
     let id = metadata.id();
     let reports = collect_reports(translation, &ListenerOwner::from_gateway(&metadata))?;
     let sets = ATTACHED_SETS.count(translation, (&id,))?;
-    let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
+    let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else {
+        return Ok(());
+    };
     let serves = sets > 0 || reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, gateway.problem.as_ref())?;
     let addresses = match gateway.problem {
@@ -34,16 +36,31 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
     let mut conditions = accepted_conditions(translation, gateway.problem.as_ref(), &reports, serves);
     let unserved = Problem::new(Reason::Invalid, "the Gateway has no valid listener");
     let waiting = unbound_socket_problem(&reports).or(addresses.waiting);
-    conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
+    conditions.add(
+        PROGRAMMED,
+        Some(&if serves {
+            waiting.clone().unwrap_or_else(pending)
+        } else {
+            unserved
+        }),
+    );
     if gateway.client_problem.is_some() {
         conditions.report(translation, RESOLVED_REFS, gateway.client_problem.as_ref(), "");
     } else {
         let names = names(&reports, |report| report.unresolved.is_some());
         let message = names.map(|names| format!("these listeners have unresolved references: {names}"));
-        conditions.add(RESOLVED_REFS, message.map(|message| Problem(Reason::ListenersNotResolved, message)).as_ref());
+        conditions.add(
+            RESOLVED_REFS,
+            message
+                .map(|message| Problem(Reason::ListenersNotResolved, message))
+                .as_ref(),
+        );
     }
     if has_insecure_fallback(&gateway) {
-        let problem = Problem::new(Reason::ConfigurationChanged, "clients without a valid certificate are accepted");
+        let problem = Problem::new(
+            Reason::ConfigurationChanged,
+            "clients without a valid certificate are accepted",
+        );
         conditions.flag("InsecureFrontendValidationMode", Some(&problem));
     }
     let fields = json!({
@@ -57,15 +74,29 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
 pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let reports = collect_reports(translation, &ListenerOwner::from_set(&metadata))?;
-    let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else { return Ok(()) };
+    let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else {
+        return Ok(());
+    };
     let serves = reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, None)?;
     let mut conditions = accepted_conditions(translation, set.problem.as_ref(), &reports, serves);
-    let unserved =
-        set.problem.unwrap_or(Problem::new(Reason::ListenersNotValid, "the ListenerSet has no valid listener"));
+    let unserved = set.problem.unwrap_or(Problem::new(
+        Reason::ListenersNotValid,
+        "the ListenerSet has no valid listener",
+    ));
     let waiting = unbound_socket_problem(&reports);
-    conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
-    translation.status(Phase::Rendered, json!({ "conditions": conditions, "listeners": listeners }));
+    conditions.add(
+        PROGRAMMED,
+        Some(&if serves {
+            waiting.clone().unwrap_or_else(pending)
+        } else {
+            unserved
+        }),
+    );
+    translation.status(
+        Phase::Rendered,
+        json!({ "conditions": conditions, "listeners": listeners }),
+    );
     translation.status(Phase::Deployed, deployed_status(&reports, serves && waiting.is_none()));
     Ok(())
 }
@@ -74,14 +105,22 @@ fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Resu
     let mut reports = REPORTS.first(translation, owner.key())?;
     if TRACKS_BINDS.find(translation, ()) == Some(true) {
         for report in reports.iter_mut().flatten() {
-            let Some((gateway, port, mode)) = &report.socket else { continue };
+            let Some((gateway, port, mode)) = &report.socket else {
+                continue;
+            };
             // If the port has TLS listeners, the frontend that routes by SNI name binds it.
             let modes = SOCKETS.keys(translation, (gateway, port))?;
-            let by_sni =
-                modes.iter().any(|(_, _, mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
-            let needed = [(*mode != ListenerMode::Passthrough).then(|| mode.name()), by_sni.then_some("sni")];
-            report.is_unbound =
-                needed.into_iter().flatten().any(|name| !BOUND_SOCKETS.contains(translation, (gateway, port, name)));
+            let by_sni = modes
+                .iter()
+                .any(|(_, _, mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
+            let needed = [
+                (*mode != ListenerMode::Passthrough).then(|| mode.name()),
+                by_sni.then_some("sni"),
+            ];
+            report.is_unbound = needed
+                .into_iter()
+                .flatten()
+                .any(|name| !BOUND_SOCKETS.contains(translation, (gateway, port, name)));
         }
     }
     Ok(reports)
@@ -89,7 +128,10 @@ fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Resu
 
 fn unbound_socket_problem(reports: &[ListenerReport]) -> Option<Problem> {
     let message = "HAProxy cannot open a port of the listeners; see the Events of the HAProxyTemplateConfig";
-    reports.iter().any(|report| report.is_unbound).then(|| Problem::new(Reason::Invalid, message))
+    reports
+        .iter()
+        .any(|report| report.is_unbound)
+        .then(|| Problem::new(Reason::Invalid, message))
 }
 
 /// Returns the status of each listener. If the Gateway is rejected, their problems are not also reported as findings.
@@ -101,7 +143,17 @@ fn listener_statuses(
     let mut statuses = Vec::new();
     for (index, report) in reports.iter().enumerate() {
         let field = format!("spec.listeners[{index}]");
-        let ListenerReport { name, id, kinds, valid, conflict, rejected, unresolved, overlap, .. } = report;
+        let ListenerReport {
+            name,
+            id,
+            kinds,
+            valid,
+            conflict,
+            rejected,
+            unresolved,
+            overlap,
+            ..
+        } = report;
         let mut conditions = Conditions::default();
         for (kind, problem) in [(ACCEPTED, rejected), (RESOLVED_REFS, unresolved)] {
             match rejection {
@@ -115,16 +167,31 @@ fn listener_statuses(
                 Some(_) => conditions.add(kind, problem.as_ref()),
             }
         }
-        let invalid =
-            || rejected.as_ref().or(unresolved.as_ref()).map(|problem| Problem::new(Reason::Invalid, &problem.1));
+        let invalid = || {
+            rejected
+                .as_ref()
+                .or(unresolved.as_ref())
+                .map(|problem| Problem::new(Reason::Invalid, &problem.1))
+        };
         let waiting = unbound_socket_problem(std::slice::from_ref(report)).unwrap_or_else(pending);
-        conditions.add(PROGRAMMED, if *valid { Some(waiting) } else { conflict.clone().or_else(invalid) }.as_ref());
+        conditions.add(
+            PROGRAMMED,
+            if *valid {
+                Some(waiting)
+            } else {
+                conflict.clone().or_else(invalid)
+            }
+            .as_ref(),
+        );
         match conflict {
             Some(_) => conditions.flag("Conflicted", conflict.as_ref()),
             None => conditions.push("Conflicted", "False", "NoConflicts".into(), ""),
         }
         conditions.flag("OverlappingTLSConfig", overlap.as_ref());
-        let kinds: Vec<_> = kinds.iter().map(|kind| json!({ "group": GROUP, "kind": kind })).collect();
+        let kinds: Vec<_> = kinds
+            .iter()
+            .map(|kind| json!({ "group": GROUP, "kind": kind }))
+            .collect();
         let routes = ATTACHED_ROUTES.count(translation, (id,))?;
         statuses
             .push(json!({ "name": name, "supportedKinds": kinds, "conditions": conditions, "attachedRoutes": routes }));
@@ -140,8 +207,12 @@ fn accepted_conditions(
     serves: bool,
 ) -> Conditions {
     let invalid = names(reports, |report| !report.valid);
-    let partial =
-        invalid.map(|names| Problem(Reason::ListenersNotValid, format!("these listeners are not valid: {names}")));
+    let partial = invalid.map(|names| {
+        Problem(
+            Reason::ListenersNotValid,
+            format!("these listeners are not valid: {names}"),
+        )
+    });
     let mut conditions = Conditions::default();
     if serves && partial.is_some() {
         conditions.flag(ACCEPTED, partial.as_ref());
@@ -156,17 +227,26 @@ fn deployed_status(reports: &[ListenerReport], is_programmed: bool) -> Value {
     let mut programmed = Conditions::default();
     programmed.add(PROGRAMMED, None);
     let valid = reports.iter().filter(|report| report.valid && !report.is_unbound);
-    let listeners: Vec<_> = valid.map(|report| json!({ "name": report.name, "conditions": programmed })).collect();
+    let listeners: Vec<_> = valid
+        .map(|report| json!({ "name": report.name, "conditions": programmed }))
+        .collect();
     json!({ "conditions": if is_programmed { programmed } else { Conditions::default() }, "listeners": listeners })
 }
 
 fn names(reports: &[ListenerReport], is_listed: fn(&ListenerReport) -> bool) -> Option<String> {
-    let names: Vec<_> = reports.iter().filter(|report| is_listed(report)).map(|report| &*report.name).collect();
+    let names: Vec<_> = reports
+        .iter()
+        .filter(|report| is_listed(report))
+        .map(|report| &*report.name)
+        .collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn pending() -> Problem {
-    Problem::new(Reason::Pending, "waiting for the HAProxy pods to apply the configuration")
+    Problem::new(
+        Reason::Pending,
+        "waiting for the HAProxy pods to apply the configuration",
+    )
 }
 
 /// Records that the frontends have run, so that a missing socket has failed to bind.

@@ -83,7 +83,11 @@ pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespa
     let gateway_claims = ClaimPhase::FINAL.for_gateway(gateway);
     gateway_claims.add_listener(translation, namespace, listener);
     if is_tenant(gateway, namespace) && !listener.host.is_empty() {
-        let claim = NamespaceClaim { is_outsider: false, age: NEWEST.to_owned(), namespace: namespace.to_owned() };
+        let claim = NamespaceClaim {
+            is_outsider: false,
+            age: NEWEST.to_owned(),
+            namespace: namespace.to_owned(),
+        };
         gateway_claims.emit(translation, &listener.host, 1, &claim);
     }
 }
@@ -99,7 +103,11 @@ pub(crate) fn may_serve(
     let Some(owner) = owner(translation, gateway, name, listener.shared)?.filter(|owner| owner != namespace) else {
         return wildcards::check_wide_route(translation, gateway, listener, name, namespace);
     };
-    let subject = if name.is_empty() { "a route without a host name".to_owned() } else { format!("host {name}") };
+    let subject = if name.is_empty() {
+        "a route without a host name".to_owned()
+    } else {
+        format!("host {name}")
+    };
     let message = format!("{subject} is skipped, because the namespace {owner} has that name");
     translation.warn(&Finding::error(Reason::RouteConflict, message, NEXT_STEP).at("spec.hostnames"));
     Ok(false)
@@ -122,10 +130,15 @@ pub(crate) fn competes_with_ingresses(
     if !gateway_claims.is_outsider(translation, name, namespace)? {
         return Ok(true);
     }
-    let has_tenant_listener =
-        gateway_claims.closest_listeners(translation, name)?.iter().any(|listener| listener.is_tenant);
+    let has_tenant_listener = gateway_claims
+        .closest_listeners(translation, name)?
+        .iter()
+        .any(|listener| listener.is_tenant);
     Ok(!has_tenant_listener
-        && ClaimPhase::EARLY.for_gateway(gateway).winning_claim(translation, name)?.is_none_or(|best| best.is_outsider))
+        && ClaimPhase::EARLY
+            .for_gateway(gateway)
+            .winning_claim(translation, name)?
+            .is_none_or(|best| best.is_outsider))
 }
 
 /// Returns the namespace that owns a name. On the shared ports, the claims of Ingresses and other Gateways count too.
@@ -134,7 +147,10 @@ fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bo
     if is_shared && !name.is_empty() {
         owner = OWNERS.first(translation, (name,))?;
     }
-    Ok(owner.or(ClaimPhase::FINAL.for_gateway(gateway).winning_claim(translation, name)?.map(|claim| claim.namespace)))
+    Ok(owner.or(ClaimPhase::FINAL
+        .for_gateway(gateway)
+        .winning_claim(translation, name)?
+        .map(|claim| claim.namespace)))
 }
 
 /// Returns whether a namespace differs from the Gateway's. The Gateway's own namespace is trusted with all requests.
@@ -185,15 +201,24 @@ impl ClaimPhase {
         let spec = &input.item["spec"];
         let kind = input.item["kind"].as_str().unwrap_or_default();
         // The route's own unit reports fields of the wrong type.
-        let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else { return Ok(()) };
-        let references =
-            items(&spec["parentRefs"]).iter().filter_map(|parent_ref| read("spec.parentRefs", parent_ref).ok());
+        let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else {
+            return Ok(());
+        };
+        let references = items(&spec["parentRefs"])
+            .iter()
+            .filter_map(|parent_ref| read("spec.parentRefs", parent_ref).ok());
         for reference in references.filter(Reference::is_gateway_api) {
             let namespace = reference.namespace_or(&own);
             let key = (reference.kind_or("Gateway"), namespace, &reference.name);
-            let Some(parent) = self.parents.first(translation, key)? else { continue };
+            let Some(parent) = self.parents.first(translation, key)? else {
+                continue;
+            };
             let gateway_claims = self.for_gateway(&parent.gateway);
-            for listener in parent.listeners.iter().filter(|listener| listener.is_selected(&reference, kind)) {
+            for listener in parent
+                .listeners
+                .iter()
+                .filter(|listener| listener.is_selected(&reference, kind))
+            {
                 if !admits(translation, &listener.namespaces, namespace, &own) {
                     continue;
                 }
@@ -216,8 +241,15 @@ impl GatewayClaims<'_> {
             let port = listener.port.clone();
             let allowed = listener.namespaces.clone();
             let is_tenant = is_tenant(self.gateway, namespace);
-            let named = NamedListener { namespace: namespace.to_owned(), port, allowed, is_tenant };
-            self.phase.listeners.emit(translation, (self.gateway, &listener.host), &named);
+            let named = NamedListener {
+                namespace: namespace.to_owned(),
+                port,
+                allowed,
+                is_tenant,
+            };
+            self.phase
+                .listeners
+                .emit(translation, (self.gateway, &listener.host), &named);
         }
     }
 
@@ -229,7 +261,11 @@ impl GatewayClaims<'_> {
 
     fn new_claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<NamespaceClaim> {
         let is_outsider = self.is_outsider(translation, name, &metadata.namespace)?;
-        Ok(NamespaceClaim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
+        Ok(NamespaceClaim {
+            is_outsider,
+            age: metadata.age(),
+            namespace: metadata.namespace.clone(),
+        })
     }
 
     /// Emits a claim. The claims of a name are ordered by rank, the lowest first, and then by age.
@@ -290,7 +326,11 @@ impl GatewayClaims<'_> {
     /// one.
     fn receives_requests(self, translation: &mut Translation, listener: &ParentListener, name: &str) -> Result<bool> {
         for host in with_wildcards(name).take_while(|host| *host != listener.host) {
-            if self.listeners(translation, &host)?.iter().any(|other| other.port == listener.port) {
+            if self
+                .listeners(translation, &host)?
+                .iter()
+                .any(|other| other.port == listener.port)
+            {
                 return Ok(false);
             }
         }

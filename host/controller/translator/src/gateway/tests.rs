@@ -36,7 +36,10 @@ impl World {
             world.0[format!("object services {namespace} {name} spec")] = json!({ "ports": [{ "port": 80 }] });
         }
         let mut listeners = json!([{ "name": "http", "protocol": "HTTP", "port": 80 }]);
-        listeners[0].as_object_mut().unwrap().extend(listener.as_object().unwrap().clone());
+        listeners[0]
+            .as_object_mut()
+            .unwrap()
+            .extend(listener.as_object().unwrap().clone());
         let metadata = json!({ "namespace": "edge", "name": "main" });
         let gateway = json!({ "metadata": metadata, "spec": { "gatewayClassName": "haptic", "listeners": listeners } });
         world.run(class::accept, &json!({ "metadata": { "name": "haptic" }, "spec": {} }));
@@ -67,7 +70,10 @@ impl World {
 }
 
 fn rule(rule: Value) -> Value {
-    World::with_listener(json!({})).route("edge", json!({ "rules": [rule] })).value[0].take()
+    World::with_listener(json!({}))
+        .route("edge", json!({ "rules": [rule] }))
+        .value[0]
+        .take()
 }
 
 /// Returns the reason of a route's condition.
@@ -96,7 +102,11 @@ fn a_route_attaches_only_where_namespace_and_host_are_allowed() {
             json!({ "hostnames": [host], "rules": [{ "backendRefs": [{ "name": "web", "port": 80 }] }] }),
         );
         assert_eq!(reason(&route, "Accepted"), expected, "{namespaces} {host}");
-        assert_eq!(route.value[0]["places"][0].is_object(), expected == "Accepted", "{namespaces} {host}");
+        assert_eq!(
+            route.value[0]["places"][0].is_object(),
+            expected == "Accepted",
+            "{namespaces} {host}"
+        );
     }
 }
 
@@ -116,7 +126,11 @@ fn a_backend_in_another_namespace_needs_a_grant_for_this_kind_and_name() {
             json!({ "rules": [{ "backendRefs": [{ "namespace": "shop", "name": "web", "port": 80 }] }] }),
         );
         assert_eq!(reason(&route, "ResolvedRefs"), expected, "{kind} {name}");
-        assert_eq!(route.emitted("gateway-backends").len(), usize::from(expected == "ResolvedRefs"), "{kind} {name}");
+        assert_eq!(
+            route.emitted("gateway-backends").len(),
+            usize::from(expected == "ResolvedRefs"),
+            "{kind} {name}"
+        );
     }
 }
 
@@ -128,7 +142,10 @@ fn mirrors_and_backends_get_their_own_references() {
     let translated =
         rule(json!({ "filters": mirror("m"), "backendRefs": backends, "timeouts": { "request": "1m5ms" } }));
     let filters = json!({ "timeout": 60_005, "deadline": 60_005, "mirror": ["10000:edge__m_80", "10000:edge__n_80"] });
-    assert_eq!(translated["targets"], json!([{ "backend": "edge__web_80", "weight": 1, "filters": filters }]));
+    assert_eq!(
+        translated["targets"],
+        json!([{ "backend": "edge__web_80", "weight": 1, "filters": filters }])
+    );
 }
 
 #[test]
@@ -140,7 +157,11 @@ fn a_rule_with_an_unusable_filter_keeps_its_requests() {
         json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": { "remove": ["Host"] } }),
     ] {
         let translated = rule(json!({ "filters": [filter], "backendRefs": [{ "name": "web", "port": 80 }] }));
-        assert_eq!(translated["targets"], json!([{ "backend": "haptic-invalid" }]), "{filter}");
+        assert_eq!(
+            translated["targets"],
+            json!([{ "backend": "haptic-invalid" }]),
+            "{filter}"
+        );
         assert_eq!(translated["matches"], json!([{ "type": "prefix", "path": "/" }]));
     }
 }
@@ -149,7 +170,10 @@ fn a_rule_with_an_unusable_filter_keeps_its_requests() {
 fn a_gateway_keeps_its_pod_port_and_never_shares_it() {
     let mut pool = crate::gateway::ports::PodPortPool::new(9000, 2, [9000].into_iter());
     let ports = [("a/new:80", None), ("a/old:80", Some(9000)), ("a/copy:80", Some(9000))];
-    assert_eq!(ports.map(|(name, current)| pool.assign(name, current)), [Some(9001), Some(9000), None]);
+    assert_eq!(
+        ports.map(|(name, current)| pool.assign(name, current)),
+        [Some(9001), Some(9000), None]
+    );
 }
 
 #[test]
@@ -157,8 +181,10 @@ fn a_rule_pays_for_each_pair_of_a_match_and_a_backend() {
     let with_size = |matches, backends| {
         let matches = vec![json!({ "path": { "value": "/a" } }); matches];
         let backends = vec![json!({ "name": "web", "port": 80 }); backends];
-        World::with_listener(json!({}))
-            .route("edge", json!({ "rules": [{ "matches": matches, "backendRefs": backends }] }))
+        World::with_listener(json!({})).route(
+            "edge",
+            json!({ "rules": [{ "matches": matches, "backendRefs": backends }] }),
+        )
     };
 
     assert!(with_size(64, 16).spent < 100_000);
@@ -187,8 +213,19 @@ fn a_failed_route_is_closed_only_if_it_is_protected() {
     assert_eq!(close("CORS", json!({ "value": "/a" })).entries(), [""; 0]);
 
     let known = close("ExternalAuth", json!({ "value": "/a" }));
-    assert!(known.entries().iter().any(|entry| entry.contains("|a.test|/a/ haptic-closed")), "{:?}", known.entries());
+    assert!(
+        known
+            .entries()
+            .iter()
+            .any(|entry| entry.contains("|a.test|/a/ haptic-closed")),
+        "{:?}",
+        known.entries()
+    );
     assert!(!known.entries().contains(&whole_host) && known.fallback_entries().contains(&whole_host));
 
-    assert!(close("ExternalAuth", json!({ "type": "Unknown" })).entries().contains(&whole_host));
+    assert!(
+        close("ExternalAuth", json!({ "type": "Unknown" }))
+            .entries()
+            .contains(&whole_host)
+    );
 }

@@ -17,8 +17,11 @@ pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn build_policy(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
-    let destination =
-        options.auth_url.as_ref().map(|_| destination.ok_or("auth-url has no destination")).transpose()?;
+    let destination = options
+        .auth_url
+        .as_ref()
+        .map(|_| destination.ok_or("auth-url has no destination"))
+        .transpose()?;
     Ok(Policy {
         addresses: address_lists::rules(options),
         address_header: options.client_address_header.clone(),
@@ -33,7 +36,11 @@ pub(crate) fn build_policy(options: &Options, destination: Option<&Destination>)
         }),
         api_key: options.api_key_secret.as_ref().map(|secret| ApiKey {
             secret: format!("{secret}:keys"),
-            header: options.api_key_header.as_deref().unwrap_or("x-api-key").to_ascii_lowercase(),
+            header: options
+                .api_key_header
+                .as_deref()
+                .unwrap_or("x-api-key")
+                .to_ascii_lowercase(),
             consumer: options.api_key_consumer_header.as_deref().map(str::to_ascii_lowercase),
         }),
         auth: destination.map(|destination| external_auth(options, destination)),
@@ -61,7 +68,11 @@ fn certificate(options: &Options) -> Option<ClientCertificate> {
 fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
     let parameter = options.auth_signin_parameter.as_deref().unwrap_or("rd");
     let with_return_url = |url: &String| {
-        if parameter.is_empty() || ['?', '&'].iter().any(|start| url.contains(&format!("{start}{parameter}="))) {
+        if parameter.is_empty()
+            || ['?', '&']
+                .iter()
+                .any(|start| url.contains(&format!("{start}{parameter}=")))
+        {
             return url.clone();
         }
         format!(
@@ -74,7 +85,11 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
         method: options.auth_method.clone(),
         signin: options.auth_signin.as_ref().map(with_return_url),
         copy: options.auth_response_headers.clone(),
-        request: [certificate_headers(options), options.auth_request_headers.clone().unwrap_or_default()].concat(),
+        request: [
+            certificate_headers(options),
+            options.auth_request_headers.clone().unwrap_or_default(),
+        ]
+        .concat(),
         block: options.auth_block.clone(),
         always_set_cookie: is_on(options.auth_always_set_cookie),
         redirects: is_on(options.auth_redirects),

@@ -14,7 +14,10 @@ pub(super) fn declare(translation: &mut Translation, secret: &str, data: &BTreeM
         |key: &str| (1..=MAX_KEY_BYTES).contains(&key.len()) && key.chars().all(|c| c.is_ascii_graphic() || c == ' ');
     let mut seen = BTreeSet::new();
     let mut skipped = Vec::new();
-    for (consumer, key) in data.iter().map(|(consumer, key)| (consumer.as_str(), values::file_content(key))) {
+    for (consumer, key) in data
+        .iter()
+        .map(|(consumer, key)| (consumer.as_str(), values::file_content(key)))
+    {
         if is_key(key) && seen.len() < MAX_KEYS && seen.insert(key) {
             let entry = format!("{secret}:keys|{}", text::digest(key, 64));
             translation.map_entry("credentials.map", &entry, &text::encode(consumer, ""));
@@ -30,7 +33,11 @@ pub(super) fn declare(translation: &mut Translation, secret: &str, data: &BTreeM
     let hint = format!(
         "give each of at most {MAX_KEYS} consumers its own key of up to {MAX_KEY_BYTES} printable ASCII characters"
     );
-    let finding = Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), &hint);
+    let finding = Finding::warning(
+        Reason::UnresolvedReference,
+        format!("Secret {secret} has {problem}"),
+        &hint,
+    );
     translation.warn_at_option("api-key-secret", finding.referring_to("Secret", secret));
     !seen.is_empty()
 }

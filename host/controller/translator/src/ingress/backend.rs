@@ -73,8 +73,13 @@ pub(crate) struct SecretFile {
 
 /// Returns the backend settings for the options, or `None` if they equal those of a plain backend.
 pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance: &str) -> Option<BackendVariant> {
-    let health_check =
-        [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
+    let health_check = [
+        options.check_interval,
+        options.check_timeout,
+        options.check_port,
+        options.check_rise,
+        options.check_fall,
+    ];
     let has_health_check = health_check != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
     let mut keywords = json!({
         "maxconn": positive(options.server_max_connections),
@@ -98,7 +103,12 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance
         "server_name": options.backend_server_name,
         "skip_verify": is_on(options.backend_skip_tls_verify).then_some(true),
     });
-    let timeouts = [options.response_timeout, options.tunnel_timeout, options.connect_timeout, options.queue_timeout];
+    let timeouts = [
+        options.response_timeout,
+        options.tunnel_timeout,
+        options.connect_timeout,
+        options.queue_timeout,
+    ];
     let has_rules = timeouts != [None; 4]
         || options.check_timeout.or(options.retries).is_some()
         || options.affinity_cookie.is_some()
@@ -107,7 +117,11 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance
         || options.compression.is_some()
         || is_on(options.repeatable_requests)
         || options.service_upstream.is_some();
-    let wanted = options.hash_by.as_ref().map(|_| "hash var(txn.hash)").or(options.load_balance.as_deref());
+    let wanted = options
+        .hash_by
+        .as_ref()
+        .map(|_| "hash var(txn.hash)")
+        .or(options.load_balance.as_deref());
     let balance = wanted.unwrap_or(plain_balance).to_owned();
     let policy = without_nulls(protocol);
     let mut keywords = without_nulls(keywords);
@@ -121,12 +135,25 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance
     rules.outlier_errors = keywords["error_limit"].as_u64();
     let directives = directives.map(str::to_owned);
     let is_upstream = is_on(options.service_upstream);
-    Some(BackendVariant { balance, policy, keywords, rules, directives, is_upstream })
+    Some(BackendVariant {
+        balance,
+        policy,
+        keywords,
+        rules,
+        directives,
+        is_upstream,
+    })
 }
 
 /// Selects the protocol of a Service port.
 pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
-    let given = |field: &str| input.policy.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let given = |field: &str| {
+        input
+            .policy
+            .get(field)
+            .and_then(Value::as_str)
+            .filter(|text| !text.is_empty())
+    };
     let declared = input.app_protocol.as_deref().unwrap_or_default().to_lowercase();
     let protocol = given("protocol").unwrap_or(match &*declared {
         "https" | "wss" | "kubernetes.io/wss" => "https",
@@ -135,7 +162,10 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
         _ => "http",
     });
     if !["https", "h2", "grpcs"].contains(&protocol) {
-        if ["ca", "client", "server_name"].iter().all(|field| !input.policy.contains_key(*field)) {
+        if ["ca", "client", "server_name"]
+            .iter()
+            .all(|field| !input.policy.contains_key(*field))
+        {
             let keywords = match protocol {
                 "http" => json!({}),
                 // Few servers accept WebSockets over HTTP/2, and a port that declares h2c usually speaks HTTP/1.1 too.
@@ -143,13 +173,19 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
                     json!({ "proto": "h2", "ws": (given("protocol").is_none() && declared != "grpc").then_some("h1") })
                 }
             };
-            return Protocol { keywords: Some(keywords), ..Protocol::default() };
+            return Protocol {
+                keywords: Some(keywords),
+                ..Protocol::default()
+            };
         }
         let service = format!("Service {}/{}", input.namespace, input.service);
         let message =
             format!("the route has TLS settings for its backends, but the protocol of {service} is {protocol}");
         let hint = "set haptic.rs/backend-protocol to https, h2 or grpcs; until then clients get 503";
-        return Protocol { problem: Some(Finding::invalid(message, hint)), ..Protocol::default() };
+        return Protocol {
+            problem: Some(Finding::invalid(message, hint)),
+            ..Protocol::default()
+        };
     }
     let file = |keyword, field: &str, key: &str| {
         let (namespace, name) =
@@ -167,7 +203,10 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
     let ca = file("ca_file", "ca", given("ca_key").unwrap_or("ca.crt"));
     let name = given("server_name").unwrap_or(&input.server_name);
     // A basic annotation has its value as text.
-    let skips_verification = input.policy.get("skip_verify").is_some_and(|value| value == true || value == "true");
+    let skips_verification = input
+        .policy
+        .get("skip_verify")
+        .is_some_and(|value| value == true || value == "true");
     let uses_system_cas = input.is_external && ca.is_none() && !skips_verification;
     let is_verified = uses_system_cas || ca.is_some();
     let mut keywords = json!({

@@ -36,17 +36,31 @@ pub(super) fn publish_paths(
     translation.spend_copies(spec.paths().count(), &(&summary.options, &summary.protection))?;
 
     for (host, path) in spec.host_paths() {
-        let Some(service) = ServiceRef::parse(&path.backend) else { continue };
-        if summary.services.get(&service.name).is_some_and(|service| service.restricts) {
-            let message =
-                format!("the canary gets no requests, because Service {} has its own access control", service.name);
+        let Some(service) = ServiceRef::parse(&path.backend) else {
+            continue;
+        };
+        if summary
+            .services
+            .get(&service.name)
+            .is_some_and(|service| service.restricts)
+        {
+            let message = format!(
+                "the canary gets no requests, because Service {} has its own access control",
+                service.name
+            );
             let hint = "move those annotations to the main Ingress";
             translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, hint));
             continue;
         }
         let options = summary.options.clone().unwrap_or_default();
         let protection = summary.protection.clone();
-        let canary_path = CanaryPath { name: metadata.name.clone(), path: path.text(), service, options, protection };
+        let canary_path = CanaryPath {
+            name: metadata.name.clone(),
+            path: path.text(),
+            service,
+            options,
+            protection,
+        };
         HostFact::Canary(Box::new(canary_path)).emit(translation, &metadata.namespace, host);
     }
     Ok(())
@@ -75,7 +89,11 @@ pub(super) fn report(
             }
             None => {
                 let message = format!("the canary for {name} gets no requests");
-                Finding::warning(Reason::RouteClosed, message, "fix the other findings, and use a Service")
+                Finding::warning(
+                    Reason::RouteClosed,
+                    message,
+                    "fix the other findings, and use a Service",
+                )
             }
             Some(first) if first.name != metadata.name => {
                 let message = format!("{name} already has the canary {namespace}/{}", first.name);
@@ -116,7 +134,12 @@ fn ignored_options(canary: &IngressSummary, main: &[Options]) -> Vec<String> {
     for differences in main.iter().map(|options| canary.own.differences(options)) {
         names.retain(|name| differences.contains(name));
     }
-    names.extend(canary.services.keys().map(|name| format!("the annotations of Service {name}")));
+    names.extend(
+        canary
+            .services
+            .keys()
+            .map(|name| format!("the annotations of Service {name}")),
+    );
     names
 }
 
@@ -126,14 +149,26 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
     let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
     let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
     let mut paths = BTreeMap::<_, Vec<_>>::new();
-    let wanted: BTreeSet<_> = canary.host_paths().map(|(host, path)| [host, &path.text()].concat()).collect();
-    for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::parse(&spec)?))) {
-        for path in
-            spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|key| wanted.contains(key))
+    let wanted: BTreeSet<_> = canary
+        .host_paths()
+        .map(|(host, path)| [host, &path.text()].concat())
+        .collect();
+    for (name, spec) in names
+        .iter()
+        .zip(specs)
+        .filter_map(|(name, spec)| Some((name, Spec::parse(&spec)?)))
+    {
+        for path in spec
+            .host_paths()
+            .map(|(host, path)| [host, &path.text()].concat())
+            .filter(|key| wanted.contains(key))
         {
             let summary = SUMMARIES.first(translation, (namespace, name))?.unwrap_or_default();
             if !summary.is_canary() {
-                paths.entry(path).or_default().push(summary.options.unwrap_or(summary.own));
+                paths
+                    .entry(path)
+                    .or_default()
+                    .push(summary.options.unwrap_or(summary.own));
             }
         }
     }
@@ -145,7 +180,11 @@ impl CanaryPath {
     pub(super) fn is_protected_by_main(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
         let satisfy = Some(Satisfy::All);
         let client_certificate = Some(CertificateMode::Required);
-        let mut effective = Options { satisfy, client_certificate, ..Options::default() };
+        let mut effective = Options {
+            satisfy,
+            client_certificate,
+            ..Options::default()
+        };
         effective.overlay(main.clone());
         if self.protection.differences(&effective).is_empty() {
             return true;

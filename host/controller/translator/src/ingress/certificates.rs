@@ -50,7 +50,13 @@ pub(crate) struct CaHost {
 
 pub(crate) fn entries(
     translation: &mut Translation,
-    CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
+    CertificateInput {
+        metadata,
+        mut names,
+        subjects,
+        spec,
+        extra_hosts,
+    }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
     let hosts = NamespaceHosts::for_namespace(&metadata.namespace);
     if let Some(spec) = &spec {
@@ -69,7 +75,10 @@ pub(crate) fn entries(
         }
     }
     let is_subject = |host: &&str| is_valid_for(&subjects, host);
-    for (spec, host) in spec.iter().flat_map(|spec| spec.hosts().filter(is_subject).map(move |host| (spec, host))) {
+    for (spec, host) in spec
+        .iter()
+        .flat_map(|spec| spec.hosts().filter(is_subject).map(move |host| (spec, host)))
+    {
         // A host with a client CA is skipped, because `borrow` selects its certificate.
         if secret_for(spec, host).is_none()
             && !hosts.has_tls(translation, host)?
@@ -94,11 +103,17 @@ pub(crate) fn entries(
     for name in distinct(names) {
         match hosts.facts(translation, &name)?.client_ca().map(str::to_owned) {
             None => plain.push(name),
-            ca => entries.push(CrtListEntry { sni: with_exclusions(translation, &metadata, vec![name])?, ca }),
+            ca => entries.push(CrtListEntry {
+                sni: with_exclusions(translation, &metadata, vec![name])?,
+                ca,
+            }),
         }
     }
     if !plain.is_empty() || entries.is_empty() {
-        entries.push(CrtListEntry { sni: with_exclusions(translation, &metadata, plain)?, ca: None });
+        entries.push(CrtListEntry {
+            sni: with_exclusions(translation, &metadata, plain)?,
+            ca: None,
+        });
     }
     Ok(entries)
 }
@@ -133,16 +148,22 @@ fn leave_to_default(
 }
 
 fn is_valid_for(subjects: &[String], host: &str) -> bool {
-    subjects.iter().any(|name| name == host || *name == parent_wildcard(host))
+    subjects
+        .iter()
+        .any(|name| name == host || *name == parent_wildcard(host))
 }
 
 /// Returns the namespace and the name in the setting `default_certificate`.
 fn default_secret(setting: &Value) -> Option<(&str, &str)> {
-    setting["namespace"].as_str().zip(setting["name"].as_str().filter(|name| !name.is_empty()))
+    setting["namespace"]
+        .as_str()
+        .zip(setting["name"].as_str().filter(|name| !name.is_empty()))
 }
 
 fn exists(translation: &mut Translation, (namespace, name): (&str, &str)) -> bool {
-    !translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"])).is_null()
+    !translation
+        .value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]))
+        .is_null()
 }
 
 /// Finds the certificates for hosts with a client CA: that of another Ingress of the namespace, or the default one.
@@ -164,7 +185,11 @@ pub(super) fn borrow(
     let default = translation.value(Query::setting("default_certificate"));
     let default = default_secret(&default);
     for host in lacking {
-        let source = others.iter().find_map(|other| secret_for(other, host)).map(|name| (namespace, name)).or(default);
+        let source = others
+            .iter()
+            .find_map(|other| secret_for(other, host))
+            .map(|name| (namespace, name))
+            .or(default);
         if let Some((namespace, name)) = source.filter(|secret| exists(translation, *secret)) {
             borrowed.push(BorrowedCertificate(host.clone(), pair(namespace, name)));
         } else {
@@ -180,8 +205,12 @@ pub(super) fn borrow(
 
 fn secret_for<'a>(spec: &'a Spec, host: &str) -> Option<&'a str> {
     let wildcard = parent_wildcard(host);
-    let covering = spec.certificates().filter(|(_, names)| names.contains(&host) || names.contains(&&*wildcard));
-    covering.filter_map(|(tls, _)| tls.secret_name.as_str()).find(|name| !name.is_empty())
+    let covering = spec
+        .certificates()
+        .filter(|(_, names)| names.contains(&host) || names.contains(&&*wildcard));
+    covering
+        .filter_map(|(tls, _)| tls.secret_name.as_str())
+        .find(|name| !name.is_empty())
 }
 
 /// Excludes the older hosts of other namespaces that have a client CA. HAProxy prefers a wildcard's ECDSA certificate
@@ -190,9 +219,14 @@ fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Ve
     let mut filters = names.clone();
     for wildcard in names.iter().filter(|name| name.starts_with("*.")) {
         let others = CA_HOSTS.all(translation, (wildcard,))?;
-        let older =
-            others.iter().filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
-        filters.extend(older.take(MAX_EXCLUSIONS / names.len()).map(|other| format!("!{}", other.host)));
+        let older = others
+            .iter()
+            .filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
+        filters.extend(
+            older
+                .take(MAX_EXCLUSIONS / names.len())
+                .map(|other| format!("!{}", other.host)),
+        );
     }
     Ok(filters)
 }

@@ -57,7 +57,10 @@ fn rule_hosts(translation: &mut Translation) -> Result<Vec<String>> {
         return Ok(vec![String::new()]);
     }
 
-    Ok(hosts.iter().map(|host| if host.is_null() { String::new() } else { to_text(host) }).collect())
+    Ok(hosts
+        .iter()
+        .map(|host| if host.is_null() { String::new() } else { to_text(host) })
+        .collect())
 }
 
 fn close_host(translation: &mut Translation, namespace: &str, host: &str) {
@@ -80,7 +83,9 @@ fn close_paths(
     // Only the owner of a host may claim its paths.
     if translation.setting("untrusted_tenants")? {
         rules.retain(|rule| {
-            let is_owner = OWNERS.find(translation, (rule.host(),)).is_some_and(|owner| owner == namespace);
+            let is_owner = OWNERS
+                .find(translation, (rule.host(),))
+                .is_some_and(|owner| owner == namespace);
             if !is_owner {
                 close_host(translation, namespace, rule.host());
             }
@@ -92,7 +97,11 @@ fn close_paths(
     }
 
     let default_backend = translation.value(Query::item(&["spec", "defaultBackend"]));
-    let spec = &Spec { rules: Some(rules), default_backend, tls: None };
+    let spec = &Spec {
+        rules: Some(rules),
+        default_backend,
+        tls: None,
+    };
     let closer = IngressPathCloser {
         spec,
         hosts: &NamespaceHosts::for_namespace(namespace),
@@ -130,13 +139,32 @@ mod tests {
         for (fields, is_closed) in [
             (json!({}), false),
             (json!({ "first ingress-options shop web guarded": true }), true),
-            (json!({ "item  metadata annotations": { "haptic.rs/hsts": "1" } }), false),
-            (json!({ "item  metadata annotations": { "haptic.rs/allow-list": "::1" } }), true),
-            (json!({ "item  metadata annotations": { "haptic.rs/route-policy": "a" } }), true),
-            (json!({ "setting default_annotations": { "haptic.rs/auth-url": "http://a/" } }), true),
-            (json!({ "first _route-policy-targets shop ingress web": { "name": "a" } }), true),
+            (
+                json!({ "item  metadata annotations": { "haptic.rs/hsts": "1" } }),
+                false,
+            ),
+            (
+                json!({ "item  metadata annotations": { "haptic.rs/allow-list": "::1" } }),
+                true,
+            ),
+            (
+                json!({ "item  metadata annotations": { "haptic.rs/route-policy": "a" } }),
+                true,
+            ),
+            (
+                json!({ "setting default_annotations": { "haptic.rs/auth-url": "http://a/" } }),
+                true,
+            ),
+            (
+                json!({ "first _route-policy-targets shop ingress web": { "name": "a" } }),
+                true,
+            ),
         ] {
-            let expected = if is_closed { &["path-exact.map a.test/admin haptic-closed"][..] } else { &[] };
+            let expected = if is_closed {
+                &["path-exact.map a.test/admin haptic-closed"][..]
+            } else {
+                &[]
+            };
             assert_eq!(close_with(&fields).entries(), expected, "{fields}");
         }
     }
@@ -157,6 +185,9 @@ mod tests {
             "first ingress-host-owners a.test": "other",
         }));
 
-        assert_eq!(closed.entries(), ["closed-paths.map shop|a.test/ true", "closed-namespaces.map shop true"]);
+        assert_eq!(
+            closed.entries(),
+            ["closed-paths.map shop|a.test/ true", "closed-namespaces.map shop true"]
+        );
     }
 }

@@ -35,7 +35,10 @@ pub(super) const EXTRA_HOSTS: Collection<(String, String), String> = Collection:
 pub(crate) const HOST_USERS: &str = "_ingress-host-users";
 
 pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result<()> {
-    let Ingress { mut metadata, spec: mut given_spec } = ingress;
+    let Ingress {
+        mut metadata,
+        spec: mut given_spec,
+    } = ingress;
     let untrusted_tenants: bool = translation.setting("untrusted_tenants")?;
     if untrusted_tenants {
         given_spec = owners::remove_foreign_hosts(translation, &metadata, &given_spec)?;
@@ -63,8 +66,10 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         normalize_paths: translation.setting("normalize_paths")?,
     };
 
-    let allowed =
-        AllowedFeatures { passthrough: translation.setting("tls_passthrough")?, directives: !untrusted_tenants };
+    let allowed = AllowedFeatures {
+        passthrough: translation.setting("tls_passthrough")?,
+        directives: !untrusted_tenants,
+    };
     let has_options = has_annotations || policies.exist || hosts.has_facts() || translation.has_options_for_all()?;
     let mut applied = AppliedAnnotations::default();
     if has_options {
@@ -73,9 +78,21 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     }
 
     let needs_outline: bool = translation.setting("_ingress_outlines")?;
-    let own_options =
-        needs_outline.then(|| applied.context.as_mut().map(plan::PlanContext::keep_options).unwrap_or_default());
-    let mut plan = plan::build(translation, metadata, spec, hosts, applied.context.take(), allowed.directives)?;
+    let own_options = needs_outline.then(|| {
+        applied
+            .context
+            .as_mut()
+            .map(plan::PlanContext::keep_options)
+            .unwrap_or_default()
+    });
+    let mut plan = plan::build(
+        translation,
+        metadata,
+        spec,
+        hosts,
+        applied.context.take(),
+        allowed.directives,
+    )?;
     if applied.is_closed && plan.annotated.is_none() {
         closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
@@ -89,7 +106,10 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         translation.include("_ingress-outline", json!({ "outline": outline }))?;
     }
 
-    let extra_hosts = plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts));
+    let extra_hosts = plan
+        .annotated
+        .as_mut()
+        .map(|annotated| std::mem::take(&mut annotated.extra_hosts));
     let extra_hosts = extra_hosts.unwrap_or_default();
     if !untrusted_tenants && !applied.is_canary {
         publish_hosts(translation, metadata, spec, &extra_hosts)?;
@@ -105,7 +125,10 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     }
 
     // These rules apply to every path, so an error in them fails the whole Ingress.
-    check_printable(translation, &BackendRules::for_backend(&applied.backend, applied.haproxy))?;
+    check_printable(
+        translation,
+        &BackendRules::for_backend(&applied.backend, applied.haproxy),
+    )?;
     routes.declare(translation)?;
     for certificate in &certificates {
         certificate.declare(translation, &given_spec, &extra_hosts, &applied)?;
@@ -121,7 +144,10 @@ fn publish_hosts(
     extra_hosts: &BTreeMap<String, String>,
 ) -> Result<()> {
     for key in &sharing::host_keys(spec, extra_hosts.keys()) {
-        translation.perform(Action::EmitItem { collection: HOST_USERS, key })?;
+        translation.perform(Action::EmitItem {
+            collection: HOST_USERS,
+            key,
+        })?;
     }
     for host in extra_hosts.keys() {
         EXTRA_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), host);

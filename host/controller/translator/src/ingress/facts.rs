@@ -57,7 +57,10 @@ pub(super) fn publish(
     hosts.retain(|host| !host.is_empty());
     let aliases = options.host_aliases.as_deref().unwrap_or_default();
     translation.spend_names(spec.count_certificate_hosts())?;
-    let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));
+    let with_tls = spec
+        .certificates()
+        .flat_map(|(_, hosts)| hosts)
+        .map(|host| (host, "tls"));
     for (host, kind) in hosts.iter().map(|host| (&**host, "rule")).chain(with_tls) {
         HOST_NAMES.insert(translation, (namespace, host, kind));
     }
@@ -66,15 +69,20 @@ pub(super) fn publish(
             HostFact::Alias(alias.clone()).emit(translation, namespace, first);
         }
     }
-    let Some(secret) = options.client_ca() else { return Ok(()) };
+    let Some(secret) = options.client_ca() else {
+        return Ok(());
+    };
     if !(References { namespace }).has_client_ca(translation, secret)? {
         return Ok(());
     }
     for host in hosts.iter().chain(aliases) {
         HostFact::Ca(secret.to_owned()).emit(translation, namespace, host);
         if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
-            let ca_host =
-                CaHost { host: host.clone(), namespace: namespace.to_owned(), created: metadata.created().to_owned() };
+            let ca_host = CaHost {
+                host: host.clone(),
+                namespace: namespace.to_owned(),
+                created: metadata.created().to_owned(),
+            };
             CA_HOSTS.emit(translation, (parent_wildcard(host),), &ca_host);
         }
     }
@@ -100,12 +108,24 @@ impl HostFacts {
     pub(super) fn aliases(&self) -> BTreeSet<String> {
         self.0
             .iter()
-            .filter_map(|fact| if let HostFact::Alias(name) = fact { Some(name.clone()) } else { None })
+            .filter_map(|fact| {
+                if let HostFact::Alias(name) = fact {
+                    Some(name.clone())
+                } else {
+                    None
+                }
+            })
             .collect()
     }
 
     pub(super) fn client_ca(&self) -> Option<&str> {
-        self.0.iter().find_map(|fact| if let HostFact::Ca(secret) = fact { Some(&**secret) } else { None })
+        self.0.iter().find_map(|fact| {
+            if let HostFact::Ca(secret) = fact {
+                Some(&**secret)
+            } else {
+                None
+            }
+        })
     }
 
     pub(super) fn canary(&self, path: &str) -> Option<&CanaryPath> {
@@ -133,7 +153,10 @@ impl<'a> NamespaceHosts<'a> {
     }
 
     pub(super) fn for_namespace(namespace: &'a str) -> Self {
-        Self { namespace, known: BTreeMap::new() }
+        Self {
+            namespace,
+            known: BTreeMap::new(),
+        }
     }
 
     pub(super) fn any_needs_policy(&self) -> bool {
@@ -168,7 +191,9 @@ impl<'a> NamespaceHosts<'a> {
     ) -> Result<Vec<String>> {
         names
             .filter_map(|name| {
-                self.is_available(translation, &name).map(|is_available| is_available.then_some(name)).transpose()
+                self.is_available(translation, &name)
+                    .map(|is_available| is_available.then_some(name))
+                    .transpose()
             })
             .collect()
     }

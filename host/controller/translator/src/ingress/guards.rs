@@ -32,7 +32,9 @@ pub(super) enum CloseCondition {
 
 /// Returns whether the name or the text of an annotation or of a default suggests that it restricts access.
 pub(crate) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> bool {
-    let mut all = annotations.iter().chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
+    let mut all = annotations
+        .iter()
+        .chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
     all.any(|(key, value)| suggests_restriction(key, value))
 }
 
@@ -46,20 +48,31 @@ impl IngressPathCloser<'_> {
         if when == CloseCondition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
             return Ok(());
         }
-        let Self { spec, hosts, has_facts, .. } = *self;
+        let Self {
+            spec, hosts, has_facts, ..
+        } = *self;
         let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
         if rules.is_empty() && spec.has_default_backend() {
             rules.push((String::new(), None));
         }
         for rule in spec.rules().filter(|_| has_facts) {
-            rules.extend(hosts.facts(translation, rule.host())?.aliases().into_iter().map(|alias| (alias, Some(rule))));
+            rules.extend(
+                hosts
+                    .facts(translation, rule.host())?
+                    .aliases()
+                    .into_iter()
+                    .map(|alias| (alias, Some(rule))),
+            );
         }
         rules.retain(|(host, _)| {
             host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
         });
         let mut keys = self.annotations.keys().chain(self.default_annotations.keys());
-        let has_patterns =
-            keys.any(|key| ["use-regex", "rewrite-target", "path-type"].iter().any(|end| key.ends_with(end)));
+        let has_patterns = keys.any(|key| {
+            ["use-regex", "rewrite-target", "path-type"]
+                .iter()
+                .any(|end| key.ends_with(end))
+        });
         let declare = |translation: &mut Translation| {
             let mut budget = 0..MAX_PATHS;
             for (host, rule) in &rules {
@@ -79,19 +92,39 @@ impl IngressPathCloser<'_> {
             }
             Ok(())
         };
-        if when == CloseCondition::Now { declare(translation) } else { translation.on_failure(declare) }
+        if when == CloseCondition::Now {
+            declare(translation)
+        } else {
+            translation.on_failure(declare)
+        }
     }
 
     fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {
         let text = text::encode_path(&path.text());
         let is_literal = text.len() <= 4096 && text::is_path(&text, "") && !text.contains(['$', '(', ')', '*', '+']);
         if !is_literal || (text != "/" && (has_patterns || path.path_type == "ImplementationSpecific")) {
-            close_route(translation, self.hosts.namespace, ClosedRequests::Prefix { host, path: &text });
+            close_route(
+                translation,
+                self.hosts.namespace,
+                ClosedRequests::Prefix { host, path: &text },
+            );
         }
         if is_literal {
-            let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
-            let matching = &Match { kind, path: text, ..Match::default() };
-            let requests = ClosedRequests::Path { host, matching, normalize_paths: self.normalize_paths };
+            let kind = if path.path_type == "Exact" {
+                PathType::Exact
+            } else {
+                PathType::Prefix
+            };
+            let matching = &Match {
+                kind,
+                path: text,
+                ..Match::default()
+            };
+            let requests = ClosedRequests::Path {
+                host,
+                matching,
+                normalize_paths: self.normalize_paths,
+            };
             close_route(translation, self.hosts.namespace, requests);
         }
     }

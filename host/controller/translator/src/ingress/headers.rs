@@ -12,14 +12,28 @@ pub(super) fn add_edits(target: &mut Target, options: &Options, mut request: Vec
     let Target { filters, policy, .. } = target;
     let mut findings = Vec::new();
     request.extend(options.upstream_host.iter().map(|host| pair("Host", host)));
-    request.extend(edits(options.remove_request_headers.as_deref(), options.request_headers.as_deref()));
-    let mut response = edits(options.remove_response_headers.as_deref(), options.response_headers.as_deref());
-    for [name, _] in request.extract_if(.., is_protected).chain(response.extract_if(.., is_protected)) {
-        findings.push(Finding::invalid(format!("the header {name} cannot be removed"), "fix the annotation"));
+    request.extend(edits(
+        options.remove_request_headers.as_deref(),
+        options.request_headers.as_deref(),
+    ));
+    let mut response = edits(
+        options.remove_response_headers.as_deref(),
+        options.response_headers.as_deref(),
+    );
+    for [name, _] in request
+        .extract_if(.., is_protected)
+        .chain(response.extract_if(.., is_protected))
+    {
+        findings.push(Finding::invalid(
+            format!("the header {name} cannot be removed"),
+            "fix the annotation",
+        ));
     }
 
     let is_host = |name: &str| name.eq_ignore_ascii_case("host");
-    let hosts = request.extract_if(.., |[name, value]| is_host(name) && text::is_word(value, 1..=usize::MAX, "._:-"));
+    let hosts = request.extract_if(.., |[name, value]| {
+        is_host(name) && text::is_word(value, 1..=usize::MAX, "._:-")
+    });
     filters.host = hosts.last().map(|[_, host]| host);
     let is_dynamic = |[name, value]: &mut Header| {
         value.contains('$') || is_host(name) || (value.is_empty() && name.matches('-').count() > 1)
@@ -34,7 +48,12 @@ pub(super) fn add_edits(target: &mut Target, options: &Options, mut request: Vec
 }
 
 fn edits(removed: Option<&[String]>, set: Option<&[Header]>) -> Vec<Header> {
-    removed.unwrap_or_default().iter().map(|name| pair(name, "")).chain(set.unwrap_or_default().to_vec()).collect()
+    removed
+        .unwrap_or_default()
+        .iter()
+        .map(|name| pair(name, ""))
+        .chain(set.unwrap_or_default().to_vec())
+        .collect()
 }
 
 fn is_protected([name, value]: &mut Header) -> bool {
@@ -47,7 +66,12 @@ fn to_filter_edits(mut headers: Vec<Header>, dash: &str) -> (Option<HeaderNames>
     for [name, _] in &mut headers {
         name.make_ascii_lowercase();
     }
-    let names = distinct(headers.iter().flat_map(|[name, _]| [name.clone(), name.replace('-', dash)]).collect());
+    let names = distinct(
+        headers
+            .iter()
+            .flat_map(|[name, _]| [name.clone(), name.replace('-', dash)])
+            .collect(),
+    );
     headers.retain(|[_, value]| !value.is_empty());
     (non_empty(names).map(HeaderNames), non_empty(headers).map(Headers))
 }

@@ -16,8 +16,12 @@ use crate::options::{OptionMap, Options, is_on};
 /// The options that each mark shares, by namespace, host and mark.
 const MARKS: Collection<(String, String, HostMark), Options> = Collection::new("ingress-host-marks");
 
-const SERVER_OPTIONS: [&str; 4] =
-    ["server-block", "server-block-closes", "underscores-in-headers", "backend-server-header"];
+const SERVER_OPTIONS: [&str; 4] = [
+    "server-block",
+    "server-block-closes",
+    "underscores-in-headers",
+    "backend-server-header",
+];
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -46,9 +50,17 @@ pub(super) fn publish(
     let is_native_regex = annotations.contains_key("haptic.rs/use-regex");
     let marks = [
         (HostMark::Tls, spec.has_tls(), &[][..]),
-        (HostMark::Regex, is_on(options.like_nginx) && is_on(options.use_regex) && !is_native_regex, &[]),
+        (
+            HostMark::Regex,
+            is_on(options.like_nginx) && is_on(options.use_regex) && !is_native_regex,
+            &[],
+        ),
         (HostMark::Server, own.server_block.is_some(), &SERVER_OPTIONS),
-        (HostMark::AppRoot, is_on(options.like_nginx) && own.app_root.is_some(), &["app-root"]),
+        (
+            HostMark::AppRoot,
+            is_on(options.like_nginx) && own.app_root.is_some(),
+            &["app-root"],
+        ),
     ];
     for (mark, _, names) in marks.into_iter().filter(|(_, applies, _)| *applies) {
         let shared = options.only(|name| names.contains(&name));
@@ -82,13 +94,18 @@ impl HostMarks {
 
     /// Returns whether an Ingress with a rule for the host or its wildcard has `spec.tls`.
     pub(super) fn has_tls(&self, host: &str) -> bool {
-        self.find(host, HostMark::Tls).or_else(|| self.find(&parent_wildcard(host), HostMark::Tls)).is_some()
+        self.find(host, HostMark::Tls)
+            .or_else(|| self.find(&parent_wildcard(host), HostMark::Tls))
+            .is_some()
     }
 
     /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.
     pub(super) fn apply(&self, translation: &mut Translation, host: &str, own: &Options) -> Result<Option<Options>> {
         let mut shared = Vec::new();
-        for key in [HostMark::Server, HostMark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
+        for key in [HostMark::Server, HostMark::AppRoot]
+            .into_iter()
+            .filter_map(|mark| self.find(host, mark))
+        {
             shared.push(MARKS.first(translation, key)?.unwrap_or_default());
         }
         if shared.iter().all(Options::is_empty) {
@@ -100,7 +117,11 @@ impl HostMarks {
         }
         if own.app_root.is_some() && own.app_root != options.app_root {
             let message = format!("app-root has no effect on host {host}, because another Ingress sets it");
-            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "set it on one Ingress"));
+            translation.warn(&Finding::warning(
+                Reason::IgnoredAnnotation,
+                message,
+                "set it on one Ingress",
+            ));
         }
         if is_on(options.server_block_closes) {
             let message = format!("the server snippet for host {host} may restrict access, and is not translated");
@@ -109,8 +130,9 @@ impl HostMarks {
         }
         if let Some(block) = options.server_block.take() {
             options.server_block = combine(translation, host, block, own.server_block.clone().unwrap_or_default());
-            options.server_block_closes =
-                options.server_block_closes.or(options.server_block.is_none().then_some(true));
+            options.server_block_closes = options
+                .server_block_closes
+                .or(options.server_block.is_none().then_some(true));
         }
         Ok(Some(options))
     }

@@ -39,17 +39,39 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
     let hosts = spec.served_hosts();
     let mut redirected = options.redirect_from.unwrap_or_default();
     redirected.extend(
-        hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| www_counterpart(host)),
+        hosts
+            .iter()
+            .filter(|host| is_on(options.www_redirect) && !host.is_empty())
+            .map(|host| www_counterpart(host)),
     );
     let serves_whole_hosts = !spec.default_backend.is_null() || is_on(options.like_nginx);
-    let with_tls = spec.tls.iter().flatten().flat_map(Tls::hosts).map(str::to_owned).collect();
-    let mut names = [hosts.clone(), redirected.clone(), options.host_aliases.unwrap_or_default(), with_tls].concat();
+    let with_tls = spec
+        .tls
+        .iter()
+        .flatten()
+        .flat_map(Tls::hosts)
+        .map(str::to_owned)
+        .collect();
+    let mut names = [
+        hosts.clone(),
+        redirected.clone(),
+        options.host_aliases.unwrap_or_default(),
+        with_tls,
+    ]
+    .concat();
     names.sort();
     names.dedup();
     translation.spend_comparisons(names.len(), redirected.len() + hosts.len())?;
     for name in &names {
         let has_default = redirected.contains(name) || (serves_whole_hosts && hosts.contains(name));
-        CLAIMS.emit(translation, (name,), &Claim { has_default, ..Claim::new(&metadata) });
+        CLAIMS.emit(
+            translation,
+            (name,),
+            &Claim {
+                has_default,
+                ..Claim::new(&metadata)
+            },
+        );
     }
     CLAIMED_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), &names);
     Ok(())
@@ -59,7 +81,11 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
 /// covers it.
 pub(crate) fn decide_owner(translation: &mut Translation, key: Value) -> Result<()> {
     let (host,): (String,) = parse(&key)?;
-    let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
+    let wildcard = if host.is_empty() || host.starts_with('.') {
+        host.clone()
+    } else {
+        parent_wildcard(&host)
+    };
     let wider = CLAIMS.first(translation, (&wildcard,))?;
     let widest = CLAIMS.first(translation, ("",))?;
     let claims = CLAIMS.all(translation, (&host,))?;
@@ -71,7 +97,9 @@ pub(crate) fn decide_owner(translation: &mut Translation, key: Value) -> Result<
     // The host's other paths must not reach another namespace's wildcard, or its rules without a host.
     let is_exposed = wider.iter().chain(&widest).any(|claim| claim.namespace != *owner);
     let is_covered = (host != wildcard && wider.as_ref().is_some_and(|wider| wider.namespace == *owner))
-        || claims.iter().any(|claim| claim.namespace == *owner && claim.has_default);
+        || claims
+            .iter()
+            .any(|claim| claim.namespace == *owner && claim.has_default);
     if is_exposed && !is_covered && text::is_lower_word(&host, 1..=253, "*.-") {
         translation.guard_entry("host-default.map", &host, "haptic-default");
     }
@@ -93,27 +121,45 @@ fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>
 
 /// Returns the spec with the rules and certificates for the hosts that the namespace owns.
 pub(crate) fn remove_foreign_hosts(translation: &mut Translation, metadata: &Metadata, spec: &Value) -> Result<Value> {
-    let mut spec = parse::<Option<OptionMap>>(spec).map_err(|error| format!("spec: {error}"))?.unwrap_or_default();
-    let mut foreign = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?.unwrap_or_default();
+    let mut spec = parse::<Option<OptionMap>>(spec)
+        .map_err(|error| format!("spec: {error}"))?
+        .unwrap_or_default();
+    let mut foreign = CLAIMED_HOSTS
+        .first(translation, (&metadata.namespace, &metadata.name))?
+        .unwrap_or_default();
     foreign.retain(|host| {
         let owner = OWNERS.find(translation, (host,)).unwrap_or_default();
         if owner != metadata.namespace {
-            let subject =
-                if host.is_empty() { "rules without a host are".to_owned() } else { format!("host {host} is") };
+            let subject = if host.is_empty() {
+                "rules without a host are".to_owned()
+            } else {
+                format!("host {host} is")
+            };
             let message = format!("{subject} skipped, because the older namespace {owner} has that name");
             let hint = "use another host; the setting untrusted_tenants gives each host to one namespace";
             translation.warn(&Finding::error(Reason::RouteConflict, message, hint));
         }
         owner != metadata.namespace
     });
-    let is_own =
-        |host: &Value| foreign.binary_search_by(|other| other.as_str().cmp(host.as_str().unwrap_or_default())).is_err();
+    let is_own = |host: &Value| {
+        foreign
+            .binary_search_by(|other| other.as_str().cmp(host.as_str().unwrap_or_default()))
+            .is_err()
+    };
     let list = |field: Option<&Value>| field.and_then(Value::as_array).cloned().unwrap_or_default();
-    let rules: Vec<_> = list(spec.get("rules")).into_iter().filter(|rule| is_own(&rule["host"])).collect();
+    let rules: Vec<_> = list(spec.get("rules"))
+        .into_iter()
+        .filter(|rule| is_own(&rule["host"]))
+        .collect();
     let mut certificates = Vec::new();
     for (index, mut tls) in list(spec.get("tls")).into_iter().enumerate() {
-        let rule_hosts =
-            || rules.iter().map(|rule| rule["host"].clone()).filter(|host| !host.is_null() && host != "").collect();
+        let rule_hosts = || {
+            rules
+                .iter()
+                .map(|rule| rule["host"].clone())
+                .filter(|host| !host.is_null() && host != "")
+                .collect()
+        };
         let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(rule_hosts);
         translation.spend_names(names.len())?;
         names.retain(is_own);
@@ -122,21 +168,31 @@ pub(crate) fn remove_foreign_hosts(translation: &mut Translation, metadata: &Met
             certificates.push(tls);
         } else if foreign.is_empty() {
             translation.warn(
-                &Finding::invalid(format!("spec.tls[{index}] is skipped, because it names no host"), "list its hosts")
-                    .at(format!("spec.tls[{index}]")),
+                &Finding::invalid(
+                    format!("spec.tls[{index}] is skipped, because it names no host"),
+                    "list its hosts",
+                )
+                .at(format!("spec.tls[{index}]")),
             );
         }
     }
     if rules.is_empty() && !foreign.is_empty() {
         spec.clear();
     }
-    spec.extend([("rules".to_owned(), rules.into()), ("tls".to_owned(), certificates.into())]);
+    spec.extend([
+        ("rules".to_owned(), rules.into()),
+        ("tls".to_owned(), certificates.into()),
+    ]);
     Ok(spec.into())
 }
 
 impl Claim {
     pub(crate) fn new(metadata: &Metadata) -> Self {
-        Self { namespace: metadata.namespace.clone(), age: metadata.age(), has_default: false }
+        Self {
+            namespace: metadata.namespace.clone(),
+            age: metadata.age(),
+            has_default: false,
+        }
     }
 }
 
@@ -161,7 +217,11 @@ mod tests {
                 format!("collected ingress-host-claims {host}"): [claim("own", age)],
             });
             let decision = translate(super::decide_owner, &json!([host]), &world);
-            assert_eq!(decision.emitted("ingress-host-owners"), [expected], "{route} {host} {age}");
+            assert_eq!(
+                decision.emitted("ingress-host-owners"),
+                [expected],
+                "{route} {host} {age}"
+            );
         }
     }
 }

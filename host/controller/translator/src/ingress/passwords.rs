@@ -34,8 +34,15 @@ pub(super) fn declare(
     let users: Vec<(&str, String)> = if format == UserFormat::Map {
         data.iter().map(|(name, hash)| (name.as_str(), hash.clone())).collect()
     } else {
-        let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(values::file_content);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(split_user).collect()
+        let lines = data
+            .get("auth")
+            .into_iter()
+            .flat_map(|file| file.lines())
+            .map(values::file_content);
+        lines
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .map(split_user)
+            .collect()
     };
     let mut has_users = false;
     let mut seen = BTreeSet::new();
@@ -50,7 +57,11 @@ pub(super) fn declare(
         };
         total += cost;
         let user = text::digest(&[namespace, hash].concat(), 32);
-        let value = if cost == 0 { hash.to_owned() } else { format!("{{CRYPT}}{user}") };
+        let value = if cost == 0 {
+            hash.to_owned()
+        } else {
+            format!("{{CRYPT}}{user}")
+        };
         translation.map_entry(
             "credentials.map",
             &format!("{secret}:{}|{}", format.name(), text::encode(name, "")),
@@ -58,17 +69,36 @@ pub(super) fn declare(
         );
         if cost > 0 {
             // Only crypt(3) can verify this hash. Its user name is the digest that credentials.map refers to.
-            HASHES.emit(translation, (namespace,), &PasswordHash { user: &user, hash, cost });
+            HASHES.emit(
+                translation,
+                (namespace,),
+                &PasswordHash {
+                    user: &user,
+                    hash,
+                    cost,
+                },
+            );
         }
         has_users = true;
     }
     let problem = match skipped {
         0 if has_users => return true,
-        0 => format!("no users{}", if format == UserFormat::Map { "" } else { " under the key auth" }),
+        0 => format!(
+            "no users{}",
+            if format == UserFormat::Map {
+                ""
+            } else {
+                " under the key auth"
+            }
+        ),
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
     let hint = "create the hashes with htpasswd; `haptic docs authentication#passwords` lists the formats and limits";
-    let finding = Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint);
+    let finding = Finding::warning(
+        Reason::UnresolvedReference,
+        format!("Secret {secret} has {problem}"),
+        hint,
+    );
     translation.warn_at_option("basic-auth-secret", finding.referring_to("Secret", secret));
     has_users
 }
@@ -96,9 +126,9 @@ fn hash_cost(hash: &str) -> Option<u64> {
         ["", "1" | "apr1", salt, digest] => {
             (regex!(r"^\S{0,8}$").is_match(salt) && is_crypt(digest, 22..=22)).then_some(0)
         }
-        ["", "2a" | "2b" | "2y", rounds, digest] if is_crypt(digest, 53..=53) => {
-            (4..=12).find(|known| format!("{known:02}") == rounds).map(|rounds| 1 << rounds)
-        }
+        ["", "2a" | "2b" | "2y", rounds, digest] if is_crypt(digest, 53..=53) => (4..=12)
+            .find(|known| format!("{known:02}") == rounds)
+            .map(|rounds| 1 << rounds),
         ["", "5" | "6", ref rounds @ .., salt, digest] if is_crypt(salt, 0..=16) && is_crypt(digest, 43..=86) => {
             let digits = rounds.first().unwrap_or(&"rounds=5000").strip_prefix("rounds=")?;
             let rounds: u64 = digits.parse().ok().filter(|_| !digits.starts_with(['0', '+']))?;

@@ -37,21 +37,36 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
         let field = format!("spec.rules[{index}]");
         let host = rule.host();
         if !is_valid(host) {
-            let problem =
-                Finding::invalid(format!("host is not a lower-case DNS name: {host}"), "fix spec.rules[].host")
-                    .at(format!("{field}.host"));
-            paths.push(IngressPath { problem: Some(problem), ..IngressPath::new(field, None, &Value::Null) });
+            let problem = Finding::invalid(
+                format!("host is not a lower-case DNS name: {host}"),
+                "fix spec.rules[].host",
+            )
+            .at(format!("{field}.host"));
+            paths.push(IngressPath {
+                problem: Some(problem),
+                ..IngressPath::new(field, None, &Value::Null)
+            });
             continue;
         }
         for (index, path) in rule.paths().enumerate() {
             let is_spread = options.is_some_and(|options| !is_on(options.use_regex)) && marks.is_regex(host);
-            for (matching, yields) in if is_spread { in_regex_mode(path) } else { vec![(None, false)] } {
+            for (matching, yields) in if is_spread {
+                in_regex_mode(path)
+            } else {
+                vec![(None, false)]
+            } {
                 let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
                 read.read(path, matching, options);
                 read.yields = yields;
                 // A path that yields may lose its map entries to another route, so a later path must still declare
                 // them.
-                let mut is_taken = |claim: String| if yields { claims.contains(&claim) } else { !claims.insert(claim) };
+                let mut is_taken = |claim: String| {
+                    if yields {
+                        claims.contains(&claim)
+                    } else {
+                        !claims.insert(claim)
+                    }
+                };
                 read.claimed.retain(|claim| is_taken(format!("{host} {claim}")));
                 paths.push(read);
             }
@@ -62,7 +77,10 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
         let default = |host: &str| IngressPath::root("spec.defaultBackend", host, &spec.default_backend);
         paths.extend(hosts.iter().filter(|host| is_valid(host)).map(|host| default(host)));
         if options.is_some_and(serves_unknown_hosts) && !hosts.contains(&String::new()) {
-            paths.push(IngressPath { yields: true, ..default("") });
+            paths.push(IngressPath {
+                yields: true,
+                ..default("")
+            });
         }
     }
     paths
@@ -70,8 +88,10 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
 
 /// Returns whether the default backend also gets the hosts that no rule has. A client could choose any `$host` there.
 fn serves_unknown_hosts(options: &Options) -> bool {
-    let has_variable_host =
-        [&options.auth_url, &options.mirror_url].into_iter().flatten().any(|url| url.contains("//$"));
+    let has_variable_host = [&options.auth_url, &options.mirror_url]
+        .into_iter()
+        .flatten()
+        .any(|url| url.contains("//$"));
     is_on(options.default_backend_for_all) && options.client_ca().is_none() && !has_variable_host
 }
 
@@ -80,7 +100,14 @@ fn serves_unknown_hosts(options: &Options) -> bool {
 /// its map entries and its precedence over wider patterns.
 fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
     let text = path.text();
-    let with = |kind, end: &str| Some(Match { kind, path: text.clone() + end, ignore_case: true, tests: Vec::new() });
+    let with = |kind, end: &str| {
+        Some(Match {
+            kind,
+            path: text.clone() + end,
+            ignore_case: true,
+            tests: Vec::new(),
+        })
+    };
     let is_typed = path.path_type == "Exact" || path.path_type == "Prefix";
     let looks_like_pattern = text.contains(|c| r"\^$*()[]|?{".contains(c)) && pattern::is_pcre(&text);
     match path.path_type.as_str() {
@@ -88,7 +115,11 @@ fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
         _ if !is_typed && looks_like_pattern => vec![(with(PathType::Regex, ""), false)],
         _ if !text::is_word(&text, 1..=500, "/._~@:-") => vec![(None, false)],
         _ if path.is_split_by_nginx() => {
-            vec![(None, false), (with(PathType::Begin, ""), true), (with(PathType::Begin, "/"), true)]
+            vec![
+                (None, false),
+                (with(PathType::Begin, ""), true),
+                (with(PathType::Begin, "/"), true),
+            ]
         }
         Some("Exact") => vec![(None, false), (with(PathType::Begin, ""), true)],
         _ => vec![(with(PathType::Begin, ""), false)],
@@ -122,17 +153,32 @@ impl<'a> IngressPath<'a> {
 
     /// Creates the catch-all path for the requests that no other path of the host matches.
     pub(super) fn root(field: &str, host: &str, backend: &'a Value) -> Self {
-        let matching = Match { kind: PathType::Default, ..Match::default() };
-        Self { matching, is_root: true, ..Self::new(field.to_owned(), Some(host), backend) }
+        let matching = Match {
+            kind: PathType::Default,
+            ..Match::default()
+        };
+        Self {
+            matching,
+            is_root: true,
+            ..Self::new(field.to_owned(), Some(host), backend)
+        }
     }
 
     fn read(&mut self, path: &'a Path, given: Option<Match>, options: Option<&Options>) {
         self.text = path.text();
         self.path_type = &path.path_type;
-        let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
+        let kind = if path.path_type == "Exact" {
+            PathType::Exact
+        } else {
+            PathType::Prefix
+        };
         self.matching = given.unwrap_or_else(|| match options {
             Some(options) => matching(&self.text, path.path_type.as_str(), options),
-            None => Match { kind, path: self.text.clone(), ..Match::default() },
+            None => Match {
+                kind,
+                path: self.text.clone(),
+                ..Match::default()
+            },
         });
         let encoded = text::encode_path(&self.matching.path);
         if self.matching.kind == PathType::Regex {
@@ -140,7 +186,11 @@ impl<'a> IngressPath<'a> {
                 Finding::invalid(error, "fix spec.rules[].http.paths[].path").at(format!("{}.path", self.field))
             });
         } else if !text::is_path(&encoded, r"^|[]\") {
-            let other_way = if options.is_some() { ", or set haptic.rs/use-regex" } else { "" };
+            let other_way = if options.is_some() {
+                ", or set haptic.rs/use-regex"
+            } else {
+                ""
+            };
             let hint = format!("fix spec.rules[].http.paths[].path{other_way}; write other characters as %XX");
             self.problem = Some(
                 Finding::invalid("a path must start with / and contain only URL path characters", &hint)
@@ -149,14 +199,19 @@ impl<'a> IngressPath<'a> {
         } else if encoded.contains(|c| r"\^$*()[]|".contains(c)) {
             let message = format!("path {encoded} looks like a pattern; it is taken literally");
             let warning = match options {
-                Some(_) => {
-                    Some(Finding::warning(Reason::InvalidValue, message, "set haptic.rs/use-regex if it is one"))
-                }
+                Some(_) => Some(Finding::warning(
+                    Reason::InvalidValue,
+                    message,
+                    "set haptic.rs/use-regex if it is one",
+                )),
                 None if path.path_type != "ImplementationSpecific" => None,
                 None => Some(Finding::warning(Reason::InvalidValue, message + ", as a prefix", "")),
             };
-            self.warning =
-                warning.map(|finding| finding.at(format!("{}.path", self.field)).with_detail(Detail::LiteralPath));
+            self.warning = warning.map(|finding| {
+                finding
+                    .at(format!("{}.path", self.field))
+                    .with_detail(Detail::LiteralPath)
+            });
         }
         if self.problem.is_none() && options.is_some() {
             let lookup = self.matching.lookup();
@@ -187,5 +242,10 @@ fn matching(text: &str, path_type: Option<&str>, options: &Options) -> Match {
         }
         _ => false,
     };
-    Match { kind, path: trimmed.unwrap_or(text).to_owned(), ignore_case, tests: Vec::new() }
+    Match {
+        kind,
+        path: trimmed.unwrap_or(text).to_owned(),
+        ignore_case,
+        tests: Vec::new(),
+    }
 }

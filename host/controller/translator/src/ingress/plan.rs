@@ -110,13 +110,19 @@ pub(super) fn build(
     Ok(match context.filter(|context| context.has_options(hosts)) {
         Some(PlanContext { summary, .. }) if summary.is_canary() => {
             canary::report(translation, metadata, spec, hosts, &summary)?;
-            Plan { paths: Vec::new(), annotated: Some(AnnotatedPlan::default()) }
+            Plan {
+                paths: Vec::new(),
+                annotated: Some(AnnotatedPlan::default()),
+            }
         }
         Some(context) => annotated::translate(translation, metadata, spec, hosts, context, shares_hosts)?,
         None => {
             let paths = paths::list(spec, None, &HostMarks::default());
             let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));
-            Plan { paths: paths.collect(), annotated: None }
+            Plan {
+                paths: paths.collect(),
+                annotated: None,
+            }
         }
     })
 }
@@ -136,11 +142,35 @@ impl PlanContext {
 impl PlannedPath {
     /// Plans a path without options, and reports its warning.
     fn new(translation: &mut Translation, path: IngressPath<'_>) -> Self {
-        let IngressPath { field, host, text, backend, matching, claimed, yields, problem, warning, .. } = path;
+        let IngressPath {
+            field,
+            host,
+            text,
+            backend,
+            matching,
+            claimed,
+            yields,
+            problem,
+            warning,
+            ..
+        } = path;
         if let Some(finding) = &warning {
             translation.warn(finding);
         }
-        let route = PartialRoute { name: String::new(), hosts: host.into_iter().collect(), matching, claimed, yields };
-        Self { field, path: text, backend: backend.clone(), route, problem, target: None }
+        let route = PartialRoute {
+            name: String::new(),
+            hosts: host.into_iter().collect(),
+            matching,
+            claimed,
+            yields,
+        };
+        Self {
+            field,
+            path: text,
+            backend: backend.clone(),
+            route,
+            problem,
+            target: None,
+        }
     }
 }

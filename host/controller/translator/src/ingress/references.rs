@@ -70,14 +70,21 @@ impl References<'_> {
             let protocol = Trust::Default.service_protocol("http", None);
             resolved.fallback =
                 self.share_service(translation, ReferringOption("fallback-service", service), protocol)?;
-        } else if options.error_statuses.as_ref().is_some_and(|statuses| !statuses.is_empty()) {
+        } else if options
+            .error_statuses
+            .as_ref()
+            .is_some_and(|statuses| !statuses.is_empty())
+        {
             let message = "the backend's errors are not replaced, because no Service has the error pages";
             let hint = "set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting \
                 default_annotations";
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
         }
         if let Some(url) = &options.mirror_url {
-            let ca = options.mirror_ca_secret.as_deref().map(|secret| ReferringOption("mirror-ca-secret", secret));
+            let ca = options
+                .mirror_ca_secret
+                .as_deref()
+                .map(|secret| ReferringOption("mirror-ca-secret", secret));
             if let Some(trust) = self.trust(translation, url, ca, options.mirror_skip_tls_verify)? {
                 resolved.mirror = self.locate(translation, ReferringOption("mirror-url", url), &trust, hosts)?;
             }
@@ -119,7 +126,10 @@ impl References<'_> {
             resolved.is_closed |= !self.declare_api_keys(translation, secret)?;
         }
         if let Some(url) = &options.auth_url {
-            let ca = options.auth_ca_secret.as_deref().map(|secret| ReferringOption("auth-ca-secret", secret));
+            let ca = options
+                .auth_ca_secret
+                .as_deref()
+                .map(|secret| ReferringOption("auth-ca-secret", secret));
             if let Some(trust) = self.trust(translation, url, ca, options.auth_skip_tls_verify)? {
                 resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), &trust, hosts)?;
             }
@@ -131,7 +141,10 @@ impl References<'_> {
             resolved.is_closed = true;
         }
         let is_implied = options.client_ca_secret.is_some() || options.client_subject_pattern.is_some();
-        if options.client_certificate.map_or(is_implied, |mode| mode != CertificateMode::Off) {
+        if options
+            .client_certificate
+            .map_or(is_implied, |mode| mode != CertificateMode::Off)
+        {
             resolved.is_closed |= !self.verifies_clients(translation, options.client_ca(), hosts)?;
         }
         Ok(resolved)
@@ -156,7 +169,12 @@ impl References<'_> {
 
     /// Returns whether a Secret can verify client certificates.
     pub(crate) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
-        if !self.is_permitted(translation, "Secret", secret, ReferringOption("client-ca-secret", secret))? {
+        if !self.is_permitted(
+            translation,
+            "Secret",
+            secret,
+            ReferringOption("client-ca-secret", secret),
+        )? {
             return Ok(false);
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
@@ -165,10 +183,15 @@ impl References<'_> {
             return Ok(false);
         };
         let invalid_list = (authority.revocations == Revocations::Invalid).then(|| "ca.crl is not PEM".to_owned());
-        let Some(problem) = authority.error.or(invalid_list) else { return Ok(true) };
+        let Some(problem) = authority.error.or(invalid_list) else {
+            return Ok(true);
+        };
         let message = format!("Secret {secret} cannot verify client certificates: {problem}");
-        let finding =
-            Finding::warning(Reason::UnresolvedReference, message, "store the CA certificates as PEM under ca.crt");
+        let finding = Finding::warning(
+            Reason::UnresolvedReference,
+            message,
+            "store the CA certificates as PEM under ca.crt",
+        );
         translation.warn_at_option("client-ca-secret", finding.referring_to("Secret", secret));
         Ok(false)
     }
@@ -204,7 +227,9 @@ impl References<'_> {
     /// Returns whether anybody can log in.
     fn declare_users(self, translation: &mut Translation, secret: &str, format: UserFormat) -> Result<bool> {
         let data = self.read_secret(translation, ReferringOption("basic-auth-secret", secret), format)?;
-        let namespace = secret.split_once('/').map_or(self.namespace, |(namespace, _)| namespace);
+        let namespace = secret
+            .split_once('/')
+            .map_or(self.namespace, |(namespace, _)| namespace);
         Ok(data.is_some_and(|data| passwords::declare(translation, namespace, secret, format, &data)))
     }
 
@@ -229,10 +254,17 @@ impl References<'_> {
         let object = Query::object("secrets", &[namespace, name]);
         let mut entries = |field: &str| -> OptionMap {
             if format == UserFormat::Map {
-                return translation.value(object.clone().field(&[field])).as_object().cloned().unwrap_or_default();
+                return translation
+                    .value(object.clone().field(&[field]))
+                    .as_object()
+                    .cloned()
+                    .unwrap_or_default();
             }
             let file = translation.value(object.clone().field(&[field, "auth"]));
-            (!file.is_null()).then(|| ("auth".to_owned(), file)).into_iter().collect()
+            (!file.is_null())
+                .then(|| ("auth".to_owned(), file))
+                .into_iter()
+                .collect()
         };
         let encoded = entries("data");
         let plain = entries("stringData");
@@ -241,8 +273,14 @@ impl References<'_> {
             return Ok(None);
         }
         // An undecodable value becomes U+FFFD, which is invalid as a password hash and as an API key.
-        let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
-        Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, to_text(&value)))).collect()))
+        let decoded = encoded
+            .into_iter()
+            .map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
+        Ok(Some(
+            decoded
+                .chain(plain.into_iter().map(|(key, value)| (key, to_text(&value))))
+                .collect(),
+        ))
     }
 
     /// Returns the certificates that the server of a URL may have, or `None` if its CA is not usable.
@@ -254,10 +292,17 @@ impl References<'_> {
         skips_verification: Option<bool>,
     ) -> Result<Option<Trust>> {
         let Some(source @ ReferringOption(option, secret)) = ca else {
-            return Ok(Some(if is_on(skips_verification) { Trust::Any } else { Trust::Default }));
+            return Ok(Some(if is_on(skips_verification) {
+                Trust::Any
+            } else {
+                Trust::Default
+            }));
         };
         if !url.starts_with("https") {
-            translation.warn(&Finding::invalid(format!("{option} is set, but its URL has no TLS"), "use an https URL"));
+            translation.warn(&Finding::invalid(
+                format!("{option} is set, but its URL has no TLS"),
+                "use an https URL",
+            ));
             return Ok(None);
         }
         if !self.is_permitted(translation, "Secret", secret, source)? {
@@ -318,8 +363,13 @@ impl References<'_> {
                 return Ok(None);
             }
         };
-        let service = url.service.clone().filter(|name| url.is_internal || !service_spec(translation, name).is_null());
-        let Some(service) = service else { return Ok(Some(trust.remote(translation, source.0, url))) };
+        let service = url
+            .service
+            .clone()
+            .filter(|name| url.is_internal || !service_spec(translation, name).is_null());
+        let Some(service) = service else {
+            return Ok(Some(trust.remote(translation, source.0, url)));
+        };
         if !self.is_permitted(translation, "Service", &service, source)? {
             return Ok(None);
         }
@@ -332,8 +382,15 @@ impl References<'_> {
         } else {
             share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)
         };
-        let Some(backend) = shared else { return Ok(Some(trust.remote(translation, source.0, url))) };
-        Ok(Some(Destination { backend, host: url.remote.host, path: url.remote.path, ..Destination::default() }))
+        let Some(backend) = shared else {
+            return Ok(Some(trust.remote(translation, source.0, url)));
+        };
+        Ok(Some(Destination {
+            backend,
+            host: url.remote.host,
+            path: url.remote.path,
+            ..Destination::default()
+        }))
     }
 
     /// Returns the backend for `NAMESPACE/NAME[:PORT]`.
@@ -345,7 +402,9 @@ impl References<'_> {
     ) -> Result<Option<String>> {
         let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
         let is_permitted = self.is_permitted(translation, "Service", name, source)?;
-        Ok(is_permitted.then(|| share_port(translation, source.0, name, port, protocol)).flatten())
+        Ok(is_permitted
+            .then(|| share_port(translation, source.0, name, port, protocol))
+            .flatten())
     }
 
     fn is_permitted(
@@ -392,9 +451,15 @@ fn share_port(
     let (namespace, name) = service.split_once('/')?;
     let is_wanted = |port: &&Value| wanted.is_empty() || to_text(&port["port"]) == wanted || port["name"] == wanted;
     let ports = spec["ports"].as_array().into_iter().flatten();
-    let Some(port) = ports.filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP").find(is_wanted)
+    let Some(port) = ports
+        .filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP")
+        .find(is_wanted)
     else {
-        let finding = if spec.is_null() { missing_service(service) } else { missing_port(service, wanted) };
+        let finding = if spec.is_null() {
+            missing_service(service)
+        } else {
+            missing_port(service, wanted)
+        };
         translation.warn_at_option(option, finding);
         return None;
     };
@@ -425,17 +490,30 @@ fn missing_service(service: &str) -> Finding {
 fn missing_port(service: &str, port: &str) -> Finding {
     let message = format!("Service {service} has no port {port} for TCP");
     let finding = Finding::warning(Reason::UnresolvedReference, message, FIX_SERVICE);
-    finding.referring_to("Service", service).with_port(port).with_detail(Detail::PortNotFound)
+    finding
+        .referring_to("Service", service)
+        .with_port(port)
+        .with_detail(Detail::PortNotFound)
 }
 
 fn decode(value: &Value) -> Option<String> {
-    String::from_utf8(BASE64_STANDARD.decode(value.as_str()?.split_ascii_whitespace().collect::<String>()).ok()?).ok()
+    String::from_utf8(
+        BASE64_STANDARD
+            .decode(value.as_str()?.split_ascii_whitespace().collect::<String>())
+            .ok()?,
+    )
+    .ok()
 }
 
 /// Returns whether a Service has a ready endpoint, or needs none.
 pub(crate) fn has_endpoints(translation: &mut Translation, namespace: &str, service: &str) -> bool {
     let kind = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "type"]));
     let slices = translation.value(Query::objects("endpointslices", &[namespace, service]).field(&["endpoints"]));
-    let mut endpoints = slices.as_array().into_iter().flatten().filter_map(Value::as_array).flatten();
+    let mut endpoints = slices
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_array)
+        .flatten();
     kind == "ExternalName" || endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
 }

@@ -19,7 +19,11 @@ const MAX_SEGMENTS: usize = 8;
 /// The age of an Ingress, the keys above its paths, and the keys below them. Each key comes with its route, and a key
 /// below also with the start of its paths.
 #[derive(Serialize)]
-struct OwnPaths<'a>(&'a str, Vec<(Vec<&'a str>, String)>, Vec<(Vec<&'a str>, String, String)>);
+struct OwnPaths<'a>(
+    &'a str,
+    Vec<(Vec<&'a str>, String)>,
+    Vec<(Vec<&'a str>, String, String)>,
+);
 
 /// A path of an Ingress.
 #[derive(Serialize)]
@@ -34,8 +38,11 @@ struct SharedPath<'a> {
 
 /// Returns a key for each host. A wildcard's key is a prefix of the keys of the hosts that it covers.
 pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'a String>) -> Vec<Vec<String>> {
-    let hosts: BTreeSet<_> =
-        spec.hosts().chain(extra_hosts.map(String::as_str)).filter(|host| !host.is_empty()).collect();
+    let hosts: BTreeSet<_> = spec
+        .hosts()
+        .chain(extra_hosts.map(String::as_str))
+        .filter(|host| !host.is_empty())
+        .collect();
     let key = |host: &str| match host.split_once('.').unwrap_or((host, "")) {
         ("*", domain) => vec![domain.to_owned()],
         (label, domain) => vec![domain.to_owned(), label.to_owned()],
@@ -50,7 +57,9 @@ pub(crate) fn publish_shared_paths(translation: &mut Translation, Ingress { meta
     let spec = Spec::read(&spec)?;
     let extra_hosts = EXTRA_HOSTS.all(translation, (&metadata.namespace, &metadata.name))?;
 
-    let own = spec.host_paths().map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
+    let own = spec
+        .host_paths()
+        .map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
     let paths = own
         .chain(extra_hosts.iter().map(|host| (&**host, "/".to_owned(), false)))
         .filter(|(host, ..)| !host.is_empty());
@@ -67,18 +76,33 @@ pub(crate) fn publish_shared_paths(translation: &mut Translation, Ingress { meta
         let start = stem + "/";
         let Metadata { namespace, name, .. } = &metadata;
         let prefix = (!is_exact).then_some(&*route);
-        let entry = SharedPath { route: &route, prefix, start: &start, namespace, name, age: &age };
+        let entry = SharedPath {
+            route: &route,
+            prefix,
+            start: &start,
+            namespace,
+            name,
+            age: &age,
+        };
         PATHS.emit(translation, key(label, segments.len()), &entry);
         above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| (key(label, depth), route.clone())));
         if label != "*" {
             above.extend((0..=segments.len()).map(|depth| (key("*", depth), route.clone())));
         }
         if !is_exact {
-            let key = if label == "*" { vec![domain] } else { [&[domain, label], &segments[..]].concat() };
+            let key = if label == "*" {
+                vec![domain]
+            } else {
+                [&[domain, label], &segments[..]].concat()
+            };
             below.push((key, route, start));
         }
     }
-    OWN_PATHS.emit(translation, (&metadata.namespace, &metadata.name), &OwnPaths(&age, above, below));
+    OWN_PATHS.emit(
+        translation,
+        (&metadata.namespace, &metadata.name),
+        &OwnPaths(&age, above, below),
+    );
     Ok(())
 }
 

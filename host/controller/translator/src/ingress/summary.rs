@@ -21,8 +21,13 @@ use crate::{
 pub(crate) const SUMMARIES: Collection<(String, String), IngressSummary> = Collection::new("ingress-options");
 
 /// The options that take part in access control without restricting it themselves, and need to read the request.
-const HTTP_CONTROLS: [&str; 5] =
-    ["client-address-header", "client-certificate", "default-auth", "backend-snippet", "backend-directives"];
+const HTTP_CONTROLS: [&str; 5] = [
+    "client-address-header",
+    "client-certificate",
+    "default-auth",
+    "backend-snippet",
+    "backend-directives",
+];
 /// The address lists of TLS passthrough are ACLs, which each connection tries one by one.
 const MAX_PASSTHROUGH_NETWORKS: usize = 4096;
 
@@ -118,17 +123,38 @@ pub(crate) fn publish(translation: &mut Translation, Ingress { mut metadata, spe
 }
 
 pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<IngressSummary> {
-    let SummaryInput { metadata, annotations: all, tables, settings, .. } = input;
+    let SummaryInput {
+        metadata,
+        annotations: all,
+        tables,
+        settings,
+        ..
+    } = input;
     let mut own = all.clone();
     own.retain(|key, _| !input.claimed.contains(key));
     let mut reader = annotations::AnnotationInput::new(own, tables, &metadata.namespace, settings);
     reader.spec = input.spec.unwrap_or_default();
     reader.defaults = input.defaults;
     let services = service_annotations(translation, &reader)?;
-    let annotations::OptionSummary { options, own, protected, closed, handled, protection, fields } =
-        annotations::read(translation, &mut reader)?.summary;
-    let mut summary =
-        IngressSummary { options, own, protected, closed, handled, protection, fields, ..IngressSummary::default() };
+    let annotations::OptionSummary {
+        options,
+        own,
+        protected,
+        closed,
+        handled,
+        protection,
+        fields,
+    } = annotations::read(translation, &mut reader)?.summary;
+    let mut summary = IngressSummary {
+        options,
+        own,
+        protected,
+        closed,
+        handled,
+        protection,
+        fields,
+        ..IngressSummary::default()
+    };
     if let Some(options) = summary.options.as_ref().filter(|_| !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
@@ -159,9 +185,14 @@ fn service_annotations(
     reader: &annotations::AnnotationInput,
 ) -> Result<Vec<(String, OptionMap)>> {
     let mut found = Vec::new();
-    for name in
-        distinct(reader.spec.services().filter(|_| reader.tables.len() > 1).map(|service| service.name).collect())
-    {
+    for name in distinct(
+        reader
+            .spec
+            .services()
+            .filter(|_| reader.tables.len() > 1)
+            .map(|service| service.name)
+            .collect(),
+    ) {
         let query = Query::object("services", &[&reader.namespace, &name]).field(&["metadata", "annotations"]);
         let mut annotations: OptionMap = translation.get(query)?;
         annotations.retain(|key, _| reader.tables.iter().any(|table| table.matches_prefix(key)));
@@ -174,7 +205,13 @@ impl IngressSummary {
     /// Returns the summary of an Ingress whose annotations could not be read.
     pub(super) fn failed(annotations: &OptionMap) -> Self {
         let handled = annotations.keys().cloned().collect();
-        Self { options: Some(Options::default()), closed: true, guarded: true, handled, ..Self::default() }
+        Self {
+            options: Some(Options::default()),
+            closed: true,
+            guarded: true,
+            handled,
+            ..Self::default()
+        }
     }
 
     /// Returns whether the Ingress may restrict access beyond `default_annotations`, which routes get too.
@@ -218,11 +255,22 @@ impl IngressSummary {
         }
         translation.spend_copies(services.len(), &(&reader.annotations, &reader.defaults))?;
         let ingress_annotations = reader.annotations.clone();
-        let keys = ingress_annotations.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
-        let names: Vec<_> = keys.filter_map(|key| key.rsplit('/').next()).map(str::to_owned).collect();
+        let keys = ingress_annotations
+            .keys()
+            .chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
+        let names: Vec<_> = keys
+            .filter_map(|key| key.rsplit('/').next())
+            .map(str::to_owned)
+            .collect();
         reader.tables = translation.get(Query::tables(&names))?;
         for (name, mut own) in services {
-            let rows = |key: &str| reader.tables.iter().filter_map(|table| table.service_key_restricts(key)).max();
+            let rows = |key: &str| {
+                reader
+                    .tables
+                    .iter()
+                    .filter_map(|table| table.service_key_restricts(key))
+                    .max()
+            };
             own.retain(|key, _| rows(key).is_some());
             if own.is_empty() {
                 continue;
@@ -237,14 +285,24 @@ impl IngressSummary {
                             .iter()
                             .any(|table| table.service_key_restricts(key).is_some() && table.matches_prefix(other))
                 };
-                ingress_annotations.keys().filter(is_twin).map(|twin| (twin.clone(), value.clone())).collect::<Vec<_>>()
+                ingress_annotations
+                    .keys()
+                    .filter(is_twin)
+                    .map(|twin| (twin.clone(), value.clone()))
+                    .collect::<Vec<_>>()
             });
             own.extend(twins.collect::<Vec<_>>());
             let restricts = own.keys().any(|key| rows(key) == Some(true));
-            let mut service = ServiceSummary { restricts, ..ServiceSummary::default() };
+            let mut service = ServiceSummary {
+                restricts,
+                ..ServiceSummary::default()
+            };
             self.protected |= restricts;
             if !self.is_canary() && !self.has(|options| options.tls_passthrough) {
-                reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
+                reader.origin = Origin::Service {
+                    name: name.clone(),
+                    keys: own.keys().cloned().collect(),
+                };
                 reader.annotations = ingress_annotations.clone().into_iter().chain(own).collect();
                 let summary = annotations::read(translation, reader)?.summary;
                 service.options = summary.options.unwrap_or_default();
@@ -266,10 +324,19 @@ impl IngressSummary {
             && self.services.values().all(|service| !service.restricts)
             && restrictions.names().iter().all(|name| name.ends_with("-list"));
         let lists = [&restrictions.allow_list, &restrictions.deny_list];
-        if has_only_lists && lists.into_iter().flatten().any(|list| list.len() > MAX_PASSTHROUGH_NETWORKS) {
+        if has_only_lists
+            && lists
+                .into_iter()
+                .flatten()
+                .any(|list| list.len() > MAX_PASSTHROUGH_NETWORKS)
+        {
             self.closed = true;
             let message = format!("with TLS passthrough, an address list can have {MAX_PASSTHROUGH_NETWORKS} networks");
-            return translation.warn(&Finding::error(Reason::LimitExceeded, message, "merge or remove some networks"));
+            return translation.warn(&Finding::error(
+                Reason::LimitExceeded,
+                message,
+                "merge or remove some networks",
+            ));
         }
         let is_unenforced = self.protected && !has_only_lists;
         if is_unenforced || !settings.tls_passthrough {
@@ -288,15 +355,27 @@ impl IngressSummary {
             Some(ProxyProtocol::V1) => Some("send_proxy"),
             Some(_) => Some("send_proxy_v2"),
         };
-        self.passthrough = Some(keyword.into_iter().map(|keyword| (keyword.to_owned(), true.into())).collect());
-        self.passthrough_lists = if has_only_lists { restrictions } else { Options::default() };
+        self.passthrough = Some(
+            keyword
+                .into_iter()
+                .map(|keyword| (keyword.to_owned(), true.into()))
+                .collect(),
+        );
+        self.passthrough_lists = if has_only_lists {
+            restrictions
+        } else {
+            Options::default()
+        };
         let mut ignored = self.own.names();
         let lists = self.passthrough_lists.names();
         ignored.retain(|name| {
             !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(&name.as_str()) && !lists.contains(name)
         });
         if !ignored.is_empty() {
-            let message = format!("these options have no effect with TLS passthrough: {}", ignored.join(", "));
+            let message = format!(
+                "these options have no effect with TLS passthrough: {}",
+                ignored.join(", ")
+            );
             translation.warn(
                 &Finding::warning(Reason::IgnoredAnnotation, message, "remove their annotations")
                     .with_detail(Detail::UnusedWithPassthrough),

@@ -63,12 +63,25 @@ pub(crate) struct TargetSettings {
 pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
     let options = input.options;
     let lookup = input.path.matching.lookup();
-    let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
+    let mut target = Target {
+        filters: input.filters(),
+        policy: input.policy(&lookup)?,
+        ..Target::default()
+    };
     let mut request = access::certificate_headers(options);
-    let copied = options.auth_response_headers.iter().flatten().map(|name| pair(name, ""));
+    let copied = options
+        .auth_response_headers
+        .iter()
+        .flatten()
+        .map(|name| pair(name, ""));
     let policy = &mut target.policy;
     let mut own_checks = input.references.checks.clone();
-    if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
+    if input
+        .path
+        .text
+        .strip_prefix(CHALLENGE_PATH)
+        .is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-"))
+    {
         // An ACME issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         policy.basic = None;
         policy.auth = None;
@@ -76,9 +89,12 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
         policy.satisfy_any = false;
         policy.replace_path = Vec::new();
         policy.fixed_response = None;
-        let logins =
-            own_checks.extract_if(.., |check| check.stage == CheckStage::Login).flat_map(|login| login.check.headers);
-        let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
+        let logins = own_checks
+            .extract_if(.., |check| check.stage == CheckStage::Login)
+            .flat_map(|login| login.check.headers);
+        let identity = logins
+            .chain(policy.api_key.take().and_then(|key| key.consumer))
+            .map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
     } else {
         request.extend(input.rewrite(&lookup, policy));
@@ -97,8 +113,13 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
     if !policy.is_empty() {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
-        policy.path =
-            has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |pattern| &pattern.prefix).to_owned());
+        policy.path = has_blocks.then(|| {
+            lookup
+                .pattern
+                .as_ref()
+                .map_or(input.path.text, |pattern| &pattern.prefix)
+                .to_owned()
+        });
         let texts = PolicyTexts::from_policy(&*policy);
         policy.variables = input.service_variables();
         policy.variables.retain(|[name, _]| texts.may_use_variable(name));
@@ -119,16 +140,27 @@ impl TargetInput<'_> {
         let port = options.https_redirect_port.unwrap_or(settings.public_https_port);
         Filters {
             body: positive(options.max_body_size),
-            hsts: options.hsts.clone().filter(|hsts| hsts != "false" || !settings.hsts.is_empty()),
+            hsts: options
+                .hsts
+                .clone()
+                .filter(|hsts| hsts != "false" || !settings.hsts.is_empty()),
             https,
             https_port: positive(https).filter(|_| port != 443).map(|_| format!(":{port}")),
             timeout: options.response_timeout,
             tunnel: options.tunnel_timeout,
             connect: options.connect_timeout,
             queue: options.queue_timeout,
-            mirror: self.references.mirror.as_ref().map(|mirror| vec![format!("1000000:{}", mirror.backend)]),
+            mirror: self
+                .references
+                .mirror
+                .as_ref()
+                .map(|mirror| vec![format!("1000000:{}", mirror.backend)]),
             nginx: is_on(options.like_nginx).then(|| nginx_exceptions(options)),
-            ..if is_on(options.cors) { cors(options) } else { Filters::default() }
+            ..if is_on(options.cors) {
+                cors(options)
+            } else {
+                Filters::default()
+            }
         }
     }
 
@@ -138,7 +170,11 @@ impl TargetInput<'_> {
         let canary_hash = self.canary.and_then(|options| options.hash_by.clone());
         let is_cookie_path = (lookup.pattern.is_none() || is_on(options.like_nginx) && !is_on(options.use_regex))
             && text::is_word(text, 1..=usize::MAX, "/._~-");
-        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path { text } else { "/" };
+        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path {
+            text
+        } else {
+            "/"
+        };
         Ok(Policy {
             silent: options.access_log == Some(false),
             bandwidth: options.bandwidth_limit.unwrap_or(0),
@@ -147,7 +183,11 @@ impl TargetInput<'_> {
             preserve_path: is_on(options.preserve_path),
             fixed_response: fixed_response(options),
             replace: replacements(options),
-            mirror: self.references.mirror.clone().map(|destination| mirror(options, destination)),
+            mirror: self
+                .references
+                .mirror
+                .clone()
+                .map(|destination| mirror(options, destination)),
             errors: self.error_pages(),
             canary: self.canary.map(canary),
             hash: options.hash_by.clone().or(canary_hash),
@@ -157,16 +197,31 @@ impl TargetInput<'_> {
     }
 
     fn service_variables(&self) -> Vec<[String; 2]> {
-        let variables_for =
-            |service: &ServiceRef| [pair("service_name", &service.name), pair("service_port", &service.port())];
+        let variables_for = |service: &ServiceRef| {
+            [
+                pair("service_name", &service.name),
+                pair("service_port", &service.port()),
+            ]
+        };
         self.service.into_iter().flat_map(variables_for).collect()
     }
 
     fn error_pages(&self) -> Option<ErrorPages> {
-        let statuses = non_empty(self.options.error_statuses.iter().flatten().map(u64::to_string).collect())?;
+        let statuses = non_empty(
+            self.options
+                .error_statuses
+                .iter()
+                .flatten()
+                .map(u64::to_string)
+                .collect(),
+        )?;
         let backend = self.references.fallback.clone()?;
         let service = self.service?;
-        let destination = Destination { backend, path: "/".to_owned(), ..Destination::default() };
+        let destination = Destination {
+            backend,
+            path: "/".to_owned(),
+            ..Destination::default()
+        };
         Some(ErrorPages {
             statuses: statuses.join(" "),
             service: service.name.clone(),
@@ -183,7 +238,10 @@ fn nginx_exceptions(options: &Options) -> Vec<String> {
         || options.backend_directives.is_some()
         || options.replace_path.is_some()
         || options.replace_prefix.is_some();
-    let is_grpc = matches!(options.backend_protocol, Some(BackendProtocol::Grpc | BackendProtocol::Grpcs));
+    let is_grpc = matches!(
+        options.backend_protocol,
+        Some(BackendProtocol::Grpc | BackendProtocol::Grpcs)
+    );
     let exceptions = [
         ("hsts", is_on(options.hsts_behind_proxy)),
         ("path", reads_path),
@@ -192,7 +250,11 @@ fn nginx_exceptions(options: &Options) -> Vec<String> {
         ("stream", is_grpc || options.request_buffering == Some(false)),
         ("underscores", is_on(options.underscores_in_headers)),
     ];
-    exceptions.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_owned()).collect()
+    exceptions
+        .into_iter()
+        .filter(|(_, applies)| *applies)
+        .map(|(name, _)| name.to_owned())
+        .collect()
 }
 
 fn fixed_response(options: &Options) -> Option<FixedResponse> {
@@ -208,9 +270,20 @@ fn fixed_response(options: &Options) -> Option<FixedResponse> {
 fn cors(options: &Options) -> Filters {
     let or_all = |list: &Option<Vec<String>>| list.clone().or(Some(vec!["*".to_owned()]));
     Filters {
-        cors: if options.cors_origin_pattern.is_some() { Some(Vec::new()) } else { or_all(&options.cors_origins) },
+        cors: if options.cors_origin_pattern.is_some() {
+            Some(Vec::new())
+        } else {
+            or_all(&options.cors_origins)
+        },
         cors_pattern: options.cors_origin_pattern.clone(),
-        cors_mode: Some(if options.cors_preflight == Some(false) { "pass" } else { "options" }.to_owned()),
+        cors_mode: Some(
+            if options.cors_preflight == Some(false) {
+                "pass"
+            } else {
+                "options"
+            }
+            .to_owned(),
+        ),
         cors_methods: or_all(&options.cors_methods),
         cors_headers: or_all(&options.cors_headers),
         cors_expose: options.cors_expose.clone(),
@@ -227,24 +300,48 @@ pub(crate) fn limits(options: &Options) -> Option<Limits> {
         status: options.limit_status.unwrap_or(429),
         rates: non_empty(options.rate_limit.iter().flatten().filter_map(rate).collect()).map(|rates| rates.join(",")),
         connections: options.connection_limit.unwrap_or(0),
-        exempt: options.limit_exempt.clone().and_then(non_empty).map(|networks| networks.join(",")),
+        exempt: options
+            .limit_exempt
+            .clone()
+            .and_then(non_empty)
+            .map(|networks| networks.join(",")),
     };
     (limits.rates.is_some() || limits.connections > 0).then_some(limits)
 }
 
 fn replacements(options: &Options) -> Option<Replacements> {
-    let lists = [&options.replace_cookie_domain, &options.replace_location, &options.replace_cookie_path];
-    let mentions = lists.into_iter().flatten().flatten().flat_map(|[_, replacement]| replacement.split('$').skip(1));
+    let lists = [
+        &options.replace_cookie_domain,
+        &options.replace_location,
+        &options.replace_cookie_path,
+    ];
+    let mentions = lists
+        .into_iter()
+        .flatten()
+        .flatten()
+        .flat_map(|[_, replacement]| replacement.split('$').skip(1));
     let names = mentions.map(|rest| text::word_prefix(rest.trim_start_matches('{'), "_").to_ascii_lowercase());
-    let variables = names.filter(|name| name.starts_with(|c: char| !c.is_ascii_digit())).collect();
+    let variables = names
+        .filter(|name| name.starts_with(|c: char| !c.is_ascii_digit()))
+        .collect();
     let [domain, location, path] = lists.map(|list| list.clone().unwrap_or_default());
-    Some(Replacements { location, path, domain, variables }).filter(|all| *all != Replacements::default())
+    Some(Replacements {
+        location,
+        path,
+        domain,
+        variables,
+    })
+    .filter(|all| *all != Replacements::default())
 }
 
 fn mirror(options: &Options, destination: Destination) -> Destination {
     Destination {
         host: options.mirror_host.clone().unwrap_or(destination.host),
-        path: if destination.path.is_empty() { "$request_uri".to_owned() } else { destination.path },
+        path: if destination.path.is_empty() {
+            "$request_uri".to_owned()
+        } else {
+            destination.path
+        },
         body: Some(if options.mirror_body == Some(false) { "" } else { "body" }.to_owned()),
         ..destination
     }
@@ -272,7 +369,10 @@ fn affinity(options: &Options, default_path: &str) -> Option<Affinity> {
         ("Max-Age", max_age.as_deref()),
         ("SameSite", options.affinity_cookie_same_site.as_deref()),
     ];
-    let attributes = attributes.into_iter().filter_map(|(name, value)| Some(format!("; {name}={}", value?))).collect();
+    let attributes = attributes
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("; {name}={}", value?)))
+        .collect();
     Some(Affinity {
         name,
         attributes,

@@ -53,7 +53,12 @@ impl Trust {
         }
 
         match self {
-            Self::Any => return Destination { backend: "haptic-remote-unverified".to_owned(), ..remote },
+            Self::Any => {
+                return Destination {
+                    backend: "haptic-remote-unverified".to_owned(),
+                    ..remote
+                };
+            }
             Self::Default => {
                 REMOTE_PORTS.insert(translation, (remote.port,));
                 // The path and the query may have a credential.
@@ -67,7 +72,12 @@ impl Trust {
         }
 
         let opt_out = option.replace("-url", "-skip-tls-verify");
-        report_address(translation, &format!("the {option}"), remote.name.as_deref().unwrap_or_default(), &opt_out);
+        report_address(
+            translation,
+            &format!("the {option}"),
+            remote.name.as_deref().unwrap_or_default(),
+            &opt_out,
+        );
         remote
     }
 
@@ -78,9 +88,17 @@ impl Trust {
                 without_nulls(json!({ "protocol": scheme, "ca": secret, "server_name": server_name }))
             }
             Self::Any if scheme == "https" => json!({ "protocol": scheme, "skip_verify": true }),
-            _ => return SharedProtocol { suffix: scheme.to_owned(), policy: json!({ "protocol": scheme }) },
+            _ => {
+                return SharedProtocol {
+                    suffix: scheme.to_owned(),
+                    policy: json!({ "protocol": scheme }),
+                };
+            }
         };
-        SharedProtocol { suffix: format!("{scheme}-{}", text::digest(&policy.to_string(), 32)), policy }
+        SharedProtocol {
+            suffix: format!("{scheme}-{}", text::digest(&policy.to_string(), 32)),
+            policy,
+        }
     }
 }
 

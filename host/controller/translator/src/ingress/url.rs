@@ -39,9 +39,15 @@ pub(super) fn read(
     if name == "$host" && hosts.iter().any(is_unsafe) {
         let problem = "the Ingress has a rule without a host or for a name inside the cluster";
         let hint = "write the host name into the URL; otherwise clients could choose the server";
-        return Err(Finding::invalid(format!("the {option} uses $host, but {problem}"), hint));
+        return Err(Finding::invalid(
+            format!("the {option} uses $host, but {problem}"),
+            hint,
+        ));
     }
-    let mut url = Url { scheme, ..Url::default() };
+    let mut url = Url {
+        scheme,
+        ..Url::default()
+    };
     let labels: Vec<&str> = name.strip_suffix(&domain).unwrap_or(&name).split('.').collect();
     url.service = if let [ref pod @ .., service, namespace, kind @ ("svc" | "pod")] = labels[..] {
         url.is_internal = true;
@@ -74,7 +80,11 @@ pub(crate) fn mark_auth_endpoint(
     hosts: &[String],
 ) {
     let path = text::word_prefix(&destination.path, "/._~-");
-    let names = if destination.name.as_deref() == Some("$host") { hosts } else { destination.name.as_slice() };
+    let names = if destination.name.as_deref() == Some("$host") {
+        hosts
+    } else {
+        destination.name.as_slice()
+    };
     for name in names.iter().filter(|name| text::is_host(name) && path.len() <= 256) {
         translation.guard_entry(
             "auth-endpoints.map",
@@ -90,18 +100,33 @@ fn parse(url: &str) -> Option<(String, Destination)> {
         r"(:[0-9]{1,5}|)((?:[/?]|\$\{?(?:request_)?uri\b).*|)$"
     ));
     let (_, [scheme, host, port, path]) = syntax.captures(url)?.extract();
-    let (backend, default_port) =
-        if scheme == "https" { ("haptic-remote-tls", "443") } else { ("haptic-remote", "80") };
-    let (host, name) =
-        if host.starts_with('$') { ("${host}", "$host") } else { (host, host.trim_matches(['[', ']', '.'])) };
+    let (backend, default_port) = if scheme == "https" {
+        ("haptic-remote-tls", "443")
+    } else {
+        ("haptic-remote", "80")
+    };
+    let (host, name) = if host.starts_with('$') {
+        ("${host}", "$host")
+    } else {
+        (host, host.trim_matches(['[', ']', '.']))
+    };
     let name = name.to_ascii_lowercase();
     let is_address = name.contains(':') || name.chars().all(|c| c == '.' || c.is_ascii_digit());
     let destination = Destination {
         backend: backend.to_owned(),
         host: [host, port].concat(),
         path: path.to_owned(),
-        port: port.get(1..).unwrap_or(default_port).parse().ok().filter(|port| (1..=65_535).contains(port))?,
-        address: if name == "localhost" { Some("127.0.0.1".to_owned()) } else { is_address.then(|| name.clone()) },
+        port: port
+            .get(1..)
+            .unwrap_or(default_port)
+            .parse()
+            .ok()
+            .filter(|port| (1..=65_535).contains(port))?,
+        address: if name == "localhost" {
+            Some("127.0.0.1".to_owned())
+        } else {
+            is_address.then(|| name.clone())
+        },
         name: Some(name),
         body: None,
     };

@@ -49,9 +49,21 @@ mod tests {
     #[test]
     fn finds_variables_and_groups_in_nested_blocks() {
         let collect_texts = |text: &str| {
-            let inner = Block { rules: vec![Rule::Return { status: 200, text: text.to_owned() }], ..Block::default() };
-            let rule = Rule::If { condition: Default::default(), block: Box::new(inner) };
-            PolicyTexts::from_policy(&Policy { rules: vec![rule], ..Policy::default() })
+            let inner = Block {
+                rules: vec![Rule::Return {
+                    status: 200,
+                    text: text.to_owned(),
+                }],
+                ..Block::default()
+            };
+            let rule = Rule::If {
+                condition: Default::default(),
+                block: Box::new(inner),
+            };
+            PolicyTexts::from_policy(&Policy {
+                rules: vec![rule],
+                ..Policy::default()
+            })
         };
         assert!(collect_texts("from $Service_Name").may_use_variable("service_name"));
         assert!(!collect_texts("from $service_name").may_use_variable("service_port"));

@@ -64,7 +64,11 @@ pub(crate) trait Field {
 }
 
 fn is_named(field: &str, option: &str) -> bool {
-    field.len() == option.len() && field.bytes().map(|byte| if byte == b'_' { b'-' } else { byte }).eq(option.bytes())
+    field.len() == option.len()
+        && field
+            .bytes()
+            .map(|byte| if byte == b'_' { b'-' } else { byte })
+            .eq(option.bytes())
 }
 
 impl<T: Serialize + DeserializeOwned> Field for Option<T> {
@@ -75,9 +79,11 @@ impl<T: Serialize + DeserializeOwned> Field for Option<T> {
     fn set(&mut self, option: &str, value: &Value) -> Result<(), String> {
         // An operator's table may give a number or a Boolean as text, or the reverse.
         let other_spelling = || match value {
-            Value::String(text) => {
-                text.parse::<u64>().map(Value::from).ok().or(text.parse::<bool>().map(Value::from).ok())
-            }
+            Value::String(text) => text
+                .parse::<u64>()
+                .map(Value::from)
+                .ok()
+                .or(text.parse::<bool>().map(Value::from).ok()),
             Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
             _ => None,
         };

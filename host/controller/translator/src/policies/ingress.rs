@@ -45,13 +45,22 @@ impl AppliedPolicies {
         reporting: Reporting,
     ) -> Result<Self> {
         if !has_policies(translation, &metadata.namespace, &metadata.name, &annotations) {
-            return Ok(Self { annotations, ..Self::default() });
+            return Ok(Self {
+                annotations,
+                ..Self::default()
+            });
         }
 
         let label = PartLabel::new("the list of its RoutePolicies");
-        let applied =
-            translation.try_part(label, |translation| apply(translation, metadata, annotations.clone(), reporting))?;
-        Ok(applied.unwrap_or(Self { annotations, exist: true, is_closed: true, named: Vec::new() }))
+        let applied = translation.try_part(label, |translation| {
+            apply(translation, metadata, annotations.clone(), reporting)
+        })?;
+        Ok(applied.unwrap_or(Self {
+            annotations,
+            exist: true,
+            is_closed: true,
+            named: Vec::new(),
+        }))
     }
 }
 
@@ -78,24 +87,40 @@ fn apply(
     let claimed = translation.claimed_annotations()?;
     let mut findings = Vec::new();
     let key = [PREFIX, POLICY_ANNOTATION].concat();
-    let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };
+    let given = if claimed.contains(&key) {
+        None
+    } else {
+        annotations.remove(&key)
+    };
     let mut problem = None;
-    let named = given.map_or(Some(Vec::new()), |value| parse_names(&to_text(&value))).unwrap_or_else(|| {
-        let expected = format!("the names of 1 to {MAX_POLICIES} RoutePolicies in its namespace, separated by commas");
-        findings.push(
-            Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION).at_annotation(&key),
-        );
-        problem = Some(format!("annotation {key} is not valid"));
-        Vec::new()
-    });
+    let named = given
+        .map_or(Some(Vec::new()), |value| parse_names(&to_text(&value)))
+        .unwrap_or_else(|| {
+            let expected =
+                format!("the names of 1 to {MAX_POLICIES} RoutePolicies in its namespace, separated by commas");
+            findings.push(
+                Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION).at_annotation(&key),
+            );
+            problem = Some(format!("annotation {key} is not valid"));
+            Vec::new()
+        });
     // A missing policy is no error, because Helm creates an Ingress first, and the webhook would deny it.
-    for policy in named.iter().filter(|policy| !policies::exists(translation, &namespace, policy)) {
-        problem = Some(format!("RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"));
+    for policy in named
+        .iter()
+        .filter(|policy| !policies::exists(translation, &namespace, policy))
+    {
+        problem = Some(format!(
+            "RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"
+        ));
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
     let level = read_level(translation, namespace, name, &named)?;
-    let MergedPolicies { mut parsed, invalid, mut contributions, .. } =
-        MergedPolicies::from_level(translation, &level)?;
+    let MergedPolicies {
+        mut parsed,
+        invalid,
+        mut contributions,
+        ..
+    } = MergedPolicies::from_level(translation, &level)?;
     if reports && !contributions.is_empty() {
         contributions.insert(0, AccessContribution::from_annotations(&annotations));
         satisfy::report_merge(translation, &contributions);
@@ -103,7 +128,11 @@ fn apply(
     lists::expand(translation, &level.namespace, &mut parsed);
     let field = problem.is_some().then(|| annotation_field(&key));
     let mut invalid = problem.or(invalid);
-    let replaced: Vec<_> = parsed.annotations.keys().filter_map(|key| CheckFamily::for_option(key)).collect();
+    let replaced: Vec<_> = parsed
+        .annotations
+        .keys()
+        .filter_map(|key| CheckFamily::for_option(key))
+        .collect();
     annotations.retain(|key, _| {
         let is_lost =
             key.starts_with(PREFIX) && CheckFamily::includes(&replaced, key) && !parsed.annotations.contains_key(key);
@@ -116,14 +145,21 @@ fn apply(
     });
     for (key, mut value) in parsed.annotations {
         if claimed.contains(&key) {
-            invalid = Some(format!("another library implements {key}, so a RoutePolicy cannot set it"));
+            invalid = Some(format!(
+                "another library implements {key}, so a RoutePolicy cannot set it"
+            ));
         }
         if let Some(own) = annotations.get(&key).filter(|own| !fields::is_same(own, &value)) {
-            if let Some(items) = value.as_array().filter(|_| is_cumulative(key.trim_start_matches(PREFIX))) {
+            if let Some(items) = value
+                .as_array()
+                .filter(|_| is_cumulative(key.trim_start_matches(PREFIX)))
+            {
                 value = fields::concatenate(own, items);
             } else {
-                let message =
-                    format!("annotation {key} has no effect, because a RoutePolicy sets {}", option_path(&key));
+                let message = format!(
+                    "annotation {key} has no effect, because a RoutePolicy sets {}",
+                    option_path(&key)
+                );
                 findings.push(
                     Finding::warning(Reason::IgnoredAnnotation, message, "remove one of the two").at_annotation(&key),
                 );
@@ -132,16 +168,28 @@ fn apply(
         annotations.insert(key, value);
     }
     let closed = |problem| {
-        let finding = Finding::warning(Reason::RouteClosed, format!("routes are closed with 403: {problem}"), "");
+        let finding = Finding::warning(
+            Reason::RouteClosed,
+            format!("routes are closed with 403: {problem}"),
+            "",
+        );
         finding.at_optional(field.clone())
     };
     if reports {
-        findings.into_iter().chain(invalid.as_ref().map(closed)).for_each(|finding| translation.warn(&finding));
+        findings
+            .into_iter()
+            .chain(invalid.as_ref().map(closed))
+            .for_each(|finding| translation.warn(&finding));
         for policy in level.scopes.iter().flatten() {
             policies::report_use(translation, policy, [&level.namespace, "Ingress", name], &[]);
         }
     }
-    Ok(AppliedPolicies { annotations, exist: true, is_closed: invalid.is_some(), named })
+    Ok(AppliedPolicies {
+        annotations,
+        exist: true,
+        is_closed: invalid.is_some(),
+        named,
+    })
 }
 
 fn parse_names(list: &str) -> Option<Vec<String>> {
@@ -155,11 +203,17 @@ fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -
     let mut earlier = Options::default();
     let mut findings = Vec::new();
     for name in named.iter().filter(|_| named.len() > 1) {
-        let mut options: Options = POLICIES.first_field(translation, (namespace, name), "options")?.unwrap_or_default();
+        let mut options: Options = POLICIES
+            .first_field(translation, (namespace, name), "options")?
+            .unwrap_or_default();
         let lost = lost_fields(&options, &earlier).join(", ");
         if !lost.is_empty() {
             let message = format!("{lost} of RoutePolicy {name} has no effect, because a policy named before it wins");
-            findings.push(Finding::warning(Reason::Conflicted, message, "set each field in one policy"));
+            findings.push(Finding::warning(
+                Reason::Conflicted,
+                message,
+                "set each field in one policy",
+            ));
         }
         options.overlay(earlier);
         earlier = options;
@@ -175,13 +229,27 @@ pub(crate) fn checks(
     named: &[String],
 ) -> Result<std::result::Result<Vec<DeclaredCheck>, String>> {
     let level = read_level(translation, namespace.to_owned(), name, named)?;
-    let MergedPolicies { parsed, invalid, unresolved, .. } = MergedPolicies::from_level(translation, &level)?;
+    let MergedPolicies {
+        parsed,
+        invalid,
+        unresolved,
+        ..
+    } = MergedPolicies::from_level(translation, &level)?;
     Ok(invalid.or(unresolved).map_or(Ok(parsed.resolved.checks), Err))
 }
 
 /// Returns the policies of an Ingress in two scopes: those that target it, and then those that it names, which win.
 fn read_level(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
-    let targeting = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
-    let scopes = vec![targeting.filter(|policy| !named.contains(policy)).collect(), named.to_vec()];
-    Ok(Level { namespace, scopes, misplaced: Vec::new() })
+    let targeting = policies::attached(translation, &namespace, "Ingress", name)?
+        .into_iter()
+        .map(|policy| policy.name);
+    let scopes = vec![
+        targeting.filter(|policy| !named.contains(policy)).collect(),
+        named.to_vec(),
+    ];
+    Ok(Level {
+        namespace,
+        scopes,
+        misplaced: Vec::new(),
+    })
 }

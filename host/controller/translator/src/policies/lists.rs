@@ -18,7 +18,10 @@ pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut
         parsed.is_closed = true;
         return Ok(());
     };
-    let lists = [(replaced.allow_list, &parsed.options.allow_list), (replaced.deny_list, &parsed.options.deny_list)];
+    let lists = [
+        (replaced.allow_list, &parsed.options.allow_list),
+        (replaced.deny_list, &parsed.options.deny_list),
+    ];
     for (option, (networks, stored)) in OPTIONS.into_iter().zip(lists) {
         if let (Some(networks), Some([reference])) = (networks, stored.as_deref()) {
             LISTS.emit(translation, (namespace, reference), &networks);
@@ -44,5 +47,7 @@ fn expand_item(translation: &mut Translation, namespace: &str, item: &str) -> Ve
     }
 
     // A reference that remains is an invalid network, which closes the routes.
-    LISTS.find(translation, (namespace, item)).unwrap_or_else(|| vec![item.to_owned()])
+    LISTS
+        .find(translation, (namespace, item))
+        .unwrap_or_else(|| vec![item.to_owned()])
 }

@@ -48,27 +48,39 @@ impl ParsedPolicy {
 
 impl MergedPolicies {
     pub(super) fn from_level(translation: &mut Translation, level: &Level) -> Result<Self> {
-        let Level { namespace, scopes, misplaced } = level;
+        let Level {
+            namespace,
+            scopes,
+            misplaced,
+        } = level;
         let mut merged = Self::default();
         if scopes.iter().any(|names| names.len() > MAX_POLICIES) || misplaced.len() > MAX_POLICIES {
-            merged.invalid = Some(format!("more than {MAX_POLICIES} RoutePolicies have one target; combine them"));
+            merged.invalid = Some(format!(
+                "more than {MAX_POLICIES} RoutePolicies have one target; combine them"
+            ));
             return Ok(merged);
         }
         for Attached { name, section } in misplaced {
             if ParsedPolicy::find(translation, namespace, name)?.protects() {
                 let cause = format!("restricts access to the section {section}, which does not exist");
-                merged.invalid = Some(format!("RoutePolicy {namespace}/{name} {cause}; fix its spec.targetRefs"));
+                merged.invalid = Some(format!(
+                    "RoutePolicy {namespace}/{name} {cause}; fix its spec.targetRefs"
+                ));
             }
         }
         for name in scopes.iter().flat_map(|names| names.iter().rev()) {
             let parsed = ParsedPolicy::find(translation, namespace, name)?;
             let problem = |cause: &str| format!("RoutePolicy {namespace}/{name} {cause}; see its status");
             merged.invalid = parsed.is_closed.then(|| problem("is invalid")).or(merged.invalid);
-            merged.unresolved =
-                parsed.resolved.is_closed.then(|| problem("has an unusable reference")).or(merged.unresolved);
-            merged
-                .contributions
-                .push(AccessContribution::new(format!("RoutePolicy {namespace}/{name}"), &parsed.options));
+            merged.unresolved = parsed
+                .resolved
+                .is_closed
+                .then(|| problem("has an unusable reference"))
+                .or(merged.unresolved);
+            merged.contributions.push(AccessContribution::new(
+                format!("RoutePolicy {namespace}/{name}"),
+                &parsed.options,
+            ));
             merged.overlay_policy(parsed);
         }
         Ok(merged)
@@ -90,8 +102,11 @@ impl MergedPolicies {
 
         let replaced = CheckFamily::from_options(&later.options);
         own.options.retain(|name| !CheckFamily::includes(&replaced, name));
-        own.annotations.retain(|name, _| !CheckFamily::includes(&replaced, name));
-        own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
+        own.annotations
+            .retain(|name, _| !CheckFamily::includes(&replaced, name));
+        own.resolved
+            .checks
+            .retain(|check| !replaced.contains(&check.stage.family()));
         own.resolved.checks.append(&mut later.resolved.checks);
         own.resolved.checks.sort_by_key(|check| check.stage);
 
@@ -108,7 +123,12 @@ pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
     let is_lost = |option: &&String| {
         (conflicts.contains(option) && !is_cumulative(option)) || CheckFamily::includes(&families, option)
     };
-    options.differences(winner).iter().filter(is_lost).map(|option| option_path(option)).collect()
+    options
+        .differences(winner)
+        .iter()
+        .filter(is_lost)
+        .map(|option| option_path(option))
+        .collect()
 }
 
 /// Applies the options of a parent's policies, except its access control. Returns the names of the options of `inner`
@@ -120,7 +140,12 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
 
     let mut lost = Vec::new();
-    for option in inner.options.conflicts(&defaults.options).iter().filter_map(|name| OptionName::find(name)) {
+    for option in inner
+        .options
+        .conflicts(&defaults.options)
+        .iter()
+        .filter_map(|name| OptionName::find(name))
+    {
         if option.inheritance() == Inheritance::Appended {
             inner.options.append(option.as_str(), &defaults.options);
         } else if outer_wins(option, &inner.options, &defaults.options) {

@@ -27,12 +27,19 @@ pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings:
     let (target, _) = target::build_for_path(&target::TargetInput {
         options: &given.only(applies),
         references: &ResolvedReferences::default(),
-        path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },
+        path: target::Path {
+            text: "/",
+            matching: &Match::default(),
+            is_prefix: true,
+        },
         service: None,
         canary: None,
         is_protected: false,
         uses_fallback: false,
-        host: Host { has_tls: true, has_client_ca: false },
+        host: Host {
+            has_tls: true,
+            has_client_ca: false,
+        },
         settings,
     })?;
     Ok(target.filters)
@@ -48,8 +55,24 @@ pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
 /// Copies the CORS filters of `source` to a level. The level responds to preflights only if it requires a login, and
 /// otherwise passes them to the route.
 pub(crate) fn set_cors(level: &mut OuterPolicy, source: &Filters) {
-    let Filters { body, hsts, https, https_port, response_add, response_remove, .. } = level.filters.clone();
-    level.filters = Filters { body, hsts, https, https_port, response_add, response_remove, ..only_cors(source) };
+    let Filters {
+        body,
+        hsts,
+        https,
+        https_port,
+        response_add,
+        response_remove,
+        ..
+    } = level.filters.clone();
+    level.filters = Filters {
+        body,
+        hsts,
+        https,
+        https_port,
+        response_add,
+        response_remove,
+        ..only_cors(source)
+    };
     if !level.has_login() && level.filters.cors.is_some() {
         level.filters.cors_mode = Some("pass".to_owned());
     }
@@ -72,7 +95,9 @@ fn only_cors(filters: &Filters) -> Filters {
 /// Describes the route's filters that have no effect because an outer login runs first. Each phrase follows "served
 /// without" in a finding.
 pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<String> {
-    let Some(login) = levels.iter().find(|level| level.has_login()) else { return Vec::new() };
+    let Some(login) = levels.iter().find(|level| level.has_login()) else {
+        return Vec::new();
+    };
     let redirects = |filters: &Filters| filters.https.is_some_and(|status| status > 0);
     let late = [
         (
@@ -84,7 +109,10 @@ pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<Strin
             "its HTTPS redirect before the outer login; set httpsRedirect in the Gateway's RoutePolicy",
         ),
     ];
-    late.into_iter().filter(|(applies, _)| *applies).map(|(_, phrase)| phrase.to_owned()).collect()
+    late.into_iter()
+        .filter(|(applies, _)| *applies)
+        .map(|(_, phrase)| phrase.to_owned())
+        .collect()
 }
 
 /// Returns an object's edits of request headers. A constant `Host` is excluded, because it becomes a filter, which runs
@@ -94,18 +122,31 @@ pub(super) fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Hea
     // An inner object may pass the certificate itself.
     all.retain(|[_, value]| !value.is_empty());
     all.extend(options.upstream_host.iter().map(|host| pair("Host", host)));
-    all.extend(edits(options.remove_request_headers.as_deref(), options.request_headers.as_deref()));
+    all.extend(edits(
+        options.remove_request_headers.as_deref(),
+        options.request_headers.as_deref(),
+    ));
     all.retain(|[name, value]| !name.eq_ignore_ascii_case("host") || (reaches_backend && value.contains('$')));
     all
 }
 
 pub(super) fn response_edits(options: &Options) -> Vec<Header> {
-    edits(options.remove_response_headers.as_deref(), options.response_headers.as_deref())
+    edits(
+        options.remove_response_headers.as_deref(),
+        options.response_headers.as_deref(),
+    )
 }
 
 fn edits(removed: Option<&[String]>, set: Option<&[Header]>) -> Vec<Header> {
-    let all = removed.unwrap_or_default().iter().map(|name| pair(name, "")).chain(set.unwrap_or_default().to_vec());
-    let is_framing =
-        |name: &str| ["content-length", "transfer-encoding"].iter().any(|header| name.eq_ignore_ascii_case(header));
+    let all = removed
+        .unwrap_or_default()
+        .iter()
+        .map(|name| pair(name, ""))
+        .chain(set.unwrap_or_default().to_vec());
+    let is_framing = |name: &str| {
+        ["content-length", "transfer-encoding"]
+            .iter()
+            .any(|header| name.eq_ignore_ascii_case(header))
+    };
     all.filter(|[name, _]| !is_framing(name)).collect()
 }

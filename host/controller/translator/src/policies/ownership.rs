@@ -10,7 +10,11 @@ const MAX_PARENTS: usize = 32;
 pub(super) fn is_own(translation: &mut Translation, resource: &str, namespace: &str, name: &str) -> bool {
     let mut spec = |field| translation.value(Query::object(resource, &[namespace, name]).field(&["spec", field]));
     let (parents, known): (Vec<Value>, &[&str]) = match resource {
-        "ingresses" => return SUMMARIES.find_field::<bool>(translation, (namespace, name), "closed").is_some(),
+        "ingresses" => {
+            return SUMMARIES
+                .find_field::<bool>(translation, (namespace, name), "closed")
+                .is_some();
+        }
         "gateways" => {
             let class = to_text(&spec("gatewayClassName"));
             let owner =
@@ -18,7 +22,10 @@ pub(super) fn is_own(translation: &mut Translation, resource: &str, namespace: &
             return !owner.is_null() && owner == translation.value(Query::setting("gateway_controller"));
         }
         "listenersets" => (vec![spec("parentRef")], &["Gateway"]),
-        _ => (spec("parentRefs").as_array().cloned().unwrap_or_default(), &["Gateway", "ListenerSet"]),
+        _ => (
+            spec("parentRefs").as_array().cloned().unwrap_or_default(),
+            &["Gateway", "ListenerSet"],
+        ),
     };
     parents.iter().take(MAX_PARENTS).any(|parent| {
         let kind = parent["kind"].as_str().unwrap_or("Gateway");

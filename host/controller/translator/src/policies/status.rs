@@ -25,11 +25,21 @@ struct StatusReporter<'a> {
 
 pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()> {
     let Metadata { namespace, name, .. } = &crate::translation::parse(&policy["metadata"])?;
-    let mut reporter = StatusReporter { namespace, name, parsed: ParsedPolicy::find(translation, namespace, name)? };
+    let mut reporter = StatusReporter {
+        namespace,
+        name,
+        parsed: ParsedPolicy::find(translation, namespace, name)?,
+    };
     let controller: String = translation.setting("ingress_controller")?;
     let users = USERS.keys(translation, (namespace, name))?;
-    let listed = policy["spec"]["targetRefs"].as_array().into_iter().flatten().take(MAX_TARGETS);
-    let targets: Vec<TargetRef> = listed.filter_map(|target| crate::translation::parse(target).ok()).collect();
+    let listed = policy["spec"]["targetRefs"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .take(MAX_TARGETS);
+    let targets: Vec<TargetRef> = listed
+        .filter_map(|target| crate::translation::parse(target).ok())
+        .collect();
     let mut ancestors = Vec::new();
     for target in &targets {
         let Some(problem) = reporter.check(translation, target)? else {
@@ -41,14 +51,31 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
         };
         if let Err((reason, message)) = &problem {
             let is_own_error = ![Reason::TargetNotFound, Reason::TargetNotServed].contains(reason);
-            translation.warn(&Finding::warning(*reason, message, "").at("spec.targetRefs").error_if(is_own_error));
+            translation.warn(
+                &Finding::warning(*reason, message, "")
+                    .at("spec.targetRefs")
+                    .error_if(is_own_error),
+            );
         }
         ancestors.push((target.clone(), problem.err()));
     }
     for (.., kind, name) in users {
         if !targets.iter().any(|target| target.kind == kind && target.name == name) {
-            let group = if kind == "Ingress" { "networking.k8s.io" } else { GATEWAY_GROUP }.to_owned();
-            ancestors.push((TargetRef { group, kind, name, section_name: String::new() }, None));
+            let group = if kind == "Ingress" {
+                "networking.k8s.io"
+            } else {
+                GATEWAY_GROUP
+            }
+            .to_owned();
+            ancestors.push((
+                TargetRef {
+                    group,
+                    kind,
+                    name,
+                    section_name: String::new(),
+                },
+                None,
+            ));
         }
     }
     if targets.is_empty() && ancestors.is_empty() {
@@ -59,7 +86,10 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
     if reporter.parsed.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
         let cause = "the library annotations is not loaded";
         let hint = "load it, or set the chart's nativeAnnotations to true";
-        translation.warn(&Finding::invalid(format!("the policy's routes are closed, because {cause}"), hint));
+        translation.warn(&Finding::invalid(
+            format!("the policy's routes are closed, because {cause}"),
+            hint,
+        ));
         reporter.parsed.invalid.push(format!("{cause}; {hint}"));
     }
     for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
@@ -86,9 +116,18 @@ impl StatusReporter<'_> {
         translation: &mut Translation,
         target: &TargetRef,
     ) -> Result<Option<std::result::Result<(), Problem>>> {
-        let TargetRef { kind, name, section_name, .. } = target;
-        let missing =
-            |what: String| Some(Err((Reason::TargetNotFound, format!("{what}; create it, or fix spec.targetRefs"))));
+        let TargetRef {
+            kind,
+            name,
+            section_name,
+            ..
+        } = target;
+        let missing = |what: String| {
+            Some(Err((
+                Reason::TargetNotFound,
+                format!("{what}; create it, or fix spec.targetRefs"),
+            )))
+        };
         let Some([.., resource]) = TARGET_KINDS.iter().find(|[_, known, _]| known == kind) else {
             return Ok(missing(format!("a policy cannot target the kind {kind}")));
         };
@@ -103,10 +142,17 @@ impl StatusReporter<'_> {
         Ok(match sections {
             None if found.is_null() => missing(format!("{kind} {}/{name} does not exist", self.namespace)),
             None => ownership::is_own(translation, resource, self.namespace, name).then(|| {
-                Err((Reason::TargetNotServed, format!("{kind} {name} is not served; see its status and Events")))
+                Err((
+                    Reason::TargetNotServed,
+                    format!("{kind} {name} is not served; see its status and Events"),
+                ))
             }),
             Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
-                let effect = if self.parsed.protects() { ", so all its routes are closed" } else { "" };
+                let effect = if self.parsed.protects() {
+                    ", so all its routes are closed"
+                } else {
+                    ""
+                };
                 missing(format!("{kind} {name} has no section {section_name}{effect}"))
             }
             Some(_) => Some(self.find_problem(translation, target)?.map_or(Ok(()), Err)),
@@ -114,7 +160,12 @@ impl StatusReporter<'_> {
     }
 
     fn find_problem(&self, translation: &mut Translation, target: &TargetRef) -> Result<Option<Problem>> {
-        let TargetRef { kind, name, section_name, .. } = target;
+        let TargetRef {
+            kind,
+            name,
+            section_name,
+            ..
+        } = target;
         let key = (self.namespace, kind.to_ascii_lowercase(), name, section_name);
         let count = TARGETS.count(translation, &key)?;
         if count > MAX_POLICIES {
@@ -126,29 +177,54 @@ impl StatusReporter<'_> {
             let message = "spec.clientCaSecret works only for Ingresses, and closes other routes; use spec.tls.frontend of the Gateway";
             return Ok(Some((Reason::Invalid, message.to_owned())));
         }
-        let competitors = if count > 1 { TARGETS.all(translation, key)? } else { Vec::new() };
+        let competitors = if count > 1 {
+            TARGETS.all(translation, key)?
+        } else {
+            Vec::new()
+        };
         let mut conflicts = Vec::new();
         for older in competitors.iter().take_while(|policy| policy.name != self.name) {
-            let options: Options =
-                POLICIES.first_field(translation, (self.namespace, &older.name), "options")?.unwrap_or_default();
+            let options: Options = POLICIES
+                .first_field(translation, (self.namespace, &older.name), "options")?
+                .unwrap_or_default();
             let lost = lost_fields(&self.parsed.options, &options).into_iter();
             conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }
         conflicts.truncate(MAX_TARGETS);
-        let message = format!("{kind} {name} uses {}; set each field in one policy", conflicts.join(", "));
+        let message = format!(
+            "{kind} {name} uses {}; set each field in one policy",
+            conflicts.join(", ")
+        );
         Ok((!conflicts.is_empty()).then_some((Reason::Conflicted, message)))
     }
 
     fn conditions(&self, problem: Option<Problem>) -> [Value; 2] {
-        let ParsedPolicy { invalid, unresolved, resolved, is_closed, .. } = &self.parsed;
+        let ParsedPolicy {
+            invalid,
+            unresolved,
+            resolved,
+            is_closed,
+            ..
+        } = &self.parsed;
         let to_problem = |reason, messages: &[String], closes: bool| {
-            let effect = if closes { "the routes are closed with 403" } else { "the other fields apply" };
-            (!messages.is_empty())
-                .then(|| (reason, format!("{effect}: {}", messages[..messages.len().min(8)].join("; "))))
+            let effect = if closes {
+                "the routes are closed with 403"
+            } else {
+                "the other fields apply"
+            };
+            (!messages.is_empty()).then(|| {
+                (
+                    reason,
+                    format!("{effect}: {}", messages[..messages.len().min(8)].join("; ")),
+                )
+            })
         };
         [
             condition("Accepted", to_problem(Reason::Invalid, invalid, *is_closed).or(problem)),
-            condition("ResolvedRefs", to_problem(Reason::UnresolvedReference, unresolved, resolved.is_closed)),
+            condition(
+                "ResolvedRefs",
+                to_problem(Reason::UnresolvedReference, unresolved, resolved.is_closed),
+            ),
         ]
     }
 }

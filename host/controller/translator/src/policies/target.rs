@@ -50,29 +50,65 @@ struct DefaultSettings<'a> {
 
 pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -> Result<Effect> {
     let hsts = translation.get(Query::setting("hsts"))?;
-    let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts };
+    let settings = TargetSettings {
+        https_redirect: false,
+        public_https_port: 443,
+        hsts,
+    };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
-    let default_options = if has_defaults { outer::default_options(translation)? } else { Options::default() };
-    let levels = request.outer.iter().chain([&request.own]).map(|level| MergedPolicies::from_level(translation, level));
+    let default_options = if has_defaults {
+        outer::default_options(translation)?
+    } else {
+        Options::default()
+    };
+    let levels = request
+        .outer
+        .iter()
+        .chain([&request.own])
+        .map(|level| MergedPolicies::from_level(translation, level));
     let levels: Vec<MergedPolicies> = levels.collect::<Result<_>>()?;
-    let default_checks =
-        if request.has_default_checks { checks::read_default_checks(translation)? } else { Ok(Vec::new()) };
+    let default_checks = if request.has_default_checks {
+        checks::read_default_checks(translation)?
+    } else {
+        Ok(Vec::new())
+    };
     let table = request.ingress_defaults.as_ref().map(|defaults| defaults.table.clone());
-    let ingress_options = table.as_ref().map(|table| ingress_defaults::find(translation, table)).transpose()?.flatten();
-    let is_restricted = levels.last().is_some_and(|own| own.parsed.restricts() || own.invalid.is_some());
-    let closed = levels.iter().find_map(|level| find_problem(level, &request)).or(default_checks.clone().err());
+    let ingress_options = table
+        .as_ref()
+        .map(|table| ingress_defaults::find(translation, table))
+        .transpose()?
+        .flatten();
+    let is_restricted = levels
+        .last()
+        .is_some_and(|own| own.parsed.restricts() || own.invalid.is_some());
+    let closed = levels
+        .iter()
+        .find_map(|level| find_problem(level, &request))
+        .or(default_checks.clone().err());
     let closed = closed.or_else(|| find_snippet_problem(&levels, &request));
     if closed.is_some() {
-        return Ok(Effect { closed, is_restricted, ..Effect::default() });
+        return Ok(Effect {
+            closed,
+            is_restricted,
+            ..Effect::default()
+        });
     }
     if !request.is_http {
         // The other options of a parent are defaults for its HTTP routes.
         let is_limit = |name: &str| name.ends_with("-limit") || name == "backend-snippet";
-        let all = levels.iter().rev().map(|level| level.parsed.options.names()).enumerate();
+        let all = levels
+            .iter()
+            .rev()
+            .map(|level| level.parsed.options.names())
+            .enumerate();
         let skipped = all.flat_map(|(depth, names)| names.into_iter().filter(move |name| depth == 0 || is_limit(name)));
-        let limited =
-            skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", option_path(&name))).collect();
-        return Ok(Effect { limited, ..Effect::default() });
+        let limited = skipped
+            .map(|name| format!("{} of a RoutePolicy, which needs HTTP", option_path(&name)))
+            .collect();
+        return Ok(Effect {
+            limited,
+            ..Effect::default()
+        });
     }
     for level in &levels {
         satisfy::report_merge(translation, &level.contributions);
@@ -90,15 +126,21 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         layers.effect.limited.push(format!("the defaults of {table}, {cause}"));
     }
     let logins = layers.outer_checks.iter().chain(&layers.own.resolved.checks);
-    layers.effect.callbacks =
-        logins.filter_map(|login| Some([login.check.id.clone(), login.callback.clone()?])).collect();
+    layers.effect.callbacks = logins
+        .filter_map(|login| Some([login.check.id.clone(), login.callback.clone()?]))
+        .collect();
     layers.effect.own_login = layers
         .own
         .resolved
         .checks
         .iter()
         .find_map(|declared| declared.callback.as_ref().map(|_| declared.check.id.clone()));
-    layers.effect.cookie_domain = layers.own.resolved.checks.iter().find_map(|check| check.cookie_domain.clone());
+    layers.effect.cookie_domain = layers
+        .own
+        .resolved
+        .checks
+        .iter()
+        .find_map(|check| check.cookie_domain.clone());
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
     translation.spend_copies(request.matches.len(), &(&layers.own.options, &layers.default))?;
@@ -108,13 +150,21 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
 
 /// Returns why a restriction of one object's policies cannot be enforced.
 fn find_problem(
-    MergedPolicies { parsed, invalid, unresolved, .. }: &MergedPolicies,
+    MergedPolicies {
+        parsed,
+        invalid,
+        unresolved,
+        ..
+    }: &MergedPolicies,
     request: &PolicyRequest,
 ) -> Option<String> {
     let options = &parsed.options;
     let resolved = &parsed.resolved;
-    let has_variable_host =
-        resolved.auth.iter().chain(&resolved.mirror).any(|destination| destination.name.as_deref() == Some("$host"));
+    let has_variable_host = resolved
+        .auth
+        .iter()
+        .chain(&resolved.mirror)
+        .any(|destination| destination.name.as_deref() == Some("$host"));
     let problem = if !request.is_http && parsed.restricts() {
         "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
     } else if !request.is_http {
@@ -128,7 +178,10 @@ fn find_problem(
     } else {
         ""
     };
-    invalid.clone().or(unresolved.clone()).or((!problem.is_empty()).then(|| problem.to_owned()))
+    invalid
+        .clone()
+        .or(unresolved.clone())
+        .or((!problem.is_empty()).then(|| problem.to_owned()))
 }
 
 /// Returns why the nginx snippets cannot be enforced. A target can carry the snippets of only one object.
@@ -159,7 +212,11 @@ fn use_listener_ca(options: &mut Options) {
         || options.client_error_page.is_some();
     if requires || is_on(options.client_pass_certificate) {
         options.client_ca_secret = Some(String::new());
-        let mode = if requires { CertificateMode::Required } else { CertificateMode::Optional };
+        let mode = if requires {
+            CertificateMode::Required
+        } else {
+            CertificateMode::Optional
+        };
         options.client_certificate.get_or_insert(mode);
     }
 }
@@ -172,7 +229,11 @@ fn take_default(parsed_policies: &[ParsedPolicy], request: &mut PolicyRequest) -
 }
 
 fn copied_by(default: &Policy) -> Vec<String> {
-    default.auth.as_ref().and_then(|auth| auth.copy.clone()).unwrap_or_default()
+    default
+        .auth
+        .as_ref()
+        .and_then(|auth| auth.copy.clone())
+        .unwrap_or_default()
 }
 
 /// Removes the header edits of inner objects that conflict with an outer object, and the checks that an outer object
@@ -209,7 +270,9 @@ fn remove_conflicts(
         if options.auth_url.is_some() {
             has_outer_auth = true;
         } else {
-            let unused = take_unused_auth(options, default).into_iter().filter(|_| has_outer_auth);
+            let unused = take_unused_auth(options, default)
+                .into_iter()
+                .filter(|_| has_outer_auth);
             effect.limited.extend(
                 unused.map(|option| format!("{} of a RoutePolicy, which has no authUrl", option_path(&option))),
             );
@@ -222,14 +285,28 @@ fn remove_conflicts(
         effect.closed = effect.closed.or(overwritten);
         let own_proxies = options.trusted_proxies.as_ref().map(|networks| networks.join(","));
         if address_header.is_some() || proxies.is_some() {
-            let is_outer = |own: &String| address_header.as_ref().is_some_and(|outer| own.eq_ignore_ascii_case(outer));
-            let header =
-                options.client_address_header.take().filter(|own| !is_outer(own)).map(|_| "clientAddressHeader");
-            let trust = options.trusted_proxies.take().filter(|_| own_proxies != proxies).map(|_| "trustedProxies");
+            let is_outer = |own: &String| {
+                address_header
+                    .as_ref()
+                    .is_some_and(|outer| own.eq_ignore_ascii_case(outer))
+            };
+            let header = options
+                .client_address_header
+                .take()
+                .filter(|own| !is_outer(own))
+                .map(|_| "clientAddressHeader");
+            let trust = options
+                .trusted_proxies
+                .take()
+                .filter(|_| own_proxies != proxies)
+                .map(|_| "trustedProxies");
             let cause = "because an outer policy has determined the client's address";
-            effect
-                .limited
-                .extend(header.into_iter().chain(trust).map(|field| format!("spec.{field} of a RoutePolicy, {cause}")));
+            effect.limited.extend(
+                header
+                    .into_iter()
+                    .chain(trust)
+                    .map(|field| format!("spec.{field} of a RoutePolicy, {cause}")),
+            );
         } else {
             address_header.clone_from(&options.client_address_header);
             proxies = own_proxies;
@@ -245,13 +322,19 @@ fn remove_conflicts(
     let all = || parsed_policies.iter().map(|parsed| &parsed.options);
     let has_origins = all().any(|options| options.cors_origins.is_some() || options.cors_origin_pattern.is_some());
     if has_origins && all().all(|options| options.cors.is_none()) {
-        effect.limited.push("the CORS origins of a RoutePolicy, because none sets spec.cors".to_owned());
+        effect
+            .limited
+            .push("the CORS origins of a RoutePolicy, because none sets spec.cors".to_owned());
     }
     edits.extend(
-        [reserved_by_default, reserved].iter().flat_map(|outer| outer.remove_from_filters(&mut request.filters)),
+        [reserved_by_default, reserved]
+            .iter()
+            .flat_map(|outer| outer.remove_from_filters(&mut request.filters)),
     );
     for name in distinct(edits) {
-        effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
+        effect
+            .limited
+            .push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
     }
     (effect, copies)
 }
@@ -262,10 +345,14 @@ fn build_parent_policy(
     request: &PolicyRequest,
     settings: &TargetSettings,
 ) -> Result<OuterPolicy> {
-    let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
+    let Some((parent, further)) = parents.split_last() else {
+        return Ok(OuterPolicy::default());
+    };
     let options = &parent.options;
-    let policy =
-        Policy { limits: target::limits(options), ..access::build_policy(options, parent.resolved.auth.as_ref())? };
+    let policy = Policy {
+        limits: target::limits(options),
+        ..access::build_policy(options, parent.resolved.auth.as_ref())?
+    };
     let mut policy = OuterPolicy {
         access: AccessControl::from(policy),
         checks: checks::to_model_checks(&parent.resolved.checks),
@@ -279,7 +366,10 @@ fn build_parent_policy(
     }
     policy.filters = outer::filters(&merged.options, outer::is_early, settings)?;
     if policy.has_access_control() {
-        outer::set_cors(&mut policy, &outer::filters(&merged.options, |name| name.starts_with("cors"), settings)?);
+        outer::set_cors(
+            &mut policy,
+            &outer::filters(&merged.options, |name| name.starts_with("cors"), settings)?,
+        );
     }
     Ok(policy)
 }
@@ -298,17 +388,30 @@ fn take_unused_auth(options: &mut Options, default: &mut Policy) -> Vec<String> 
     }
     headers.retain(|name| !name.ends_with('*'));
     if !headers.is_empty() {
-        options.remove_request_headers.get_or_insert_default().append(&mut headers);
+        options
+            .remove_request_headers
+            .get_or_insert_default()
+            .append(&mut headers);
     }
     unused
 }
 
 /// Returns the match in the form that an Ingress has, in which a pattern is the path.
 fn as_path(matching: &Match) -> Match {
-    let pattern = matching.tests.iter().find(|test| matches!(test, Test(Subject::Path, _, Operator::Matches, _)));
+    let pattern = matching
+        .tests
+        .iter()
+        .find(|test| matches!(test, Test(Subject::Path, _, Operator::Matches, _)));
     match pattern {
-        Some(Test(.., pattern)) => Match { kind: PathType::Regex, path: format!("(?:{pattern})$"), ..Match::default() },
-        None => Match { tests: Vec::new(), ..matching.clone() },
+        Some(Test(.., pattern)) => Match {
+            kind: PathType::Regex,
+            path: format!("(?:{pattern})$"),
+            ..Match::default()
+        },
+        None => Match {
+            tests: Vec::new(),
+            ..matching.clone()
+        },
     }
 }
 
@@ -334,7 +437,10 @@ impl PolicyLayers {
         for outer in parsed_policies.iter().rev() {
             identity.extend(access::certificate_headers(&outer.options));
             for name in merge::inherit(&mut own, outer) {
-                effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", option_path(&name)));
+                effect.limited.push(format!(
+                    "{} of its RoutePolicy, because its parent's wins",
+                    option_path(&name)
+                ));
             }
         }
         if let Some(ingress_options) = defaults.ingress_options {
@@ -342,11 +448,19 @@ impl PolicyLayers {
             own.options.overlay(policy_options);
         }
         if !identity.is_empty() && own.options.client_ca_secret.is_none() {
-            own.options.request_headers.get_or_insert_default().append(&mut identity);
+            own.options
+                .request_headers
+                .get_or_insert_default()
+                .append(&mut identity);
         }
         own.options.retain(|name| {
-            let Some(OptionScope::Ingress(field)) = OptionName::find(name).map(OptionName::scope) else { return true };
-            effect.limited.push(format!("{} of a RoutePolicy, which is for Ingresses; use {field}", option_path(name)));
+            let Some(OptionScope::Ingress(field)) = OptionName::find(name).map(OptionName::scope) else {
+                return true;
+            };
+            effect.limited.push(format!(
+                "{} of a RoutePolicy, which is for Ingresses; use {field}",
+                option_path(name)
+            ));
             false
         });
         filters::remove_overridden(&mut own.options, &request.filters);
@@ -361,7 +475,10 @@ impl PolicyLayers {
         if first.has_access_control() {
             let gateway = parsed_policies.first().filter(|_| defaults.options.cors.is_none());
             let options = gateway.map_or(defaults.options, |gateway| &gateway.options);
-            outer::set_cors(&mut first, &outer::filters(options, |name| name.starts_with("cors"), settings)?);
+            outer::set_cors(
+                &mut first,
+                &outer::filters(options, |name| name.starts_with("cors"), settings)?,
+            );
             if let Some(parent) = levels.first() {
                 outer::share_transport(&mut first.filters, &parent.filters);
             }
@@ -369,7 +486,13 @@ impl PolicyLayers {
         levels.insert(0, first);
         let parent_checks = parsed_policies.into_iter().flat_map(|parsed| parsed.resolved.checks);
         let outer_checks = defaults.checks.iter().cloned().chain(parent_checks).collect();
-        Ok(Self { default, outer: levels, outer_checks, own, effect })
+        Ok(Self {
+            default,
+            outer: levels,
+            outer_checks,
+            own,
+            effect,
+        })
     }
 
     /// Lets the authentication requests keep their forwarding headers, as those of an Ingress of ingress-nginx do.
@@ -377,7 +500,10 @@ impl PolicyLayers {
         if !is_on(self.own.options.like_nginx) {
             return;
         }
-        let hosts = request.ingress_defaults.as_ref().map_or(&[][..], |defaults| &defaults.hostnames);
+        let hosts = request
+            .ingress_defaults
+            .as_ref()
+            .map_or(&[][..], |defaults| &defaults.hostnames);
         if let Some(own) = &self.own.resolved.auth {
             mark_auth_endpoint(translation, &request.own.namespace, own, hosts);
         }
@@ -397,11 +523,18 @@ impl PolicyLayers {
             self.effect.fallback.clone_from(&resolved.fallback);
         }
         if options.error_statuses.is_some() && options.fallback_service.is_none() {
-            self.effect.limited.push("spec.errorStatuses of a RoutePolicy, which needs a fallbackService".to_owned());
+            self.effect
+                .limited
+                .push("spec.errorStatuses of a RoutePolicy, which needs a fallbackService".to_owned());
         }
-        let mut rules = Options { request_header: options.request_header.clone(), ..Options::default() };
-        for (name, time) in [("timeout-server", &options.timeout_server), ("timeout-connect", &options.timeout_connect)]
-        {
+        let mut rules = Options {
+            request_header: options.request_header.clone(),
+            ..Options::default()
+        };
+        for (name, time) in [
+            ("timeout-server", &options.timeout_server),
+            ("timeout-connect", &options.timeout_connect),
+        ] {
             rules.set(name, &json!(time.as_ref().map(|time| basic::with_unit(name, time))))?;
         }
         if !rules.is_empty() || resolved.directives.is_some() {
@@ -421,24 +554,40 @@ impl PolicyLayers {
         let references = &self.own.resolved;
         let default = &self.default;
         let service = request.service.as_ref();
-        let service =
-            service.map(|service| ServiceRef { name: service.name.clone(), port: json!({ "number": service.port }) });
+        let service = service.map(|service| ServiceRef {
+            name: service.name.clone(),
+            port: json!({ "number": service.port }),
+        });
         let denies = |text: &String| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text);
-        let has_tls = request.ingress_defaults.as_ref().is_none_or(|defaults| defaults.has_certificate);
+        let has_tls = request
+            .ingress_defaults
+            .as_ref()
+            .is_none_or(|defaults| defaults.has_certificate);
         for matching in request.matches.iter().map(as_path) {
             let is_prefix = matching.kind == PathType::Prefix;
             let (mut target, findings): (Target, _) = target::build_for_path(&target::TargetInput {
                 options,
                 references,
-                path: target::Path { text: &matching.path, matching: &matching, is_prefix },
+                path: target::Path {
+                    text: &matching.path,
+                    matching: &matching,
+                    is_prefix,
+                },
                 service: service.as_ref(),
                 canary: None,
                 is_protected: references.directives.as_ref().is_some_and(denies),
                 uses_fallback: self.effect.fallback.is_some(),
-                host: Host { has_tls, has_client_ca: false },
+                host: Host {
+                    has_tls,
+                    has_client_ca: false,
+                },
                 settings,
             })?;
-            self.effect.limited.extend(findings.into_iter().map(|finding| format!("an edit: {}", finding.message)));
+            self.effect.limited.extend(
+                findings
+                    .into_iter()
+                    .map(|finding| format!("an edit: {}", finding.message)),
+            );
             target.filters = filters::combine(&request.filters, &target.filters)?;
             let policy = &mut target.policy;
             if has_blocks(default) {
@@ -450,22 +599,42 @@ impl PolicyLayers {
             if policy.pattern.is_some() && !PolicyTexts::from_policy(&*policy).may_use_group() {
                 policy.pattern = None;
             }
-            self.effect.limited.extend(outer::late_filters(&self.outer, &target.filters));
+            self.effect
+                .limited
+                .extend(outer::late_filters(&self.outer, &target.filters));
             let mut outer = self.outer.clone();
-            for level in outer.iter_mut().filter(|level| level.filters.hsts.is_none() && target.filters.hsts.is_some())
+            for level in outer
+                .iter_mut()
+                .filter(|level| level.filters.hsts.is_none() && target.filters.hsts.is_some())
             {
                 // The route's own header must not replace the setting's in the responses of this level.
-                level.filters.hsts = Some(if settings.hsts.is_empty() { "false" } else { &settings.hsts }.to_owned());
+                level.filters.hsts = Some(
+                    if settings.hsts.is_empty() {
+                        "false"
+                    } else {
+                        &settings.hsts
+                    }
+                    .to_owned(),
+                );
             }
             target.enclose(&outer);
             if let Some(service) = &service {
                 let texts = PolicyTexts::from_policy(&(&target.policy, &target.levels));
-                let variables = [pair("service_name", &service.name), pair("service_port", &service.port())];
-                target.policy.variables =
-                    variables.into_iter().filter(|[name, _]| texts.may_use_variable(name)).collect();
+                let variables = [
+                    pair("service_name", &service.name),
+                    pair("service_port", &service.port()),
+                ];
+                target.policy.variables = variables
+                    .into_iter()
+                    .filter(|[name, _]| texts.may_use_variable(name))
+                    .collect();
                 target.update_shortcut();
             }
-            self.effect.limited.extend(checks::limitations::list(&target, &self.outer_checks, &references.checks));
+            self.effect.limited.extend(checks::limitations::list(
+                &target,
+                &self.outer_checks,
+                &references.checks,
+            ));
             self.effect.targets.push(target);
         }
         let targets = &mut self.effect.targets;

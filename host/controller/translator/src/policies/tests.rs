@@ -63,7 +63,12 @@ fn an_item_of_a_list_stays_one_item() {
             json!([["A", "b:c"]]),
             [header("A", "b\nC: d"), header("A:", "b"), json!([{}]), json!(1)],
         ),
-        ("size", json!(7), json!(7), [json!(-1), json!(true), json!("7 bytes"), json!([7])]),
+        (
+            "size",
+            json!(7),
+            json!(7),
+            [json!(-1), json!(true), json!("7 bytes"), json!([7])],
+        ),
     ] {
         let row = json!({ "form": form, "access": true });
         let name = match form {
@@ -73,7 +78,10 @@ fn an_item_of_a_list_stays_one_item() {
         };
         let field = &crate::annotations::fields::option_path(name)["spec.".len()..];
         let parsed = |value| read(name, &row, field, value).emitted("_route-policies")[0].clone();
-        assert_eq!([&parsed(&valid)["options"][name], &parsed(&valid)["is_closed"]], [&option, &json!(false)]);
+        assert_eq!(
+            [&parsed(&valid)["options"][name], &parsed(&valid)["is_closed"]],
+            [&option, &json!(false)]
+        );
         for value in &invalid {
             assert_eq!(
                 [&parsed(value)["annotations"], &parsed(value)["is_closed"]],
@@ -126,8 +134,12 @@ fn an_invalid_list_closes_the_routes_only_if_it_restricts_access() {
 #[test]
 fn an_empty_list_is_invalid_only_as_a_restriction() {
     for access in [true, false] {
-        let read =
-            read("request-headers", &json!({ "form": "headers", "access": access }), "requestHeaders", &json!([]));
+        let read = read(
+            "request-headers",
+            &json!({ "form": "headers", "access": access }),
+            "requestHeaders",
+            &json!([]),
+        );
 
         assert_eq!(read.reasons().len(), usize::from(access));
         assert_eq!(read.emitted("_route-policies")[0]["is_closed"], access);
@@ -143,7 +155,10 @@ fn the_deny_lists_of_an_ingress_and_its_policies_add_up() {
     let annotations = json!({ "haptic.rs/route-policy": "a, b", "haptic.rs/deny-list": "::1, ::2" });
 
     let applied = apply_to_ingress(&annotations, &world).value;
-    assert_eq!(applied["annotations"], json!({ "haptic.rs/deny-list": ["::1", "::2", "::3", "::4"] }));
+    assert_eq!(
+        applied["annotations"],
+        json!({ "haptic.rs/deny-list": ["::1", "::2", "::3", "::4"] })
+    );
 }
 
 #[test]
@@ -152,30 +167,55 @@ fn the_line_break_of_a_block_scalar_is_not_part_of_a_value() {
     for (option, form, item, expected) in [
         ("request-headers", "headers", &header, ["A", "b c"]),
         ("response-headers", "headers", &header, ["A", "b c"]),
-        ("replace-location", "replacements", &json!({ "pattern": "^/a\n", "replacement": "/b\n" }), ["^/a", "/b"]),
+        (
+            "replace-location",
+            "replacements",
+            &json!({ "pattern": "^/a\n", "replacement": "/b\n" }),
+            ["^/a", "/b"],
+        ),
     ] {
         let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
         let read = read(option, &json!({ "form": form }), field, &json!([item, item]));
-        assert_eq!(read.emitted("_route-policies")[0]["options"][option], json!([expected, expected]));
+        assert_eq!(
+            read.emitted("_route-policies")[0]["options"][option],
+            json!([expected, expected])
+        );
     }
 }
 
 #[test]
 fn only_an_untranslated_directive_makes_a_snippet_invalid() {
-    for (list, reason, invalid) in [("ignored", "IgnoredAnnotation", 0), ("problems", "UntranslatedSnippet", 1)] {
+    for (list, reason, invalid) in [
+        ("ignored", "IgnoredAnnotation", 0),
+        ("problems", "UntranslatedSnippet", 1),
+    ] {
         let mut snippet = json!({ "block": route_model::Block::default(), "ignored": [], "problems": [] });
         snippet[list] = json!([{ "line": 1, "directive": "a" }]);
         let world = json!({ "filter nginx_snippet a; location": snippet });
         let row = json!({ "form": "lines", "access": true });
-        let read = read_in(world, "nginx-location-snippet", &row, "nginxLocationSnippet", &json!("a;"));
+        let read = read_in(
+            world,
+            "nginx-location-snippet",
+            &row,
+            "nginxLocationSnippet",
+            &json!("a;"),
+        );
         assert_eq!(read.reasons(), [reason], "{:?}", read.lookups);
-        assert_eq!(read.emitted("_route-policies")[0]["invalid"].as_array().unwrap().len(), invalid);
+        assert_eq!(
+            read.emitted("_route-policies")[0]["invalid"].as_array().unwrap().len(),
+            invalid
+        );
     }
 }
 
 #[test]
 fn a_field_has_one_spelling() {
-    let read = read("allow-list", &json!({ "form": "networks" }), "allow-list", &json!(["::1"]));
+    let read = read(
+        "allow-list",
+        &json!({ "form": "networks" }),
+        "allow-list",
+        &json!(["::1"]),
+    );
     assert_eq!(read.reasons(), ["InvalidValue"]);
     assert_eq!(read.emitted("_route-policies")[0]["is_closed"], true);
 }
@@ -221,6 +261,9 @@ fn the_outer_edit_of_a_header_wins_in_any_spelling() {
     let route = json!({ "request-headers": [["x_zone", "$uri"], ["X-B", "policy"]] });
     let filters = json!({ "request_add": [["x-zone", "rule"], ["x-b", "rule"], ["x-c", "rule"]] });
     let target = &effect(&gateway, &route, &filters)["targets"][0];
-    assert_eq!(target["filters"]["request_add"], json!([["x-c", "rule"], ["x-b", "policy"], ["x-zone", "outer"]]));
+    assert_eq!(
+        target["filters"]["request_add"],
+        json!([["x-c", "rule"], ["x-b", "policy"], ["x-zone", "outer"]])
+    );
     assert_eq!(target["policy"], json!({ "guards": [{}] }));
 }

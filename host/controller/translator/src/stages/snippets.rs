@@ -26,7 +26,8 @@ pub fn stage_snippets(library: &str) -> Vec<Snippet> {
 
             let mut unit = Snippet::calling(units.snippet, "item");
             if let Some((name, _)) = units.on_failure {
-                unit.template.insert_str(0, &format!(r#"{{{{ on_failure(render="{name}") }}}}"#));
+                unit.template
+                    .insert_str(0, &format!(r#"{{{{ on_failure(render="{name}") }}}}"#));
                 let closer = Snippet::calling(name, "none");
                 if !snippets.contains(&closer) {
                     snippets.push(closer);
@@ -40,6 +41,9 @@ pub fn stage_snippets(library: &str) -> Vec<Snippet> {
 
 impl Snippet {
     fn calling(name: &'static str, input: &str) -> Self {
-        Self { name, template: format!(r#"{{{{ translate("{PREFIX}{name}", {input}) }}}}"#) }
+        Self {
+            name,
+            template: format!(r#"{{{{ translate("{PREFIX}{name}", {input}) }}}}"#),
+        }
     }
 }

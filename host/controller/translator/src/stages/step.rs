@@ -97,11 +97,22 @@ pub(super) enum Condition {
 }
 
 pub(super) const fn each(snippet: &'static str, source: Source, run: Run) -> Step {
-    Step { conditions: &[], work: Work::Each(Units { snippet, source, run, on_failure: None }) }
+    Step {
+        conditions: &[],
+        work: Work::Each(Units {
+            snippet,
+            source,
+            run,
+            on_failure: None,
+        }),
+    }
 }
 
 pub(super) const fn once(function: Function) -> Step {
-    Step { conditions: &[], work: Work::Once(function) }
+    Step {
+        conditions: &[],
+        work: Work::Once(function),
+    }
 }
 
 /// Runs the function behind a generated snippet.
@@ -113,7 +124,9 @@ pub(crate) fn run(
     let snippet = function.strip_prefix(PREFIX).unwrap_or_default();
     for stage in STAGES {
         if stage.snippet == snippet {
-            return run_with(host, |translation| stage.steps.iter().try_for_each(|step| step.run(translation)));
+            return run_with(host, |translation| {
+                stage.steps.iter().try_for_each(|step| step.run(translation))
+            });
         }
 
         for step in stage.steps {
@@ -126,7 +139,9 @@ pub(crate) fn run(
             }
         }
     }
-    Err(TranslationError::InvalidInput("this release has no such stage; use its own libraries".to_owned()))
+    Err(TranslationError::InvalidInput(
+        "this release has no such stage; use its own libraries".to_owned(),
+    ))
 }
 
 // === impl Step ===
@@ -180,7 +195,10 @@ impl Source {
         let items = match self {
             Self::Objects(resources) => {
                 for resource in resources {
-                    translation.perform(Action::RenderEach { snippet, items: Items::Objects { resource } })?;
+                    translation.perform(Action::RenderEach {
+                        snippet,
+                        items: Items::Objects { resource },
+                    })?;
                 }
                 return Ok(());
             }
@@ -195,7 +213,9 @@ impl Source {
             Self::IngressesIn(collection) => {
                 let keys: Vec<(String, String)> = translation.get(Query::new("keys", collection, json!([])))?;
                 Items::Named(
-                    keys.into_iter().map(|(namespace, name)| ("ingresses".to_owned(), namespace, name)).collect(),
+                    keys.into_iter()
+                        .map(|(namespace, name)| ("ingresses".to_owned(), namespace, name))
+                        .collect(),
                 )
             }
             Self::RoutesIn(collection) => {
@@ -209,21 +229,35 @@ impl Source {
             Self::Values(values) => Items::Values(values.iter().map(|value| json!(value)).collect()),
             Self::Classes => {
                 let values = vec![translation.setting("gateway_controller")?];
-                Items::Selected { resource: "gatewayclasses", field: "spec.controllerName", values }
+                Items::Selected {
+                    resource: "gatewayclasses",
+                    field: "spec.controllerName",
+                    values,
+                }
             }
             Self::Gateways => {
                 let values: Vec<_> = CLASSES.keys(translation, ())?.into_iter().map(|(name,)| name).collect();
                 if values.is_empty() {
                     return Ok(());
                 }
-                Items::Selected { resource: "gateways", field: "spec.gatewayClassName", values }
+                Items::Selected {
+                    resource: "gateways",
+                    field: "spec.gatewayClassName",
+                    values,
+                }
             }
             Self::OwnServices => {
                 let values = vec![translation.own_namespace()?];
-                Items::Selected { resource: "services", field: "metadata.namespace", values }
+                Items::Selected {
+                    resource: "services",
+                    field: "metadata.namespace",
+                    values,
+                }
             }
             Self::ClaimedPorts => Items::Values(claimed_ports(translation)?),
-            Self::SuspectBackends => Items::Keys { collection: suspect_backends(translation)? },
+            Self::SuspectBackends => Items::Keys {
+                collection: suspect_backends(translation)?,
+            },
         };
         translation.perform(Action::RenderEach { snippet, items })
     }

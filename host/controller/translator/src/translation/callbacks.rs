@@ -61,7 +61,11 @@ pub(crate) fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, pat
         PathType::Default | PathType::Root => 0,
         PathType::Exact | PathType::Regex => path.len() + 1,
     };
-    matches.into_iter().filter(|matching| matching.may_take(path)).map(length).max()
+    matches
+        .into_iter()
+        .filter(|matching| matching.may_take(path))
+        .map(length)
+        .max()
 }
 
 // === impl Callback ===
@@ -70,7 +74,11 @@ impl Callback {
     /// Returns the collection that records the length of each match for a login's redirect path. Ingresses have their
     /// own, because it is read before Gateway API routes are rendered.
     fn collection(&self) -> Collection<(String, String, String), usize> {
-        if self.listener.is_some() { ROUTE_LENGTHS } else { INGRESS_LENGTHS }
+        if self.listener.is_some() {
+            ROUTE_LENGTHS
+        } else {
+            INGRESS_LENGTHS
+        }
     }
 
     fn key(&self) -> (&str, &str, &str) {
@@ -85,13 +93,26 @@ impl Callback {
     /// Warns if a route without the login matches the redirect path more specifically than all routes with it. It must
     /// run in a later unit than [`Self::cover`].
     pub(crate) fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
-        let Self { listener, host, path, .. } = self;
-        let longest = self.collection().all(translation, self.key())?.into_iter().max().unwrap_or_default();
+        let Self {
+            listener, host, path, ..
+        } = self;
+        let longest = self
+            .collection()
+            .all(translation, self.key())?
+            .into_iter()
+            .max()
+            .unwrap_or_default();
         if longest > path.len() {
             return Ok(());
         }
-        let scope = listener.as_ref().map_or(host.clone(), |listener| format!("{listener}|{host}|"));
-        let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]).filter(|end| *end > longest);
+        let scope = listener
+            .as_ref()
+            .map_or(host.clone(), |listener| format!("{listener}|{host}|"));
+        let ends = path
+            .match_indices('/')
+            .map(|(end, _)| end)
+            .chain([path.len()])
+            .filter(|end| *end > longest);
         let mut prefixes: BTreeSet<_> = ends.map(|end| format!("{scope}{}/", &path[..end])).collect();
         let message =
             format!("another route takes the redirect path {host}{path} of the OIDC login, so no login can finish");
@@ -101,7 +122,10 @@ impl Callback {
             translation.warn_while_entry(&finding, "routes.map", &prefixes);
         } else {
             // A prefix of the text has no final slash.
-            let starts: Vec<_> = prefixes.iter().map(|key| key.trim_end_matches('/').to_owned()).collect();
+            let starts: Vec<_> = prefixes
+                .iter()
+                .map(|key| key.trim_end_matches('/').to_owned())
+                .collect();
             prefixes.extend(starts);
             translation.warn_while_entry(&finding, "path-prefix.map", &prefixes);
             translation.warn_while_entry(&finding, "path-exact.map", &[format!("{scope}{path}")].into());

@@ -32,7 +32,11 @@ pub(crate) struct PartLabel {
 impl PartLabel {
     /// Names a part by the path of its field, or by a description.
     pub(crate) fn new(field: impl Into<String>) -> Self {
-        Self { field: field.into(), at: None, severity: Severity::Error }
+        Self {
+            field: field.into(),
+            at: None,
+            severity: Severity::Error,
+        }
     }
 
     /// Sets the field of the part's findings that have none.
@@ -43,13 +47,22 @@ impl PartLabel {
 
     #[must_use]
     pub(crate) fn optional(self) -> Self {
-        Self { severity: Severity::Warning, ..self }
+        Self {
+            severity: Severity::Warning,
+            ..self
+        }
     }
 }
 
 impl Translation<'_> {
     pub(crate) fn warn(&mut self, finding: &Finding) {
-        let Finding { message, reason, severity, hint, .. } = finding;
+        let Finding {
+            message,
+            reason,
+            severity,
+            hint,
+            ..
+        } = finding;
         self.findings.push(finding.clone());
         self.call(
             "warn",
@@ -71,7 +84,9 @@ impl Translation<'_> {
 
     /// Reports a warning only while a map has an entry with one of the keys.
     pub(crate) fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
-        let Finding { message, reason, hint, .. } = finding;
+        let Finding {
+            message, reason, hint, ..
+        } = finding;
         let entry = json!({ "map": map, "keys": keys });
         if !keys.is_empty() {
             self.call(
@@ -152,7 +167,11 @@ impl Translation<'_> {
     }
 
     pub(crate) fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) {
-        self.call("crt_list_entry", list, json!({ "certificate": certificate, "sni": names }));
+        self.call(
+            "crt_list_entry",
+            list,
+            json!({ "certificate": certificate, "sni": names }),
+        );
     }
 
     pub(crate) fn fail(&mut self, finding: &Finding) {

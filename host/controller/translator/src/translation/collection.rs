@@ -31,7 +31,10 @@ pub(crate) trait WholeKey<K>: Prefix<K> {}
 
 impl<K, V> Collection<K, V> {
     pub(crate) const fn new(name: &'static str) -> Self {
-        Self { name, types: PhantomData }
+        Self {
+            name,
+            types: PhantomData,
+        }
     }
 
     pub(crate) const fn name(&self) -> &'static str {

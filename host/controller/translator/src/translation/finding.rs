@@ -186,7 +186,10 @@ impl Finding {
             name: name.to_owned(),
             port: None,
         };
-        Self { reference: Some(Box::new(reference)), ..self }
+        Self {
+            reference: Some(Box::new(reference)),
+            ..self
+        }
     }
 
     /// Adds a port to the referenced Service.
@@ -200,11 +203,21 @@ impl Finding {
 
     #[must_use]
     pub(crate) fn with_detail(self, detail: Detail) -> Self {
-        Self { detail: Some(detail), ..self }
+        Self {
+            detail: Some(detail),
+            ..self
+        }
     }
 
     #[must_use]
     pub(crate) fn error_if(self, condition: bool) -> Self {
-        if condition { Self { severity: Severity::Error, ..self } } else { self }
+        if condition {
+            Self {
+                severity: Severity::Error,
+                ..self
+            }
+        } else {
+            self
+        }
     }
 }

@@ -19,7 +19,10 @@ pub(crate) fn copy_steps(count: usize, value: &impl Serialize) -> usize {
         return 0;
     }
 
-    serde_json::to_vec(value).expect("the keys of all maps are strings").len() / BYTES_PER_STEP
+    serde_json::to_vec(value)
+        .expect("the keys of all maps are strings")
+        .len()
+        / BYTES_PER_STEP
 }
 
 impl Translation<'_> {
@@ -32,7 +35,9 @@ impl Translation<'_> {
     pub(crate) fn spend_patterns<'a>(&mut self, matches: impl IntoIterator<Item = &'a Match>) -> Result<()> {
         for matching in matches {
             let pattern = matching.path_pattern().unwrap_or(&matching.path);
-            let counts = pattern.split(['{', ',', '}']).filter_map(|part| part.parse::<u16>().ok());
+            let counts = pattern
+                .split(['{', ',', '}'])
+                .filter_map(|part| part.parse::<u16>().ok());
             self.spend(pattern.len() + counts.map(usize::from).sum::<usize>())?;
         }
         Ok(())

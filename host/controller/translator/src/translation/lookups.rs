@@ -170,7 +170,12 @@ impl Query {
             Value::Array(parts) => parts,
             part => vec![part],
         };
-        Self(Lookup { kind, name: name.to_owned(), key, path: Vec::new() })
+        Self(Lookup {
+            kind,
+            name: name.to_owned(),
+            key,
+            path: Vec::new(),
+        })
     }
 }
 

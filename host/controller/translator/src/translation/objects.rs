@@ -54,7 +54,9 @@ impl Metadata {
 
 /// Returns the name of an annotation under the prefix of another ingress controller.
 pub(crate) fn controller_key_name(key: &str) -> Option<&str> {
-    key.split_once('/').filter(|(prefix, _)| CONTROLLER_PREFIXES.contains(prefix)).map(|(_, name)| name)
+    key.split_once('/')
+        .filter(|(prefix, _)| CONTROLLER_PREFIXES.contains(prefix))
+        .map(|(_, name)| name)
 }
 
 /// Returns a string as it is, and any other value as JSON.

@@ -108,9 +108,20 @@ pub(crate) struct Effect {
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.
 pub(crate) fn names_a_check(name: &str) -> bool {
-    ["jwt", "jwks", "oidc", "issuer-ca", "issuer-token", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
-        .iter()
-        .any(|start| name.starts_with(start))
+    [
+        "jwt",
+        "jwks",
+        "oidc",
+        "issuer-ca",
+        "issuer-token",
+        "api-key",
+        "apikey",
+        "shared-rate",
+        "plugin",
+        "firewall",
+    ]
+    .iter()
+    .any(|start| name.starts_with(start))
 }
 
 /// Returns whether the name of a native annotation is [`POLICY_ANNOTATION`] or a variant of it.
@@ -121,7 +132,9 @@ pub(crate) fn names_a_policy(name: &str) -> bool {
 
 /// Returns whether a policy exists.
 pub(crate) fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
-    !translation.value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"])).is_null()
+    !translation
+        .value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"]))
+        .is_null()
 }
 
 /// Returns the policies that target an object, by section and then the oldest first.
@@ -149,18 +162,29 @@ impl Level {
     /// Selects the policies for a whole object and for one of its sections.
     pub(crate) fn new(namespace: &str, attached: &[Attached], section: &str) -> Self {
         let scope = |section: &str| -> Vec<String> {
-            attached.iter().filter(|policy| policy.section == section).map(|policy| policy.name.clone()).collect()
+            attached
+                .iter()
+                .filter(|policy| policy.section == section)
+                .map(|policy| policy.name.clone())
+                .collect()
         };
         let scopes = [scope(""), if section.is_empty() { Vec::new() } else { scope(section) }];
         let scopes = scopes.into_iter().filter(|scope| !scope.is_empty()).collect();
-        Self { namespace: namespace.to_owned(), scopes, misplaced: Vec::new() }
+        Self {
+            namespace: namespace.to_owned(),
+            scopes,
+            misplaced: Vec::new(),
+        }
     }
 
     /// Adds the policies that name none of the object's sections.
     #[must_use]
     pub(crate) fn with_misplaced(self, attached: &[Attached], sections: &[&str]) -> Self {
         let is_misplaced = |policy: &&Attached| !policy.section.is_empty() && !sections.contains(&&*policy.section);
-        Self { misplaced: attached.iter().filter(is_misplaced).cloned().collect(), ..self }
+        Self {
+            misplaced: attached.iter().filter(is_misplaced).cloned().collect(),
+            ..self
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

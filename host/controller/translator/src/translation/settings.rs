@@ -13,7 +13,9 @@ impl Translation<'_> {
 
     /// Returns the number of tables of annotations. It is 0 without the library `annotations`.
     pub(crate) fn count_vocabularies(&mut self) -> Result<usize> {
-        Ok(self.get::<Vec<String>>(Query::setting_keys("annotation_vocabularies"))?.len())
+        Ok(self
+            .get::<Vec<String>>(Query::setting_keys("annotation_vocabularies"))?
+            .len())
     }
 
     pub(crate) fn default_annotations(&mut self) -> Map<String, Value> {

@@ -64,7 +64,12 @@ pub(crate) fn record<O: Serialize>(
 
 impl<'a> RecordingHost<'a> {
     fn new(world: &'a Value) -> Self {
-        Self { world, translated: Translated::default(), blocks: Vec::new(), has_failed: false }
+        Self {
+            world,
+            translated: Translated::default(),
+            blocks: Vec::new(),
+            has_failed: false,
+        }
     }
 
     fn check(&self) -> Result<(), Aborted> {
@@ -131,11 +136,16 @@ impl TranslationHost for RecordingHost<'_> {
 
 fn entries(calls: &[Value]) -> Vec<String> {
     let entries = calls.iter().filter(|call| call[0] == "map_entry");
-    entries.map(|call| words(&json!([call[1], call[2]["key"], call[2]["value"]])).join(" ")).collect()
+    entries
+        .map(|call| words(&json!([call[1], call[2]["key"], call[2]["value"]])).join(" "))
+        .collect()
 }
 
 fn words(value: &Value) -> Vec<String> {
-    value.as_array().map_or_else(|| vec![super::to_text(value)], |items| items.iter().flat_map(words).collect())
+    value.as_array().map_or_else(
+        || vec![super::to_text(value)],
+        |items| items.iter().flat_map(words).collect(),
+    )
 }
 
 // === impl Translated ===
@@ -143,7 +153,11 @@ fn words(value: &Value) -> Vec<String> {
 impl Translated {
     /// Returns the positional argument and the keyword arguments of each call of a function.
     pub(crate) fn calls(&self, function: &str) -> Vec<(&Value, &Value)> {
-        self.calls.iter().filter(|call| call[0] == function).map(|call| (&call[1], &call[2])).collect()
+        self.calls
+            .iter()
+            .filter(|call| call[0] == function)
+            .map(|call| (&call[1], &call[2]))
+            .collect()
     }
 
     /// Returns the map entries as `MAP KEY VALUE`.
@@ -159,7 +173,10 @@ impl Translated {
     /// Returns the reasons of the findings.
     pub(crate) fn reasons(&self) -> Vec<&str> {
         let findings = [self.calls("warn"), self.calls("fail")].concat();
-        findings.into_iter().filter_map(|(_, arguments)| arguments["reason"].as_str()).collect()
+        findings
+            .into_iter()
+            .filter_map(|(_, arguments)| arguments["reason"].as_str())
+            .collect()
     }
 
     /// Returns the values that were emitted into a collection.
@@ -189,6 +206,8 @@ impl Translated {
     /// Returns the status fields of a phase, or null.
     pub(crate) fn status(&self, phase: &str) -> &Value {
         let mut statuses = self.calls("status").into_iter();
-        statuses.find(|(_, arguments)| arguments["when"] == phase).map_or(&Value::Null, |(fields, _)| fields)
+        statuses
+            .find(|(_, arguments)| arguments["when"] == phase)
+            .map_or(&Value::Null, |(fields, _)| fields)
     }
 }

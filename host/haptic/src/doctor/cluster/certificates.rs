@@ -21,19 +21,39 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     let own = reference["name"]
         .as_str()
         .map(|name| (reference["namespace"].as_str().unwrap_or(installation.namespace), name));
-    let agents = installation.haproxies.iter().filter_map(|pod| mounted_secret(pod, "--tls-cert"));
-    let webhooks = installation.controllers.iter().filter_map(|pod| mounted_secret(pod, "--webhook-tls"));
-    let secrets: BTreeSet<_> = agents.chain(webhooks).map(|name| (installation.namespace, name)).chain(own).collect();
+    let agents = installation
+        .haproxies
+        .iter()
+        .filter_map(|pod| mounted_secret(pod, "--tls-cert"));
+    let webhooks = installation
+        .controllers
+        .iter()
+        .filter_map(|pod| mounted_secret(pod, "--webhook-tls"));
+    let secrets: BTreeSet<_> = agents
+        .chain(webhooks)
+        .map(|name| (installation.namespace, name))
+        .chain(own)
+        .collect();
     for (namespace, name) in secrets {
         let subject = format!("Secret {namespace}/{name}");
-        let Some(secret) = Objects::in_namespace(installation.api, "v1", "secrets", namespace).get(name).await? else {
-            report.fail("certificates", format!("{subject} does not exist"), "create it, or run `helm upgrade`");
+        let Some(secret) = Objects::in_namespace(installation.api, "v1", "secrets", namespace)
+            .get(name)
+            .await?
+        else {
+            report.fail(
+                "certificates",
+                format!("{subject} does not exist"),
+                "create it, or run `helm upgrade`",
+            );
             continue;
         };
         let [certificate, key, ca] = ["tls.crt", "tls.key", "ca.crt"]
             .map(|field| BASE64_STANDARD.decode(text(&secret["data"][field])).unwrap_or_default());
         // The webhook's Secret need not have a CA.
-        let is_webhook = installation.controllers.iter().any(|pod| mounted_secret(pod, "--webhook-tls") == Some(name));
+        let is_webhook = installation
+            .controllers
+            .iter()
+            .any(|pod| mounted_secret(pod, "--webhook-tls") == Some(name));
         match Credentials::from_pem(&certificate, &key, if is_webhook { &certificate } else { &ca }) {
             Err(error) => report.fail("certificates", format!("{subject} is unusable: {error}"), NEXT_STEP),
             Ok(credentials) => {
@@ -52,8 +72,12 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
 /// Returns the Secret whose volume has the path that a flag names.
 fn mounted_secret<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
     let path = std::path::Path::new(flag(pod, name)?);
-    let mut mounts = items(&pod["spec"]["containers"]).iter().flat_map(|container| items(&container["volumeMounts"]));
+    let mut mounts = items(&pod["spec"]["containers"])
+        .iter()
+        .flat_map(|container| items(&container["volumeMounts"]));
     let mount = mounts.find(|mount| path.starts_with(text(&mount["mountPath"])))?;
-    items(&pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"])?["secret"]["secretName"]
+    items(&pod["spec"]["volumes"])
+        .iter()
+        .find(|volume| volume["name"] == mount["name"])?["secret"]["secretName"]
         .as_str()
 }

@@ -13,11 +13,19 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
     let mut missing = Vec::new();
     let mut outdated = Vec::new();
     let next_step = "install or upgrade the chart haptic-crds, or run `haptic crds | kubectl apply --server-side -f -`";
-    for own in haptic_api::crds().iter().map(|definition| json!(definition)).chain([route_policy::definition()]) {
+    for own in haptic_api::crds()
+        .iter()
+        .map(|definition| json!(definition))
+        .chain([route_policy::definition()])
+    {
         let name = object_name(&own);
         match definitions.get(name).await? {
             None if own["spec"]["names"]["kind"] == route_policy::KIND => {
-                report.warn("CRDs", format!("{name} is not installed; only RoutePolicies need it"), next_step);
+                report.warn(
+                    "CRDs",
+                    format!("{name} is not installed; only RoutePolicies need it"),
+                    next_step,
+                );
             }
             None => missing.push(name.to_owned()),
             Some(installed) => {
@@ -30,7 +38,11 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
         report.fail("CRDs", format!("not installed: {}", missing.join(", ")), next_step);
     }
     if !outdated.is_empty() {
-        report.fail("CRDs", format!("older than this binary: {}", outdated.join(", ")), next_step);
+        report.fail(
+            "CRDs",
+            format!("older than this binary: {}", outdated.join(", ")),
+            next_step,
+        );
     }
     if missing.is_empty() && outdated.is_empty() {
         report.ok("CRDs", "the required ones are installed and up to date");
@@ -39,7 +51,9 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
 }
 
 fn schema(definition: &Value) -> &Value {
-    let version = items(&definition["spec"]["versions"]).iter().find(|version| version["name"] == haptic_api::VERSION);
+    let version = items(&definition["spec"]["versions"])
+        .iter()
+        .find(|version| version["name"] == haptic_api::VERSION);
     version.map_or(&Value::Null, |version| &version["schema"]["openAPIV3Schema"])
 }
 
@@ -51,5 +65,7 @@ fn missing_field(own: &Value, installed: &Value) -> Option<String> {
         Some(known) => missing_field(schema, known).map(|rest| format!(".{name}{rest}")),
     });
     let nested = |key: &str| missing_field(own.get(key)?, &installed[key]);
-    named.or_else(|| nested("items")).or_else(|| nested("additionalProperties"))
+    named
+        .or_else(|| nested("items"))
+        .or_else(|| nested("additionalProperties"))
 }

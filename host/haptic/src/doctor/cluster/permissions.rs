@@ -19,7 +19,9 @@ const MAX_LISTED: usize = 8;
 pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) -> Result<(), ApiError> {
     let Installation { namespace, name, .. } = installation;
     // The check of the pods has already reported a missing controller.
-    let Some(controller) = installation.controllers.first() else { return Ok(()) };
+    let Some(controller) = installation.controllers.first() else {
+        return Ok(());
+    };
     let account = text(&controller["spec"]["serviceAccountName"]);
     let names = AccessNames {
         namespace: None,
@@ -43,20 +45,35 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     };
     let reviews = Objects::in_cluster(installation.api, "authorization.k8s.io/v1", "subjectaccessreviews");
     let user = format!("system:serviceaccount:{namespace}:{account}");
-    let groups = ["system:authenticated", "system:serviceaccounts", &format!("system:serviceaccounts:{namespace}")];
+    let groups = [
+        "system:authenticated",
+        "system:serviceaccounts",
+        &format!("system:serviceaccounts:{namespace}"),
+    ];
     let needed = attributes(&json!(access.manifests()));
     let mut missing = BTreeSet::new();
     for attributes in &needed {
         let spec = json!({ "user": user, "groups": groups, "resourceAttributes": attributes });
         let review = json!({ "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec });
         if reviews.create(&review).await?["status"]["allowed"] != true {
-            let resource = ["resource", "subresource"].map(|field| text(&attributes[field])).join("/");
-            missing.insert(format!("{} {}", text(&attributes["verb"]), resource.trim_end_matches('/')));
+            let resource = ["resource", "subresource"]
+                .map(|field| text(&attributes[field]))
+                .join("/");
+            missing.insert(format!(
+                "{} {}",
+                text(&attributes["verb"]),
+                resource.trim_end_matches('/')
+            ));
         }
     }
     if missing.is_empty() {
-        report
-            .ok("permissions", format!("{namespace}/{account} has all {} that the configuration needs", needed.len()));
+        report.ok(
+            "permissions",
+            format!(
+                "{namespace}/{account} has all {} that the configuration needs",
+                needed.len()
+            ),
+        );
     } else {
         let mut listed: Vec<_> = missing.iter().take(MAX_LISTED).map(String::as_str).collect();
         listed.extend((missing.len() > MAX_LISTED).then_some("and more"));
@@ -73,10 +90,21 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
 async fn config_objects(installation: &Installation<'_>) -> Result<ConfigObjects, ApiError> {
     let mut objects = vec![installation.config.clone()];
     for resources in ["haproxytemplatelibraries", "haproxyplugins"] {
-        objects.extend(installation.objects(API_VERSION, resources).list("", ListContent::Whole).await?);
+        objects.extend(
+            installation
+                .objects(API_VERSION, resources)
+                .list("", ListContent::Whole)
+                .await?,
+        );
     }
-    let source = SourceLocation { file: "".into(), line: 0, column: 0 };
-    let raw = objects.iter().filter_map(|object| RawObject::new(object, installation.namespace, source.clone()));
+    let source = SourceLocation {
+        file: "".into(),
+        line: 0,
+        column: 0,
+    };
+    let raw = objects
+        .iter()
+        .filter_map(|object| RawObject::new(object, installation.namespace, source.clone()));
     Ok(ConfigObjects::select(raw.map(Arc::new)))
 }
 
@@ -85,7 +113,9 @@ fn attributes(manifests: &Value) -> Vec<Value> {
     let mut all = Vec::new();
     for role in items(manifests) {
         for rule in items(&role["rules"]) {
-            let names = Some(items(&rule["resourceNames"])).filter(|names| !names.is_empty()).unwrap_or(&[Value::Null]);
+            let names = Some(items(&rule["resourceNames"]))
+                .filter(|names| !names.is_empty())
+                .unwrap_or(&[Value::Null]);
             for group in items(&rule["apiGroups"]) {
                 for resource in items(&rule["resources"]).iter().map(text) {
                     let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));

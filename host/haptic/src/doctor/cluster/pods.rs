@@ -9,8 +9,16 @@ use crate::doctor::Report;
 pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
     let Installation { namespace, name, .. } = installation;
     for (role, pods, criterion) in [
-        ("controller", &installation.controllers, format!("runs with --config={name}")),
-        ("HAProxy", &installation.haproxies, "matches spec.podSelector".to_owned()),
+        (
+            "controller",
+            &installation.controllers,
+            format!("runs with --config={name}"),
+        ),
+        (
+            "HAProxy",
+            &installation.haproxies,
+            "matches spec.podSelector".to_owned(),
+        ),
     ] {
         if pods.is_empty() {
             let message = format!("found no {role} pod, because no pod in namespace {namespace} {criterion}");
@@ -26,7 +34,10 @@ pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
             check_pod(pod, namespace, report);
         }
         if report.checks.len() == before {
-            report.ok("pods", format!("{0} of {0} {role} pods in namespace {namespace} are ready", pods.len()));
+            report.ok(
+                "pods",
+                format!("{0} of {0} {role} pods in namespace {namespace} are ready", pods.len()),
+            );
         }
     }
 }
@@ -35,12 +46,18 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
     let name = object_name(pod);
     let conditions = items(&pod["status"]["conditions"]);
     let containers = items(&pod["status"]["containerStatuses"]);
-    if !conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True") {
+    if !conditions
+        .iter()
+        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    {
         let waiting = containers.iter().map(|container| &container["state"]["waiting"]);
         let mut causes = waiting.chain(conditions.iter().filter(|condition| condition["status"] == "False"));
         let cause = causes.find(|cause| cause["reason"].is_string()).unwrap_or(&Value::Null);
-        let message =
-            format!("{namespace}/{name} is not ready: {} {}", text(&cause["reason"]), text(&cause["message"]));
+        let message = format!(
+            "{namespace}/{name} is not ready: {} {}",
+            text(&cause["reason"]),
+            text(&cause["message"])
+        );
         let next_step = match text(&cause["reason"]) {
             "ErrImagePull" | "ImagePullBackOff" => {
                 "push the image, and check the chart's values imageRegistry and imagePullSecrets".to_owned()
@@ -49,14 +66,19 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
         };
         return report.fail("pods", message, next_step);
     }
-    for container in containers.iter().filter(|container| container["restartCount"].as_u64() > Some(0)) {
+    for container in containers
+        .iter()
+        .filter(|container| container["restartCount"].as_u64() > Some(0))
+    {
         let reason = text(&container["lastState"]["terminated"]["reason"]);
         let next_step = match reason {
             "OOMKilled" => "raise the container's memory limit".to_owned(),
             _ => format!("run `kubectl -n {namespace} logs --previous {name}`"),
         };
-        let message =
-            format!("{namespace}/{name} has restarted (count: {}, reason: {reason})", container["restartCount"]);
+        let message = format!(
+            "{namespace}/{name} has restarted (count: {}, reason: {reason})",
+            container["restartCount"]
+        );
         report.warn("pods", message, next_step);
     }
 }

@@ -12,22 +12,42 @@ const CONNECT: &str =
     "allow the control plane to reach the controller pods on webhook.port, and check that they are ready";
 
 pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) -> Result<(), ApiError> {
-    let Installation { api, namespace, name, .. } = installation;
-    let services = installation.objects("v1", "services").list("", ListContent::Whole).await?;
-    let selects_controller =
-        |service: &&Value| installation.controllers.iter().any(|pod| has_labels(pod, &service["spec"]["selector"]));
+    let Installation {
+        api, namespace, name, ..
+    } = installation;
+    let services = installation
+        .objects("v1", "services")
+        .list("", ListContent::Whole)
+        .await?;
+    let selects_controller = |service: &&Value| {
+        installation
+            .controllers
+            .iter()
+            .any(|pod| has_labels(pod, &service["spec"]["selector"]))
+    };
     let services: Vec<_> = services.iter().filter(selects_controller).map(object_name).collect();
-    let configurations = Objects::in_cluster(api, "admissionregistration.k8s.io/v1", "validatingwebhookconfigurations");
+    let configurations = Objects::in_cluster(
+        api,
+        "admissionregistration.k8s.io/v1",
+        "validatingwebhookconfigurations",
+    );
     let configurations = configurations.list("", ListContent::Whole).await?;
     let is_own = |webhook: &&Value| {
         let service = &webhook["clientConfig"]["service"];
         service["namespace"] == *namespace && services.contains(&text(&service["name"]))
     };
-    let webhooks: Vec<_> =
-        configurations.iter().flat_map(|configuration| items(&configuration["webhooks"])).filter(is_own).collect();
+    let webhooks: Vec<_> = configurations
+        .iter()
+        .flat_map(|configuration| items(&configuration["webhooks"]))
+        .filter(is_own)
+        .collect();
     if webhooks.is_empty() {
         let message = format!("no webhook calls a controller of {namespace}/{name}, so invalid objects are not denied");
-        report.warn("webhook", message, "set webhook.enabled in the chart, and check the controller pods");
+        report.warn(
+            "webhook",
+            message,
+            "set webhook.enabled in the chart, and check the controller pods",
+        );
         return Ok(());
     }
     if !webhooks.iter().any(|webhook| token(webhook).is_some()) {
@@ -35,12 +55,20 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         let next_step = "finish the controllers' rollout, or see their log for `the webhook withholds its findings`";
         report.warn("webhook", message, next_step);
     }
-    let classes = Objects::in_cluster(api, NETWORKING, "ingressclasses").list("", ListContent::Whole).await?;
+    let classes = Objects::in_cluster(api, NETWORKING, "ingressclasses")
+        .list("", ListContent::Whole)
+        .await?;
     let controller = installation.config["spec"]["extraContext"]["ingress_controller"].as_str();
-    let class = classes.iter().find(|class| class["spec"]["controller"] == controller.unwrap_or("haptic.rs/ingress"));
+    let class = classes
+        .iter()
+        .find(|class| class["spec"]["controller"] == controller.unwrap_or("haptic.rs/ingress"));
     let Some(class) = class else {
         let message = "not tested, because no IngressClass names this controller";
-        report.warn("webhook", message, "create an IngressClass, or set ingressClass.create in the chart");
+        report.warn(
+            "webhook",
+            message,
+            "create an IngressClass, or set ingressClass.create in the chart",
+        );
         return Ok(());
     };
     let watched = &installation.config["spec"]["watchedResources"]["ingresses"]["namespaces"];
@@ -50,14 +78,23 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         "metadata": { "generateName": "haptic-doctor-", "annotations": { "haptic.rs/timeout-server": "invalid" } },
         "spec": { "ingressClassName": object_name(class), "defaultBackend": { "service": { "name": "none", "port": { "number": 1 } } } },
     });
-    match Objects::in_namespace(api, NETWORKING, "ingresses", target).create_dry_run(&ingress).await {
+    match Objects::in_namespace(api, NETWORKING, "ingresses", target)
+        .create_dry_run(&ingress)
+        .await
+    {
         Err(ApiError::Rejected(response)) if response.message.contains("haptic.rs\" denied the request") => {
-            report.ok("webhook", format!("the API server reaches the controllers of {namespace}/{name}"));
+            report.ok(
+                "webhook",
+                format!("the API server reaches the controllers of {namespace}/{name}"),
+            );
         }
         Err(ApiError::Rejected(response)) if response.message.contains("failed calling webhook") => {
             let is_certificate = response.message.contains("x509") || response.message.contains("certificate");
-            let next_step =
-                if is_certificate { "set the webhook's caBundle to the CA of its certificate" } else { CONNECT };
+            let next_step = if is_certificate {
+                "set the webhook's caBundle to the CA of its certificate"
+            } else {
+                CONNECT
+            };
             // The API server quotes the URL that it has called.
             let tokens = webhooks.iter().filter_map(|webhook| token(webhook));
             let message = tokens.fold(response.message, |message, token| message.replace(token, "TOKEN"));

@@ -74,7 +74,9 @@ impl AgentTask {
     pub(crate) async fn apply(&mut self, body: ApplyBody) -> Result<ApplyResult, ApplyError> {
         let started = Clock::now();
         let ApplyBody { manifest, parts } = body;
-        self.config.metrics.observe_request(&manifest, parts.values().map(Bytes::len).sum());
+        self.config
+            .metrics
+            .observe_request(&manifest, parts.values().map(Bytes::len).sum());
         check_limits(&manifest).map_err(ApplyRejection::Invalid)?;
         let mode = effective_mode(&manifest);
         self.fence(&manifest, mode)?;
@@ -82,21 +84,32 @@ impl AgentTask {
 
         self.fence_delta(&manifest)?;
         if let Some(message) = self.restarts.blocks(manifest.plan_id) {
-            return Ok(self.fail(self.result(&manifest), LoadFailure { message, unbound: Vec::new() }));
+            return Ok(self.fail(
+                self.result(&manifest),
+                LoadFailure {
+                    message,
+                    unbound: Vec::new(),
+                },
+            ));
         }
         if mode == ApplyMode::Auto {
             self.fence_worker(&manifest).await?;
         }
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty() && !self.is_stopping();
-        let mut changes =
-            self.tree.compare(&manifest, &parts).map_err(|content_error| self.content_error(content_error))?;
+        let mut changes = self
+            .tree
+            .compare(&manifest, &parts)
+            .map_err(|content_error| self.content_error(content_error))?;
         self.stage_checks(&manifest, &changes).await?;
         let is_unchanged = changes.is_empty();
         let tree = match self.listing.set {
             Some(set) if is_unchanged && manifest.delta.is_some() => set.tree,
             _ => self.tree.digest_after(&changes),
         };
-        let target = KnownSet { plan: manifest.plan_id, tree };
+        let target = KnownSet {
+            plan: manifest.plan_id,
+            tree,
+        };
         let mut result = self.result(&manifest);
         let conflict = self.resolve_name_conflicts(&manifest.ops).await;
         // A pending reload takes precedence, because this apply's operations target a worker that is about to be
@@ -109,7 +122,11 @@ impl AgentTask {
             return Ok(self.fail(result, failure));
         }
         let runs_ops = !wants_load && has_ops;
-        let late = if runs_ops { self.split_late_write(&manifest, &parts, &mut changes, target) } else { None };
+        let late = if runs_ops {
+            self.split_late_write(&manifest, &parts, &mut changes, target)
+        } else {
+            None
+        };
         // If this apply fails, the sensitive paths no longer belong to the listed set, so no delta may follow.
         self.listing.set = None;
         self.tree.restrict(&self.sensitive.update(&manifest))?;
@@ -187,7 +204,11 @@ impl AgentTask {
         self.save()?;
         self.at(ApplyStep::Journaled)?;
         self.put(changes)?;
-        if late.is_some() { Ok(()) } else { self.at(ApplyStep::ConfigRenamed) }
+        if late.is_some() {
+            Ok(())
+        } else {
+            self.at(ApplyStep::ConfigRenamed)
+        }
     }
 
     /// Renames the staged files, with the configuration last.
@@ -247,7 +268,11 @@ impl AgentTask {
                 result.mode = Mode::Runtime;
                 result.ops_run = executed.ops;
                 let plan = Some(target.plan);
-                Ok(ApplyResult { applied_plan: plan, running_plan: plan, ..self.finish(result, true) })
+                Ok(ApplyResult {
+                    applied_plan: plan,
+                    running_plan: plan,
+                    ..self.finish(result, true)
+                })
             }
             Err(error) => {
                 self.config.metrics.op_failed(&error);
@@ -273,7 +298,9 @@ impl AgentTask {
         target: KnownSet,
         result: ApplyResult,
     ) -> Result<ApplyResult, ApplyError> {
-        let interval = manifest.reload_interval_ms.map_or(self.config.reload_interval_min, Duration::from_millis);
+        let interval = manifest
+            .reload_interval_ms
+            .map_or(self.config.reload_interval_min, Duration::from_millis);
         // An interval that overflows the clock cannot be intentional, so it is ignored.
         let due = self.last_load.and_then(|last| last.checked_add(interval));
         match due.filter(|due| self.inventory.is_some() && !self.health.is_unresponsive() && *due > Instant::now()) {
@@ -388,7 +415,11 @@ impl AgentTask {
 
     /// Logs the outcome of an apply with the controller's correlation ID, and updates the metrics.
     pub(crate) fn report_outcome(&self, summary: &ApplySummary, outcome: &Result<ApplyResult, ApplyRejection>) {
-        let ApplySummary { plan, token, correlation } = summary;
+        let ApplySummary {
+            plan,
+            token,
+            correlation,
+        } = summary;
         let files = self.listing.files();
         let file_bytes = self.listing.bytes();
         let plan = plan.0.short();
@@ -404,7 +435,12 @@ impl AgentTask {
             }
             Ok(result) => {
                 metrics.applied(result, files, file_bytes);
-                let Timing { stage_us, write_us, ops_us, reload_us } = result.timing;
+                let Timing {
+                    stage_us,
+                    write_us,
+                    ops_us,
+                    reload_us,
+                } = result.timing;
                 info!(
                     correlation, %plan, epoch, seq, mode = %result.mode, ops = result.ops_run,
                     stage_us, write_us, ops_us, reload_us, "applied"
@@ -443,7 +479,14 @@ impl AgentTask {
     }
 
     fn fail(&self, result: ApplyResult, failure: LoadFailure) -> ApplyResult {
-        self.finish(ApplyResult { error: Some(failure.message), unbound: failure.unbound, ..result }, false)
+        self.finish(
+            ApplyResult {
+                error: Some(failure.message),
+                unbound: failure.unbound,
+                ..result
+            },
+            false,
+        )
     }
 
     fn finish(&self, mut result: ApplyResult, ok: bool) -> ApplyResult {
@@ -460,7 +503,11 @@ impl AgentTask {
 /// Returns the mode to apply in. A request with a different API version causes a full reload and is never rejected for
 /// its version.
 fn effective_mode(manifest: &ApplyManifest) -> ApplyMode {
-    if manifest.api_version == API_VERSION { manifest.mode } else { ApplyMode::Reload }
+    if manifest.api_version == API_VERSION {
+        manifest.mode
+    } else {
+        ApplyMode::Reload
+    }
 }
 
 fn changes_inventory(op: &Op) -> bool {
@@ -469,7 +516,12 @@ fn changes_inventory(op: &Op) -> bool {
 
 /// Sanitizes and truncates a correlation ID from another process so that it is safe to log.
 fn sanitize_correlation(correlation: &str) -> Arc<str> {
-    correlation.chars().filter(char::is_ascii_graphic).take(MAX_CORRELATION_LEN).collect::<String>().into()
+    correlation
+        .chars()
+        .filter(char::is_ascii_graphic)
+        .take(MAX_CORRELATION_LEN)
+        .collect::<String>()
+        .into()
 }
 
 fn micros(since: Clock) -> u64 {

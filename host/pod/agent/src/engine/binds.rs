@@ -27,18 +27,26 @@ impl AgentTask {
     /// Tests the addresses that HAProxy does not listen on yet, because a failed bind during a reload pauses all traffic.
     /// Before a start, this only looks for other listeners.
     pub(crate) fn test_binds(&self, binds: &[BindAddress]) -> Result<(), LoadFailure> {
-        let (unbound, errors): (Vec<_>, Vec<_>) =
-            if self.running.is_some() { self.unbindable(binds).unzip() } else { self.taken(binds).into_iter().unzip() };
+        let (unbound, errors): (Vec<_>, Vec<_>) = if self.running.is_some() {
+            self.unbindable(binds).unzip()
+        } else {
+            self.taken(binds).into_iter().unzip()
+        };
         if unbound.is_empty() {
             return Ok(());
         }
-        Err(LoadFailure { message: quote(&errors), unbound })
+        Err(LoadFailure {
+            message: quote(&errors),
+            unbound,
+        })
     }
 
     /// Fails if a start from the files on disk would share a port with another process. This also covers the last known
     /// good set, and the `bind` lines that no plan lists.
     pub(crate) fn test_shared_ports(&self) -> Result<(), String> {
-        let Some(check) = &self.config.port_check else { return Ok(()) };
+        let Some(check) = &self.config.port_check else {
+            return Ok(());
+        };
         let config = std::fs::read(&self.launch.config).unwrap_or_default();
         let mut addresses = listening_addresses(&String::from_utf8_lossy(&config));
         // HAProxy reports a port that cannot be shared, unless its line is in an `.if` that does not apply.
@@ -52,7 +60,9 @@ impl AgentTask {
         let failed = failed_binds(&message);
         let is_named = |bind: &&BindAddress| {
             let same_ip = |ip: std::net::IpAddr| bind.address.map_or(ip.is_unspecified(), |address| address == ip);
-            failed.iter().any(|address| address.port() == bind.port && same_ip(address.ip()))
+            failed
+                .iter()
+                .any(|address| address.port() == bind.port && same_ip(address.ip()))
         };
         let mut unbound: Vec<_> = binds.iter().filter(is_named).cloned().collect();
         if !failed.is_empty() {
@@ -65,20 +75,29 @@ impl AgentTask {
     }
 
     fn unbindable(&self, binds: &[BindAddress]) -> impl Iterator<Item = (BindAddress, String)> {
-        let new = binds.iter().filter(|bind| self.binds.as_ref().is_none_or(|known| !known.contains(bind)));
+        let new = binds
+            .iter()
+            .filter(|bind| self.binds.as_ref().is_none_or(|known| !known.contains(bind)));
         let new: Vec<_> = new.cloned().collect();
         let mut taken = self.taken(&new);
         new.into_iter().filter_map(move |bind| {
-            let error = taken.remove(&bind).or_else(|| Some(test_bind(bind.address, bind.port).err()?.to_string()))?;
+            let error = taken
+                .remove(&bind)
+                .or_else(|| Some(test_bind(bind.address, bind.port).err()?.to_string()))?;
             Some((bind, error))
         })
     }
 
     /// Returns the addresses on which another process listens, with a message for each.
     fn taken(&self, binds: &[BindAddress]) -> BTreeMap<BindAddress, String> {
-        let Some(check) = &self.config.port_check else { return BTreeMap::new() };
+        let Some(check) = &self.config.port_check else {
+            return BTreeMap::new();
+        };
         let errors = BTreeMap::from_iter(check(&binds.iter().map(socket_address).collect::<Vec<_>>()));
-        binds.iter().filter_map(|bind| Some((bind.clone(), errors.get(&socket_address(bind))?.clone()))).collect()
+        binds
+            .iter()
+            .filter_map(|bind| Some((bind.clone(), errors.get(&socket_address(bind))?.clone())))
+            .collect()
     }
 }
 

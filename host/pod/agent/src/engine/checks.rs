@@ -49,8 +49,13 @@ struct DelayedApply {
 /// Returns whether a worker has another user or root directory than the agent, whose sockets it then cannot open.
 fn is_confined(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let user =
-        status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().nth(1)?.parse::<u32>().ok());
+    let user = status.lines().find_map(|line| {
+        line.strip_prefix("Uid:")?
+            .split_whitespace()
+            .nth(1)?
+            .parse::<u32>()
+            .ok()
+    });
     user.is_some_and(|user| user != rustix::process::geteuid().as_raw())
         || fs::read_link(format!("/proc/{pid}/root")).is_ok_and(|root| root != Path::new("/"))
 }
@@ -79,16 +84,31 @@ impl AgentTask {
         changes: &Changes,
     ) -> Result<(), ApplyRejection> {
         let written = changes.written.iter().filter(|file| check_id(&file.path).is_some());
-        let files: Vec<_> = written.map(|file| CheckFile::parse(&file.path, file.digest, file.bytes())).collect();
+        let files: Vec<_> = written
+            .map(|file| CheckFile::parse(&file.path, file.digest, file.bytes()))
+            .collect();
         let host = &self.request_host;
-        let lacking: Vec<_> = host.table().lacking_modules().map(|(path, module)| (path.clone(), module)).collect();
-        let needed = files.iter().flat_map(CheckFile::modules).chain(lacking.iter().map(|(_, module)| *module));
+        let lacking: Vec<_> = host
+            .table()
+            .lacking_modules()
+            .map(|(path, module)| (path.clone(), module))
+            .collect();
+        let needed = files
+            .iter()
+            .flat_map(CheckFile::modules)
+            .chain(lacking.iter().map(|(_, module)| *module));
         let (stored, absent): (BTreeSet<_>, BTreeSet<_>) = needed.partition(|module| host.modules.contains(*module));
         // A module that the controller does not have either fails only its checks.
-        let missing_modules: Vec<_> = absent.into_iter().filter(|module| manifest.modules.contains(module)).collect();
+        let missing_modules: Vec<_> = absent
+            .into_iter()
+            .filter(|module| manifest.modules.contains(module))
+            .collect();
         if !missing_modules.is_empty() {
             let message = format!("{} modules are missing", missing_modules.len());
-            let conflict = Conflict { missing_modules, ..self.new_conflict(ConflictReason::Missing, message) };
+            let conflict = Conflict {
+                missing_modules,
+                ..self.new_conflict(ConflictReason::Missing, message)
+            };
             return Err(ApplyRejection::Conflict(Box::new(conflict)));
         }
 
@@ -125,8 +145,15 @@ impl AgentTask {
     fn delay_apply(&mut self) -> bool {
         let now = Instant::now();
         // The delay costs nothing while HAProxy is not running.
-        let since = self.checks.delayed.filter(|_| self.running.is_some()).map_or(now, |delayed| delayed.since);
-        self.checks.delayed = Some(DelayedApply { since, last_attempt: now });
+        let since = self
+            .checks
+            .delayed
+            .filter(|_| self.running.is_some())
+            .map_or(now, |delayed| delayed.since);
+        self.checks.delayed = Some(DelayedApply {
+            since,
+            last_attempt: now,
+        });
         now < since + MAX_DELAY
     }
 
@@ -140,8 +167,13 @@ impl AgentTask {
 
     /// Synchronizes all checks with the files on disk, after these have changed other than by a delta.
     pub(super) fn sync_checks(&mut self) {
-        let following = self.tree.files.range::<str, _>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
-        let on_disk = following.map(|(path, _)| path).take_while(|path| path.as_str().starts_with(CHECKS_DIRECTORY));
+        let following = self
+            .tree
+            .files
+            .range::<str, _>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
+        let on_disk = following
+            .map(|(path, _)| path)
+            .take_while(|path| path.as_str().starts_with(CHECKS_DIRECTORY));
         let mut paths: BTreeSet<_> = on_disk.filter(|path| check_id(path).is_some()).cloned().collect();
         paths.extend(self.request_host.table().files().map(|file| file.path.clone()));
         for path in paths {
@@ -181,14 +213,20 @@ impl AgentTask {
             || table.has_retired()
             || self.request_host.modules.has_unused(|module| table.uses_module(module));
         if has_work {
-            self.checks.cleanup_at.get_or_insert_with(|| Instant::now() + CLEANUP_INTERVAL);
+            self.checks
+                .cleanup_at
+                .get_or_insert_with(|| Instant::now() + CLEANUP_INTERVAL);
         }
     }
 
     /// Removes the checks and modules that nothing needs any more.
     pub(super) fn clean_up_checks(&mut self) {
         self.checks.cleanup_at = None;
-        if self.checks.delayed.is_some_and(|delayed| delayed.last_attempt.elapsed() > REPEAT_TIMEOUT) {
+        if self
+            .checks
+            .delayed
+            .is_some_and(|delayed| delayed.last_attempt.elapsed() > REPEAT_TIMEOUT)
+        {
             self.settle_checks();
         }
         if self.running.is_none() || !self.is_state_uncertain() {
@@ -197,7 +235,9 @@ impl AgentTask {
         // A set that can still be restored may use any of the modules.
         if self.record.undo.is_empty() && self.record.to_lkg.is_empty() {
             let table = self.request_host.table();
-            self.request_host.modules.remove_unused(|module| table.uses_module(module));
+            self.request_host
+                .modules
+                .remove_unused(|module| table.uses_module(module));
         }
     }
 }

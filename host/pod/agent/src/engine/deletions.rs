@@ -33,7 +33,10 @@ impl AgentTask {
         let switched = self.runtime.execute(&ops[..first], self.tree.base()).await?;
         sleep(UNPUBLISH_GRACE).await;
         let removed = self.runtime.execute(&ops[first..], self.tree.base()).await?;
-        Ok(Executed { ops: switched.ops + removed.ops, deferred: [switched.deferred, removed.deferred].concat() })
+        Ok(Executed {
+            ops: switched.ops + removed.ops,
+            deferred: [switched.deferred, removed.deferred].concat(),
+        })
     }
 
     /// Retries all pending deletions in one batch.
@@ -102,9 +105,14 @@ impl AgentTask {
                 Op::BackendAdd { name, profile, .. } if pending_backends.get(&**name) == Some(&Some(&**profile)) => {
                     kept.push(&**name);
                 }
-                Op::ServerAdd { backend, server, address, port, weight, .. }
-                    if pending.contains_key(&(backend, server)) =>
-                {
+                Op::ServerAdd {
+                    backend,
+                    server,
+                    address,
+                    port,
+                    weight,
+                    ..
+                } if pending.contains_key(&(backend, server)) => {
                     reused.push((&**backend, &**server));
                     let backend = || backend.clone();
                     let server = || server.clone();
@@ -114,7 +122,11 @@ impl AgentTask {
                         address: *address,
                         port: *port,
                     });
-                    rewritten.push(Op::ServerSetWeight { backend: backend(), server: server(), weight: *weight });
+                    rewritten.push(Op::ServerSetWeight {
+                        backend: backend(),
+                        server: server(),
+                        weight: *weight,
+                    });
                 }
                 op => rewritten.push(op.clone()),
             }
@@ -133,7 +145,12 @@ fn find_conflict(deletions: &[Deletion], ops: &[Op]) -> Option<Reason> {
     let pending = servers(deletions);
     let pending_backends = backends(deletions);
     ops.iter().find_map(|op| match op {
-        Op::ServerAdd { backend, server, keywords, .. } if *pending.get(&(backend, server))? != Some(keywords) => {
+        Op::ServerAdd {
+            backend,
+            server,
+            keywords,
+            ..
+        } if *pending.get(&(backend, server))? != Some(keywords) => {
             let message = format!(
                 "server {backend}/{server}: a removed server with the same name and different settings is still \
                  draining connections"
@@ -154,7 +171,11 @@ fn find_conflict(deletions: &[Deletion], ops: &[Op]) -> Option<Reason> {
 /// Returns the keywords of the servers that are pending deletion, keyed by backend and server name.
 fn servers(deletions: &[Deletion]) -> HashMap<(&str, &str), Option<&[Keyword]>> {
     let servers = deletions.iter().filter_map(|deletion| match deletion {
-        Deletion::Server { backend, server, keywords } => Some(((&**backend, &**server), keywords.as_deref())),
+        Deletion::Server {
+            backend,
+            server,
+            keywords,
+        } => Some(((&**backend, &**server), keywords.as_deref())),
         Deletion::Backend { .. } => None,
     });
     servers.collect()

@@ -41,8 +41,10 @@ impl Drain {
         for worker in &self.old_workers {
             Exit::watch(*worker).wait().await;
         }
-        while let Ok(true) | Err(InspectError::Unresponsive { .. }) =
-            self.inspector.has_clients(self.running.worker.pid, &self.frontends).await
+        while let Ok(true) | Err(InspectError::Unresponsive { .. }) = self
+            .inspector
+            .has_clients(self.running.worker.pid, &self.frontends)
+            .await
         {
             sleep(POLL_INTERVAL).await;
         }
@@ -56,7 +58,11 @@ fn frontends_before_hops(config: &str) -> BTreeSet<String> {
     let mut current = "";
     let mut has_hops = false;
     for (_, line) in syntax::lines_in_sections(config).filter(|(section, _)| ["frontend", "listen"].contains(section)) {
-        let argument = line.split_whitespace().nth(1).unwrap_or_default().trim_matches(['"', '\'']);
+        let argument = line
+            .split_whitespace()
+            .nth(1)
+            .unwrap_or_default()
+            .trim_matches(['"', '\'']);
         match syntax::keyword(line) {
             "frontend" | "listen" => current = argument,
             "bind" if argument.starts_with("abns") && !line.split_whitespace().any(|word| word == "ssl") => {
@@ -97,8 +103,12 @@ impl AgentTask {
         self.end_supervision();
         let Some(running) = self.running else { return Ok(None) };
         let frontends = self.stop_frontends().await.unwrap_or_default();
-        let drain =
-            Drain { running, old_workers: self.old_workers.clone(), frontends, inspector: self.inspector.clone() };
+        let drain = Drain {
+            running,
+            old_workers: self.old_workers.clone(),
+            frontends,
+            inspector: self.inspector.clone(),
+        };
         self.old_workers.push(running.worker);
         Ok(Some(drain))
     }
@@ -109,7 +119,8 @@ impl AgentTask {
             // The first command refuses new connections, and the second closes each kept one after its next response.
             for action in ["disable", "shutdown"] {
                 let sent = self.runtime.send_one(&format!("{action} frontend {name}")).await;
-                sent.inspect_err(|error| tracing::warn!(%error, name, "cannot stop a frontend; stopping all")).ok()?;
+                sent.inspect_err(|error| tracing::warn!(%error, name, "cannot stop a frontend; stopping all"))
+                    .ok()?;
             }
         }
         Some(frontends)

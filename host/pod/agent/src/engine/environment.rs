@@ -42,7 +42,11 @@ impl AgentTask {
         self.log_file = None;
         let output = read_output(&self.launch, None, &self.config, &self.sensitive)?;
         let started = match self.write_settings().await {
-            Ok(()) => self.launch.start(|| output.take_transcript()).await.map_err(AgentError::from),
+            Ok(()) => self
+                .launch
+                .start(|| output.take_transcript())
+                .await
+                .map_err(AgentError::from),
             Err(error) => Err(error),
         };
         self.output = Some(output);
@@ -55,7 +59,12 @@ impl AgentTask {
         if self.log_file.is_some() {
             warn!("the adopted HAProxy writes its output to a file; restart it to get access logs and traffic metrics");
         }
-        self.output = Some(read_output(&self.launch, self.log_file.as_deref(), &self.config, &self.sensitive)?);
+        self.output = Some(read_output(
+            &self.launch,
+            self.log_file.as_deref(),
+            &self.config,
+            &self.sensitive,
+        )?);
         Ok(())
     }
 
@@ -64,7 +73,9 @@ impl AgentTask {
         let settings = ProcessSettings {
             // A file would grow with every request while no agent runs.
             access_log: self.log_file.is_none(),
-            ipv6: TcpSocket::new_v6().and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into())).is_ok(),
+            ipv6: TcpSocket::new_v6()
+                .and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into()))
+                .is_ok(),
             has_resolv_conf: std::fs::File::open("/etc/resolv.conf").is_ok(),
             draining: self.health.is_draining(),
             can_switch_user: rustix::thread::capabilities(None)
@@ -92,9 +103,14 @@ impl AgentTask {
 
     /// Returns whether an adopted worker runs the request engine of another agent.
     pub(crate) async fn has_outdated_engine(&self) -> bool {
-        let Some(installed) = self.installed_engine() else { return false };
+        let Some(installed) = self.installed_engine() else {
+            return false;
+        };
         self.tree.files.contains_key(engine::SCRIPT_PATH)
-            && self.worker_variable(engine::BUILD_VARIABLE).await.is_some_and(|build| installed.supersedes(&build))
+            && self
+                .worker_variable(engine::BUILD_VARIABLE)
+                .await
+                .is_some_and(|build| installed.supersedes(&build))
     }
 
     /// Ensures that the password socket exists, if this agent verifies passwords, and returns its path.
@@ -107,15 +123,28 @@ impl AgentTask {
     pub(crate) async fn has_outdated_variables(&self, password_socket: Option<&Path>) -> bool {
         let is_served = |address: String| address.strip_prefix("unix@").map(Path::new) == password_socket;
         let is_complete = |ports: String| {
-            self.config.own_ports.iter().all(|own| ports.split('|').any(|port| port.parse() == Ok(*own)))
+            self.config
+                .own_ports
+                .iter()
+                .all(|own| ports.split('|').any(|port| port.parse() == Ok(*own)))
         };
-        !(self.worker_variable(PASSWORD_SOCKET_VARIABLE).await.is_none_or(is_served)
+        !(self
+            .worker_variable(PASSWORD_SOCKET_VARIABLE)
+            .await
+            .is_none_or(is_served)
             && self.worker_variable(OWN_PORTS_VARIABLE).await.is_none_or(is_complete))
     }
 
     async fn worker_variable(&self, name: &str) -> Option<String> {
         let response = self.runtime.send_one(&format!("show env {name}")).await.ok()?;
-        Some(response.text.trim_end().strip_prefix(name)?.strip_prefix('=')?.to_owned())
+        Some(
+            response
+                .text
+                .trim_end()
+                .strip_prefix(name)?
+                .strip_prefix('=')?
+                .to_owned(),
+        )
     }
 
     /// Sets the draining variable in the current worker. Later workers get it from `agent.cfg`.
@@ -145,6 +174,13 @@ fn read_output(
     let stdout = config.console.as_ref().map(|console| console.stdout.clone());
     let spans = config.spans.clone();
     let metrics = config.metrics.clone();
-    OutputReader::spawn(launch.open_pipes()?, log_file, stdout, spans, metrics, sensitive.clone())
-        .map_err(file_error("start a reader for the pipes in", &config.run_dir))
+    OutputReader::spawn(
+        launch.open_pipes()?,
+        log_file,
+        stdout,
+        spans,
+        metrics,
+        sensitive.clone(),
+    )
+    .map_err(file_error("start a reader for the pipes in", &config.run_dir))
 }

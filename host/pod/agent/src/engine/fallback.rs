@@ -45,7 +45,8 @@ pub(super) struct Restarts {
 impl Restarts {
     /// Returns the error for a plan that must not be applied again yet.
     pub(super) fn blocks(&self, plan: PlanId) -> Option<String> {
-        self.crashed.filter(|(crashed, time)| *crashed == plan && time.elapsed() < CRASH_BACKOFF)?;
+        self.crashed
+            .filter(|(crashed, time)| *crashed == plan && time.elapsed() < CRASH_BACKOFF)?;
         Some(format!(
             "HAProxy kept crashing on this plan, so it is rejected for {CRASH_BACKOFF:?}; see the agent's log"
         ))
@@ -61,7 +62,11 @@ impl AgentTask {
         if self.stopped || self.running.is_some() {
             return Ok(());
         }
-        let has_crashed = self.restarts.last_success.take().is_some_and(|time| time.elapsed() < CRASH_WINDOW);
+        let has_crashed = self
+            .restarts
+            .last_success
+            .take()
+            .is_some_and(|time| time.elapsed() < CRASH_WINDOW);
         self.restarts.crashes = if has_crashed { self.restarts.crashes + 1 } else { 0 };
         if self.restarts.crashes >= MAX_CRASHES && self.can_fall_back() {
             warn!("HAProxy keeps crashing; restoring the last known good configuration");
@@ -101,7 +106,9 @@ impl AgentTask {
 
     /// Reloads a worker whose state is unknown.
     pub(super) async fn replace_worker(&mut self) -> Result<(), AgentError> {
-        let Err(LoadError { output, .. }) = self.load_newest().await? else { return Ok(()) };
+        let Err(LoadError { output, .. }) = self.load_newest().await? else {
+            return Ok(());
+        };
         if self.running.is_none() {
             return self.restart().await;
         }
@@ -129,7 +136,10 @@ impl AgentTask {
                 Err(error) => error,
             };
             if !self.record.undo.is_empty() && !self.record.undo.is_late {
-                warn!(output = error.output, "failed to load an unacknowledged file set; restoring the previous one");
+                warn!(
+                    output = error.output,
+                    "failed to load an unacknowledged file set; restoring the previous one"
+                );
                 self.restore_previous()?;
             } else if error.is_rejection && self.can_fall_back() {
                 warn!(
@@ -161,14 +171,25 @@ impl AgentTask {
     /// Returns the written files that take effect without a reload.
     pub(super) fn runtime_files<'a>(&'a self, changes: &'a Changes) -> impl Iterator<Item = FilePath> {
         let is_loaded = |path: &FilePath| {
-            self.inventory.iter().any(|Inventory { maps, patterns, certificates, ca_files, crl_files, crt_lists }| {
-                [maps, patterns, certificates, ca_files, crl_files, crt_lists]
-                    .iter()
-                    .any(|paths| paths.binary_search(path).is_ok())
-            })
+            self.inventory.iter().any(
+                |Inventory {
+                     maps,
+                     patterns,
+                     certificates,
+                     ca_files,
+                     crl_files,
+                     crt_lists,
+                 }| {
+                    [maps, patterns, certificates, ca_files, crl_files, crt_lists]
+                        .iter()
+                        .any(|paths| paths.binary_search(path).is_ok())
+                },
+            )
         };
         let paths = changes.written.iter().map(|written| &written.path);
-        paths.filter(move |path| is_loaded(path) || check_id(path).is_some()).cloned()
+        paths
+            .filter(move |path| is_loaded(path) || check_id(path).is_some())
+            .cloned()
     }
 
     /// Restores the files of the set that the worker runs, without reloading.
@@ -189,7 +210,11 @@ impl AgentTask {
     pub(super) fn finish_restore(&mut self, to_lkg: bool) -> Result<(), AgentError> {
         let mut journal = self.record.undo.clone();
         let mut unneeded: Vec<u64> = journal.backups().collect();
-        let mut applied = if journal.is_empty() && journal.base.is_none() { self.record.applied } else { journal.base };
+        let mut applied = if journal.is_empty() && journal.base.is_none() {
+            self.record.applied
+        } else {
+            journal.base
+        };
         if to_lkg {
             // An unacknowledged apply is undone completely. Its maps may need the rules of a pending reload.
             if !journal.is_late {
@@ -202,7 +227,9 @@ impl AgentTask {
         let keeps_files = to_lkg && !journal.runtime_files.is_empty();
         if keeps_files {
             // A file that is kept may name a new one, and the restored configuration may name a removed one.
-            let Journal { entries, runtime_files, .. } = &mut journal;
+            let Journal {
+                entries, runtime_files, ..
+            } = &mut journal;
             entries.retain(|path, before| {
                 *before != PreviousFile::Absent && !(runtime_files.contains(path) && self.tree.files.contains_key(path))
             });
@@ -215,7 +242,10 @@ impl AgentTask {
         self.queued_guards.servers.clear();
         // No controller has rendered this mix, so it gets an ID of its own.
         let mixed = keeps_files.then(|| self.tree.digest_after(&Changes::default()));
-        let mixed = mixed.map(|tree| KnownSet { plan: PlanId(tree), tree });
+        let mixed = mixed.map(|tree| KnownSet {
+            plan: PlanId(tree),
+            tree,
+        });
         self.record.applied = applied.filter(|applied| self.tree.has_digest(applied.tree)).or(mixed);
         if to_lkg {
             self.record.lkg = self.record.applied;

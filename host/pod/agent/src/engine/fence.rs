@@ -64,7 +64,9 @@ impl AgentTask {
             let message = "the agent has no manifest that the delta can refer to; list the full file set".to_owned();
             return Err(self.conflict(ConflictReason::UnknownBaseline, message));
         }
-        self.listing.check(delta).map_err(|error| ApplyRejection::Invalid(error.to_string()))
+        self.listing
+            .check(delta)
+            .map_err(|error| ApplyRejection::Invalid(error.to_string()))
     }
 
     /// Checks that the running worker is the one that the request expects.
@@ -90,11 +92,20 @@ impl AgentTask {
         message: String,
         missing: Vec<FilePath>,
     ) -> ApplyRejection {
-        ApplyRejection::Conflict(Box::new(Conflict { missing, ..self.new_conflict(reason, message) }))
+        ApplyRejection::Conflict(Box::new(Conflict {
+            missing,
+            ..self.new_conflict(reason, message)
+        }))
     }
 
     pub(crate) fn new_conflict(&self, reason: ConflictReason, message: String) -> Conflict {
         let state = Box::new(self.state(false));
-        Conflict { reason, message, missing: Vec::new(), missing_modules: Vec::new(), state }
+        Conflict {
+            reason,
+            message,
+            missing: Vec::new(),
+            missing_modules: Vec::new(),
+            state,
+        }
     }
 }

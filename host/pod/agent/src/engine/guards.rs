@@ -52,7 +52,10 @@ impl AgentTask {
     /// Restores the changes that a previous agent left. The rules of the workers that it replaced are unknown.
     pub(crate) fn recover_guards(&mut self) {
         if let Ok(text) = std::fs::read(self.guards_path()) {
-            self.queued_guards = GuardChanges { restricts: true, ..serde_json::from_slice(&text).unwrap_or_default() };
+            self.queued_guards = GuardChanges {
+                restricts: true,
+                ..serde_json::from_slice(&text).unwrap_or_default()
+            };
         }
         self.queued_guards.rules_changed = true;
     }
@@ -71,11 +74,19 @@ impl AgentTask {
 
     /// Brings the servers of a set that waits for its reload into every old worker.
     pub(crate) async fn update_old_servers(&mut self, servers: &BackendServers) {
-        self.send_to_old_workers(&GuardChanges { servers: servers.clone(), ..GuardChanges::default() }).await;
+        self.send_to_old_workers(&GuardChanges {
+            servers: servers.clone(),
+            ..GuardChanges::default()
+        })
+        .await;
     }
 
     async fn send_to_old_workers(&mut self, changes: &GuardChanges) {
-        let maps = if changes.restricts && !self.old_workers.is_empty() { self.active_maps() } else { BTreeMap::new() };
+        let maps = if changes.restricts && !self.old_workers.is_empty() {
+            self.active_maps()
+        } else {
+            BTreeMap::new()
+        };
         let is_due = changes.restricts || !changes.servers.is_empty();
         let mut known = std::mem::take(&mut self.old_worker_maps);
         for process in self.old_workers.clone() {
@@ -128,8 +139,14 @@ impl AgentTask {
     /// Returns the maps of the current worker. If they are unknown, any file may be one.
     fn active_maps(&self) -> BTreeMap<FilePath, Digest> {
         let inventory = self.inventory.as_ref().filter(|_| !self.is_stopping());
-        let Some(inventory) = inventory else { return (*self.tree.files).clone() };
-        inventory.maps.iter().filter_map(|map| Some((map.clone(), *self.tree.files.get(map)?))).collect()
+        let Some(inventory) = inventory else {
+            return (*self.tree.files).clone();
+        };
+        inventory
+            .maps
+            .iter()
+            .filter_map(|map| Some((map.clone(), *self.tree.files.get(map)?)))
+            .collect()
     }
 
     fn guards_path(&self) -> PathBuf {

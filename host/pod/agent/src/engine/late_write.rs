@@ -43,17 +43,28 @@ impl AgentTask {
         target: KnownSet,
     ) -> Option<LateWrite> {
         // These operations, the maps of old workers and a promotion need the files.
-        if manifest.ops.iter().any(|op| matches!(op, Op::MapReplace { .. } | Op::PatternReplace { .. }))
+        if manifest
+            .ops
+            .iter()
+            .any(|op| matches!(op, Op::MapReplace { .. } | Op::PatternReplace { .. }))
             || ((manifest.guards.restricts || self.queued_guards.restricts) && !self.old_workers.is_empty())
             || manifest.validated_plan == Some(manifest.plan_id)
         {
             return None;
         }
         let mut late = changes.split_patched(|bytes| bytes >= MIN_BYTES && self.tree.has_space(bytes))?;
-        let patches =
-            late.written.iter().filter_map(|written| Some((written.path.clone(), parts.get(&written.path)?.clone())));
+        let patches = late
+            .written
+            .iter()
+            .filter_map(|written| Some((written.path.clone(), parts.get(&written.path)?.clone())));
         let (paths, patches): (Vec<_>, Vec<_>) = patches.unzip();
-        let body = ApplyBody::encode(&ApplyManifest { parts: paths, ..manifest.clone() }, &patches);
+        let body = ApplyBody::encode(
+            &ApplyManifest {
+                parts: paths,
+                ..manifest.clone()
+            },
+            &patches,
+        );
         if body.is_ok_and(|body| write_file(&self.patches_path(), 0o600, &body.into()).is_ok()) {
             return Some(LateWrite { changes: late, target });
         }
@@ -75,14 +86,20 @@ impl AgentTask {
     /// Writes the files of an acknowledged apply, and commits it. An error is retried until `shutdown`, because restoring
     /// the previous set would undo the change.
     pub(super) async fn finish_late_write(&mut self, shutdown: &CancellationToken) -> Result<(), AgentError> {
-        let Some(late) = self.late_write.take() else { return Ok(()) };
+        let Some(late) = self.late_write.take() else {
+            return Ok(());
+        };
         self.at(ApplyStep::Acknowledged)?;
         while let Err(error) = self.write_late(&late).await {
             if error.is_simulated_crash() {
                 return Err(error);
             }
             error!(error = %ErrorChain(&error), "failed to write the files of an acknowledged apply; retrying");
-            if shutdown.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await.is_none() {
+            if shutdown
+                .run_until_cancelled(tokio::time::sleep(RETRY_DELAY))
+                .await
+                .is_none()
+            {
                 return Ok(());
             }
         }
@@ -97,11 +114,16 @@ impl AgentTask {
     /// Writes the files of an apply whose operations a previous agent may have run. The caller finds the result in the
     /// tree.
     pub(super) fn recover_late_write(&mut self) -> Result<(), AgentError> {
-        let stored = fs::read(self.patches_path()).ok().and_then(|body| ApplyBody::decode(body.into()).ok());
+        let stored = fs::read(self.patches_path())
+            .ok()
+            .and_then(|body| ApplyBody::decode(body.into()).ok());
         if let Some(ApplyBody { manifest, parts }) = stored
             && matches!(self.record.step, Step::Writing { target } if target.plan == manifest.plan_id)
             && let Ok(changes) = self.tree.compare(&manifest, &parts)
-            && changes.written.iter().all(|written| self.record.undo.entries.contains_key(&written.path))
+            && changes
+                .written
+                .iter()
+                .all(|written| self.record.undo.entries.contains_key(&written.path))
             && changes.removed.is_empty()
         {
             self.tree.stage(&changes)?;

@@ -26,11 +26,17 @@ pub(crate) struct LoadError {
 
 impl LoadError {
     fn from_haproxy(output: String) -> Self {
-        Self { is_rejection: is_rejection(&output), output }
+        Self {
+            is_rejection: is_rejection(&output),
+            output,
+        }
     }
 
     fn other(output: String) -> Self {
-        Self { output, is_rejection: false }
+        Self {
+            output,
+            is_rejection: false,
+        }
     }
 }
 
@@ -70,7 +76,11 @@ impl AgentTask {
             Err(error) => {
                 // The outcome is unknown, so check whether the worker was replaced.
                 let changed = self.launch.adopt().await.is_some_and(|now| now.worker != before.worker);
-                if changed { Ok(()) } else { Err(LoadError::other(ErrorChain(&error).to_string())) }
+                if changed {
+                    Ok(())
+                } else {
+                    Err(LoadError::other(ErrorChain(&error).to_string()))
+                }
             }
         };
         self.last_load = Some(Instant::now());
@@ -84,7 +94,9 @@ impl AgentTask {
         let Some(running) = self.launch.adopt().await else {
             self.config.metrics.reloaded(LoadOutcome::Rejected);
             self.set_running(None);
-            return Ok(Err(LoadError::other("HAProxy accepted the reload but exited immediately".to_owned())));
+            return Ok(Err(LoadError::other(
+                "HAProxy accepted the reload but exited immediately".to_owned(),
+            )));
         };
         self.reloads += 1;
         self.config.metrics.reloaded(LoadOutcome::Loaded);
@@ -137,7 +149,10 @@ impl AgentTask {
         let pending_binds = self.pending_binds.take();
         let binds = pending_binds.as_deref().unwrap_or_default();
         let outcome = match self.test_binds(binds) {
-            Ok(()) => self.load().await?.map_err(|error| self.load_failure(error.output, binds)),
+            Ok(()) => self
+                .load()
+                .await?
+                .map_err(|error| self.load_failure(error.output, binds)),
             Err(failure) => Err(failure),
         };
         match &outcome {
@@ -149,7 +164,10 @@ impl AgentTask {
                 }
             }
             Err(failure) => {
-                warn!(output = failure.message, "scheduled reload failed; restoring the previous file set");
+                warn!(
+                    output = failure.message,
+                    "scheduled reload failed; restoring the previous file set"
+                );
                 self.config.metrics.rejected(Stage::Load);
                 self.roll_back().await?;
             }
@@ -217,18 +235,26 @@ impl AgentTask {
     /// last known good plan. A plan with a pending reload is validated by that reload instead.
     pub(crate) fn promote(&mut self, validated: Option<PlanId>) -> Result<(), AgentError> {
         let Some(plan) = validated else { return Ok(()) };
-        let active = if self.record.reload_pending { self.record.undo.base } else { self.record.applied };
+        let active = if self.record.reload_pending {
+            self.record.undo.base
+        } else {
+            self.record.applied
+        };
         let (set, unneeded) = match active.filter(|set| set.plan == plan) {
             Some(set) if self.record.lkg == Some(set) && self.record.to_lkg.is_empty() => return Ok(()),
             Some(set) => (Some(set), self.history.clear(&mut self.record.to_lkg)),
             None if self.record.lkg.is_some_and(|set| set.plan == plan) => return Ok(()),
             None => {
-                let Some(journals) = self.history.since(plan) else { return Ok(()) };
+                let Some(journals) = self.history.since(plan) else {
+                    return Ok(());
+                };
                 if let Err(error) = self.tree.rebuild_backups(journals.chain([&self.record.undo])) {
                     warn!(error = %ErrorChain(&error), "failed to promote a plan; keeping the last known good one");
                     return Ok(());
                 }
-                let Some(unneeded) = self.history.promote(plan, &mut self.record.to_lkg) else { return Ok(()) };
+                let Some(unneeded) = self.history.promote(plan, &mut self.record.to_lkg) else {
+                    return Ok(());
+                };
                 (self.record.to_lkg.base, unneeded)
             }
         };

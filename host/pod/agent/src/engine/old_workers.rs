@@ -45,7 +45,10 @@ pub(super) async fn stop(worker: ProcessIdentity) {
 impl AgentTask {
     /// Lists the old workers after the current worker has changed.
     pub(crate) fn find_old_workers(&mut self) {
-        self.old_workers = self.running.map(|running| self.launch.old_workers(running)).unwrap_or_default();
+        self.old_workers = self
+            .running
+            .map(|running| self.launch.old_workers(running))
+            .unwrap_or_default();
         self.schedule_old_worker_check();
     }
 
@@ -61,7 +64,10 @@ impl AgentTask {
             self.old_workers.remove(0);
             let worker = oldest.pid;
             let advice = reason.advice();
-            warn!(worker, old_workers, "stopping the oldest HAProxy worker, which closes its connections; {advice}");
+            warn!(
+                worker,
+                old_workers, "stopping the oldest HAProxy worker, which closes its connections; {advice}"
+            );
             self.config.metrics.stopped_old_worker(reason);
             stop(oldest).await;
         }
@@ -78,10 +84,18 @@ impl AgentTask {
         }
         let budget = self.sizing.limits.memory_bytes? / 100 * percent;
         // The master's resident memory includes the program and its libraries, which the workers share.
-        let host = self.request_host.table().pid().map_or(0, |pid| Memory::read(pid).private);
+        let host = self
+            .request_host
+            .table()
+            .pid()
+            .map_or(0, |pid| Memory::read(pid).private);
         let fixed = Memory::read(std::process::id()).resident + Memory::read(running.master.pid).resident + host;
         let current = Memory::read(running.worker.pid).private * (1 + new_workers as u64);
-        let old: u64 = self.old_workers.iter().map(|worker| Memory::read(worker.pid).private).sum();
+        let old: u64 = self
+            .old_workers
+            .iter()
+            .map(|worker| Memory::read(worker.pid).private)
+            .sum();
         (fixed + current + old > budget).then_some(StopReason::Memory)
     }
 

@@ -25,7 +25,11 @@ impl AgentTask {
         let Some(running) = self.running else {
             return self.restart().await;
         };
-        info!(master = running.master.pid, worker = running.worker.pid, "adopted a running HAProxy");
+        info!(
+            master = running.master.pid,
+            worker = running.worker.pid,
+            "adopted a running HAProxy"
+        );
         self.attach_output(running)?;
         let password_socket = self.serve_passwords();
         if self.record.worker != Some(identity(running.worker))
@@ -68,7 +72,11 @@ impl AgentTask {
                 Ok(LoadRequirement::Needed)
             }
             Step::Idle => {
-                if self.record.applied.is_some_and(|applied| !self.tree.has_digest(applied.tree)) {
+                if self
+                    .record
+                    .applied
+                    .is_some_and(|applied| !self.tree.has_digest(applied.tree))
+                {
                     warn!("the files on disk differ from the recorded state; the applied plan is unknown");
                     self.record.applied = None;
                     self.record.running = None;

@@ -44,7 +44,11 @@ impl AgentTask {
         if let Err(error) = &hashed {
             warn!(error = %ErrorChain(error), "failed to verify the file tree");
         }
-        if self.record.applied.is_some_and(|applied| hashed.is_err() || !self.tree.has_digest(applied.tree)) {
+        if self
+            .record
+            .applied
+            .is_some_and(|applied| hashed.is_err() || !self.tree.has_digest(applied.tree))
+        {
             warn!("the files on disk differ from the recorded state; the applied plan is unknown");
             self.config.metrics.violated(Invariant::DiskIsTheRecord);
             self.record.applied = None;
@@ -75,16 +79,33 @@ impl AgentTask {
         let config = String::from_utf8_lossy(&config);
         let written_by_traffic: Vec<_> = WRITING_ACTIONS
             .iter()
-            .flat_map(|action| config.split(action).skip(1).filter_map(|rest| Some(rest.split_once(')')?.0)))
+            .flat_map(|action| {
+                config
+                    .split(action)
+                    .skip(1)
+                    .filter_map(|rest| Some(rest.split_once(')')?.0))
+            })
             .collect();
         let files = &self.tree.files;
         let read = |path: &FilePath| {
             let is_compared = files.contains_key(path) && !written_by_traffic.contains(&path.as_str());
-            is_compared.then(|| std::fs::read(base.join(path.as_str())).ok()).flatten()
+            is_compared
+                .then(|| std::fs::read(base.join(path.as_str())).ok())
+                .flatten()
         };
         let found = self.inspector.compare_files(worker, read).await?;
-        let backends = self.inspector.backends(worker).await?.into_iter().map(live_backend).collect();
-        Ok(WorkerAudit { differing: found.differing, reordered: found.reordered, backends })
+        let backends = self
+            .inspector
+            .backends(worker)
+            .await?
+            .into_iter()
+            .map(live_backend)
+            .collect();
+        Ok(WorkerAudit {
+            differing: found.differing,
+            reordered: found.reordered,
+            backends,
+        })
     }
 
     /// Returns the worker that responds on the runtime socket. A worker that does not respond, or that the agent did not
@@ -114,7 +135,10 @@ impl AgentTask {
         // The old worker may still respond just after a reload, so the master decides which one is current.
         let now = self.launch.adopt().await?;
         if now.worker != known.worker {
-            warn!(worker = now.worker.pid, "the running worker is not the one that the agent loaded; reloading");
+            warn!(
+                worker = now.worker.pid,
+                "the running worker is not the one that the agent loaded; reloading"
+            );
             self.config.metrics.violated(Invariant::WorkerIsOurs);
             self.set_running(Some(now));
             self.schedule_repair();
@@ -166,9 +190,13 @@ impl AgentTask {
 
     /// Updates the inventory after the worker has accepted all of `ops`.
     pub(crate) fn update_inventory(&mut self, ops: &[Op]) {
-        let Some(Inventory { certificates, .. }) = &mut self.inventory else { return };
+        let Some(Inventory { certificates, .. }) = &mut self.inventory else {
+            return;
+        };
         for op in ops {
-            let (Op::CertNew { certificate } | Op::CertDel { certificate }) = op else { continue };
+            let (Op::CertNew { certificate } | Op::CertDel { certificate }) = op else {
+                continue;
+            };
             match (op, certificates.binary_search(certificate)) {
                 (Op::CertNew { .. }, Err(position)) => certificates.insert(position, certificate.clone()),
                 (Op::CertDel { .. }, Ok(position)) => {
@@ -192,11 +220,21 @@ impl AgentTask {
 
 fn live_backend(backend: Backend) -> (String, LiveBackend) {
     let servers = backend.servers.into_iter().map(|server| {
-        let live =
-            LiveServer { address: server.address, port: server.port, weight: server.weight, state: server.state };
+        let live = LiveServer {
+            address: server.address,
+            port: server.port,
+            weight: server.weight,
+            state: server.state,
+        };
         (server.name, live)
     });
-    (backend.name, LiveBackend { unpublished: backend.unpublished, servers: servers.collect() })
+    (
+        backend.name,
+        LiveBackend {
+            unpublished: backend.unpublished,
+            servers: servers.collect(),
+        },
+    )
 }
 
 fn inventory(loaded: LoadedFiles) -> Inventory {

@@ -66,18 +66,25 @@ impl Collector for Traffic {
             for (code, requests) in CODES.into_iter().zip(&route.requests) {
                 let own = route.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
                 let labels: Vec<_> = own.chain([("code", code)]).collect();
-                family.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(requests, None)?;
+                family
+                    .encode_family(&labels)?
+                    .encode_counter::<NoLabelSet, _, u64>(requests, None)?;
             }
         }
         let name = "haptic_http_request_duration_seconds";
         let help = "Duration of HTTP requests, by route.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for route in &routes {
-            let bounds = BUCKET_MILLISECONDS.into_iter().map(|bound| f64::from(bound) / 1e3).chain([f64::INFINITY]);
+            let bounds = BUCKET_MILLISECONDS
+                .into_iter()
+                .map(|bound| f64::from(bound) / 1e3)
+                .chain([f64::INFINITY]);
             let buckets: Vec<_> = bounds.zip(route.buckets).collect();
             let sum = Duration::from_millis(route.milliseconds).as_secs_f64();
             let count = route.buckets.iter().sum();
-            family.encode_family(&*route.labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
+            family
+                .encode_family(&*route.labels)?
+                .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
         }
         Ok(())
     }
@@ -103,7 +110,8 @@ impl RouteTable {
 
     /// Removes the idle routes and returns the others.
     fn snapshot(&mut self, now: Instant) -> Vec<Route> {
-        self.0.retain(|_, route| now.duration_since(route.last_request) < IDLE_TIMEOUT);
+        self.0
+            .retain(|_, route| now.duration_since(route.last_request) < IDLE_TIMEOUT);
         self.0.values().cloned().collect()
     }
 }
@@ -112,7 +120,13 @@ impl RouteTable {
 
 impl Route {
     fn new(labels: Vec<(String, String)>, now: Instant) -> Self {
-        Self { labels: Arc::new(labels), requests: [0; _], buckets: [0; _], milliseconds: 0, last_request: now }
+        Self {
+            labels: Arc::new(labels),
+            requests: [0; _],
+            buckets: [0; _],
+            milliseconds: 0,
+            last_request: now,
+        }
     }
 
     fn observe(&mut self, status: i16, milliseconds: Option<u32>, now: Instant) {
@@ -128,7 +142,9 @@ impl Route {
 
 /// Parses `name=value,…`. Returns `None` for labels that would make Prometheus reject the scrape.
 fn parse_labels(labels: &[u8]) -> Option<Vec<(String, String)>> {
-    let text = std::str::from_utf8(labels).ok().filter(|text| text.len() <= MAX_LABEL_BYTES)?;
+    let text = std::str::from_utf8(labels)
+        .ok()
+        .filter(|text| text.len() <= MAX_LABEL_BYTES)?;
     let label = |pair: &str| {
         let (name, value) = pair.split_once('=')?;
         let is_valid = name.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -166,7 +182,14 @@ mod tests {
         for labels in ["a=1,b=2", "b=2,a=1", "", "-", "le=1", "a=1,a=2", "1a=1", "a-b=1"] {
             table.observe(labels.as_bytes(), 200, Some(5), now);
         }
-        assert_eq!((table.0.len(), table.0[b"b=2,a=1".as_slice()].buckets[0], table.0[OVERFLOW].buckets[0]), (2, 2, 6));
+        assert_eq!(
+            (
+                table.0.len(),
+                table.0[b"b=2,a=1".as_slice()].buckets[0],
+                table.0[OVERFLOW].buckets[0]
+            ),
+            (2, 2, 6)
+        );
     }
 
     #[test]

@@ -35,7 +35,13 @@ impl LogFile {
         let length = whole.or((read == buffer.len()).then_some(read))?;
         self.offset += length as u64;
         // HAProxy keeps its own offset, so the file stays as long either way. Truncating can lose unread lines.
-        if fallocate(&self.file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, self.offset).is_err()
+        if fallocate(
+            &self.file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            0,
+            self.offset,
+        )
+        .is_err()
             && let Ok(metadata) = self.file.metadata()
             && self.file.set_len(0).is_ok()
         {

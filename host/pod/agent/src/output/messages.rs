@@ -42,7 +42,12 @@ const ROUTINE_PARTS: [&str; 15] = [
 /// HAProxy's advice to use all of the node's CPUs, which the agent avoids on purpose.
 const THREAD_ADVICE: &str = "Remove 'nbthread' for optimal tuning.";
 /// Parts of warnings that report no problem.
-const GOOD_NEWS: [&str; 4] = [" is UP", " changed its IP from ", " changed its FQDN from ", " administratively READY "];
+const GOOD_NEWS: [&str; 4] = [
+    " is UP",
+    " changed its IP from ",
+    " changed its FQDN from ",
+    " administratively READY ",
+];
 
 #[derive(Default)]
 pub(super) struct Messages {
@@ -65,7 +70,10 @@ struct Prefix {
 
 impl Messages {
     pub(super) fn new(sensitive: SensitiveFiles) -> Self {
-        Self { sensitive, ..Self::default() }
+        Self {
+            sensitive,
+            ..Self::default()
+        }
     }
 
     pub(super) fn feed(&mut self, bytes: &[u8]) {
@@ -74,9 +82,15 @@ impl Messages {
             if !part.ends_with(b"\n") && self.unfinished.len() < MAX_BYTES {
                 continue;
             }
-            let line = self.sensitive.output(&String::from_utf8_lossy(&std::mem::take(&mut self.unfinished)));
+            let line = self
+                .sensitive
+                .output(&String::from_utf8_lossy(&std::mem::take(&mut self.unfinished)));
             // Warnings about a large configuration must not displace the alert that follows them.
-            let limit = if line.starts_with("[WARNING]") { MAX_BYTES / 2 } else { MAX_BYTES };
+            let limit = if line.starts_with("[WARNING]") {
+                MAX_BYTES / 2
+            } else {
+                MAX_BYTES
+            };
             if self.transcript.len() < limit {
                 self.transcript.extend_from_slice(line.as_bytes());
             }
@@ -107,7 +121,10 @@ impl Messages {
         if text.is_empty() {
             return None;
         }
-        let mut prefix = self.waiting.pop().or(self.previous).unwrap_or(Prefix { level: Level::WARN, pid: None });
+        let mut prefix = self.waiting.pop().or(self.previous).unwrap_or(Prefix {
+            level: Level::WARN,
+            pid: None,
+        });
         let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
         if text.ends_with(THREAD_ADVICE) {
             prefix.level = Level::DEBUG;
@@ -148,7 +165,13 @@ fn split_prefix(line: &str) -> Option<(Prefix, &str)> {
     // A message of a Lua script has a label in lower case, and then the day and the time.
     let rest = rest.trim_start_matches(|character: char| character.is_ascii_digit() || matches!(character, ' ' | '/'));
     let (pid, text) = rest.strip_prefix('(')?.split_once(") :")?;
-    Some((Prefix { level, pid: pid.parse().ok() }, text.trim_start()))
+    Some((
+        Prefix {
+            level,
+            pid: pid.parse().ok(),
+        },
+        text.trim_start(),
+    ))
 }
 
 #[cfg(test)]
@@ -159,21 +182,43 @@ mod tests {
     fn assigns_levels_to_continued_and_interleaved_messages() {
         let mut messages = Messages::default();
         for (line, level) in [
-            ("[ALERT]    (1) : config : parsing [h.cfg:3] : unknown keyword ' is UP'", Level::ERROR),
+            (
+                "[ALERT]    (1) : config : parsing [h.cfg:3] : unknown keyword ' is UP'",
+                Level::ERROR,
+            ),
             ("   | more about it", Level::ERROR),
-            ("[WARNING]  (1) : Former worker (2) exited with code 0 (Exit)", Level::DEBUG),
-            ("[ALERT]    (1) : Current worker (2) exited with code 139 (Segmentation fault)", Level::ERROR),
+            (
+                "[WARNING]  (1) : Former worker (2) exited with code 0 (Exit)",
+                Level::DEBUG,
+            ),
+            (
+                "[ALERT]    (1) : Current worker (2) exited with code 139 (Segmentation fault)",
+                Level::ERROR,
+            ),
             ("[NOTICE]   (1) : [WARNING]  (2) : Loading success.", Level::DEBUG),
             ("Proxy f stopped (cumulated conns: FE: 3, BE: 0).", Level::DEBUG),
-            ("[warning] 004/064359 (3) : request engine: no reason is hidden", Level::WARN),
+            (
+                "[warning] 004/064359 (3) : request engine: no reason is hidden",
+                Level::WARN,
+            ),
             ("[WARNING]  (3) : [NOTICE]   (1) : Loading success.", Level::DEBUG),
             ("Server b/s is DOWN, reason: Layer4 timeout", Level::WARN),
             ("[ALERT]    (3) : backend 'b' has no server available!", Level::WARN),
-            ("[WARNING]  (3) : Server b/s is UP, reason: Layer4 check passed", Level::INFO),
-            ("[WARNING]  (3) : Server b/s is going DOWN for maintenance. 0 active", Level::DEBUG),
+            (
+                "[WARNING]  (3) : Server b/s is UP, reason: Layer4 check passed",
+                Level::INFO,
+            ),
+            (
+                "[WARNING]  (3) : Server b/s is going DOWN for maintenance. 0 active",
+                Level::DEBUG,
+            ),
             ("[ALERT]    (3) : backend 'b' has no server available!", Level::INFO),
         ] {
-            assert_eq!(messages.classify(line).map(|(prefix, _)| prefix.level), Some(level), "{line}");
+            assert_eq!(
+                messages.classify(line).map(|(prefix, _)| prefix.level),
+                Some(level),
+                "{line}"
+            );
         }
     }
 

@@ -48,11 +48,16 @@ impl<'a> StructuredRecord<'a> {
     fn parse(message: &'a [u8]) -> Option<Self> {
         // The header has six fields.
         let data = message.strip_prefix(b"<")?.splitn(7, |byte| *byte == b' ').nth(6)?;
-        let mut parts = data.strip_prefix(b"[haptic@32473 record=\"")?.splitn(4, |byte| *byte == b'"');
+        let mut parts = data
+            .strip_prefix(b"[haptic@32473 record=\"")?
+            .splitn(4, |byte| *byte == b'"');
         let fields = parts.next()?;
         let print = parts.nth(1)?;
         let rest = parts.next()?;
-        Some(Self { fields, line: rest.strip_prefix(b"] ").filter(|_| print == b"yes") })
+        Some(Self {
+            fields,
+            line: rest.strip_prefix(b"] ").filter(|_| print == b"yes"),
+        })
     }
 
     fn count(self, routes: &mut RouteTable, now: Instant) -> Option<&'a [u8]> {
@@ -68,7 +73,13 @@ impl<'a> StructuredRecord<'a> {
 
 impl Records {
     pub(super) fn new(stdout: Option<LineQueue>, spans: Option<SpanQueue>, metrics: AgentMetrics) -> Self {
-        Self { stdout, spans: Spans::new(spans), metrics, unfinished: Vec::new(), overlong: false }
+        Self {
+            stdout,
+            spans: Spans::new(spans),
+            metrics,
+            unfinished: Vec::new(),
+            overlong: false,
+        }
     }
 
     pub(super) fn feed(&mut self, bytes: &[u8]) {
@@ -129,7 +140,9 @@ impl Records {
 
 /// Returns the number of lines that begin in `bytes`, which has no newline.
 fn fragments(bytes: &[u8]) -> u64 {
-    bytes.get(1..).map_or(0, |rest| 1 + memchr_iter(RECORD_START, rest).count() as u64)
+    bytes
+        .get(1..)
+        .map_or(0, |rest| 1 + memchr_iter(RECORD_START, rest).count() as u64)
 }
 
 /// Counts a record's request and returns its access log line. A record that has no valid prefix is returned whole.
@@ -140,7 +153,9 @@ fn count<'a>(record: &'a [u8], routes: &mut RouteTable, now: Instant) -> Option<
     };
     // A TCP connection has no status, and is not a request.
     if status != b"-" {
-        let Some(status) = number(status) else { return Some(record) };
+        let Some(status) = number(status) else {
+            return Some(record);
+        };
         routes.observe(labels, status, number(milliseconds), now);
     }
     fields.next().filter(|line| !line.is_empty())
@@ -162,13 +177,22 @@ mod tests {
             let metrics = AgentMetrics::default();
             let mut records = Records::new(None, None, metrics.clone());
             let printed: Vec<u8> = stream.chunks(size).flat_map(|chunk| records.parse(chunk)).collect();
-            assert_eq!(String::from_utf8_lossy(&printed), "one two\nplain\nthree\ntcp\nno valid prefix\n");
+            assert_eq!(
+                String::from_utf8_lossy(&printed),
+                "one two\nplain\nthree\ntcp\nno valid prefix\n"
+            );
             assert_eq!(metrics.dropped_lines(DropReason::Truncated).get(), 2);
             let text = metrics.text().expect("metrics");
             for code in ["2xx", "5xx", "none"] {
-                assert!(text.contains(&format!("haptic_http_requests_total{{a=\"b\",code=\"{code}\"}} 1\n")), "{text}");
+                assert!(
+                    text.contains(&format!("haptic_http_requests_total{{a=\"b\",code=\"{code}\"}} 1\n")),
+                    "{text}"
+                );
             }
-            assert!(text.contains("haptic_http_request_duration_seconds_count{a=\"b\"} 2\n"), "{text}");
+            assert!(
+                text.contains("haptic_http_request_duration_seconds_count{a=\"b\"} 2\n"),
+                "{text}"
+            );
         }
     }
 

@@ -10,7 +10,9 @@ use percent_encoding::percent_decode;
 
 /// The start of the record of a sampled request. HAProxy cannot omit the record for the others.
 const SAMPLED: &[u8] = b"trace=";
-const METHODS: [&str; 10] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH", "QUERY"];
+const METHODS: [&str; 10] = [
+    "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH", "QUERY",
+];
 /// The first letters of the termination states in which the backend or HAProxy ended a request early.
 const FAILED_STATES: [char; 7] = ['S', 's', 'R', 'I', 'D', 'U', 'K'];
 /// The keys whose values become attributes as they are.
@@ -75,7 +77,10 @@ impl Spans {
 
 impl<'a> Fields<'a> {
     fn parse(record: &'a [u8]) -> Option<Self> {
-        let pairs = std::str::from_utf8(record).ok()?.split(',').filter_map(|pair| pair.split_once('='));
+        let pairs = std::str::from_utf8(record)
+            .ok()?
+            .split(',')
+            .filter_map(|pair| pair.split_once('='));
         Some(Self(pairs.filter(|(_, value)| !matches!(*value, "" | "-")).collect()))
     }
 
@@ -92,15 +97,26 @@ impl<'a> Fields<'a> {
             attributes.push(("http.request.method_original", Attribute::text(method)));
         }
         self.add_target(&mut attributes);
-        attributes.extend(TEXTS.iter().filter_map(|(key, name)| Some((*name, Attribute::text(self.text(key)?)))));
-        attributes.extend(NUMBERS.iter().filter_map(|(key, name)| Some((*name, Attribute::Number(self.number(key)?)))));
+        attributes.extend(
+            TEXTS
+                .iter()
+                .filter_map(|(key, name)| Some((*name, Attribute::text(self.text(key)?)))),
+        );
+        attributes.extend(
+            NUMBERS
+                .iter()
+                .filter_map(|(key, name)| Some((*name, Attribute::Number(self.number(key)?)))),
+        );
         let error = self.error_type();
         attributes.extend(error.as_ref().map(|error| ("error.type", Attribute::text(error))));
         Some(Span {
             trace: TraceId::from_hex(self.raw("trace")?).ok()?,
             id: SpanId::from_hex(self.raw("span")?).ok()?,
             parent: self.raw("parent").and_then(|parent| SpanId::from_hex(parent).ok()),
-            state: self.text("state").and_then(|state| state.parse().ok()).unwrap_or_default(),
+            state: self
+                .text("state")
+                .and_then(|state| state.parse().ok())
+                .unwrap_or_default(),
             name: known.unwrap_or("HTTP"),
             kind: SpanKind::Server,
             start: start.checked_mul(1_000)?,
@@ -114,16 +130,24 @@ impl<'a> Fields<'a> {
     /// Adds the host, the path and the HTTP version, without the parts that may hold credentials.
     fn add_target(&self, attributes: &mut Vec<(&'static str, Attribute)>) {
         if let Some(host) = self.text("host").filter(|host| !host.contains('@')) {
-            let split = host.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
+            let split = host
+                .rsplit_once(':')
+                .and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
             let name = split.map_or(&*host, |(name, _)| name);
             attributes.push(("server.address", Attribute::text(name.trim_matches(['[', ']']))));
             attributes.extend(split.map(|(_, port)| ("server.port", Attribute::Number(port.into()))));
         }
         if let Some(path) = self.text("path") {
-            attributes.push(("url.path", Attribute::text(path.split(['?', '#']).next().unwrap_or_default())));
+            attributes.push((
+                "url.path",
+                Attribute::text(path.split(['?', '#']).next().unwrap_or_default()),
+            ));
         }
         if let Some(version) = self.text("protocol") {
-            let version = version.strip_suffix(".0").filter(|major| *major != "1").unwrap_or(&version);
+            let version = version
+                .strip_suffix(".0")
+                .filter(|major| *major != "1")
+                .unwrap_or(&version);
             attributes.push(("network.protocol.version", Attribute::text(version)));
         }
     }
@@ -133,7 +157,8 @@ impl<'a> Fields<'a> {
         if self.number("status").is_some_and(|status| status >= 500) {
             return self.raw("status");
         }
-        self.raw("termination_state").filter(|state| state.starts_with(FAILED_STATES))
+        self.raw("termination_state")
+            .filter(|state| state.starts_with(FAILED_STATES))
     }
 
     /// Returns the key's first value.
@@ -148,6 +173,8 @@ impl<'a> Fields<'a> {
     /// Returns the sum of the key's values.
     fn number(&self, key: &str) -> Option<u64> {
         let values = self.0.iter().filter(|(name, _)| *name == key);
-        values.filter_map(|(_, value)| value.parse::<u64>().ok()).reduce(u64::saturating_add)
+        values
+            .filter_map(|(_, value)| value.parse::<u64>().ok())
+            .reduce(u64::saturating_add)
     }
 }

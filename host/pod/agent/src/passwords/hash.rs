@@ -54,7 +54,13 @@ impl PasswordHash {
             ["2a" | "2b" | "2y", cost, rest] => {
                 let (salt, checksum) = rest.split_at_checked(22)?;
                 let cost = BCRYPT_COST.into_iter().find(|known| format!("{known:02}") == cost)?;
-                (Scheme::Bcrypt { cost, salt: Base64Bcrypt::decode_vec(salt).ok()?.try_into().ok()? }, checksum)
+                (
+                    Scheme::Bcrypt {
+                        cost,
+                        salt: Base64Bcrypt::decode_vec(salt).ok()?.try_into().ok()?,
+                    },
+                    checksum,
+                )
             }
             ["5", ref setting @ .., checksum] => (Scheme::Sha256(ShaSetting::parse(setting)?), checksum),
             ["6", ref setting @ .., checksum] => (Scheme::Sha512(ShaSetting::parse(setting)?), checksum),
@@ -65,17 +71,24 @@ impl PasswordHash {
                     _ => return None,
                 };
                 let params = yescrypt::Params::new(yescrypt::Mode::default(), blocks, 32, 1).ok()?;
-                let salt = Base64ShaCrypt::decode_vec(salt).ok().filter(|salt| salt.len() <= YESCRYPT_SALT_BYTES)?;
+                let salt = Base64ShaCrypt::decode_vec(salt)
+                    .ok()
+                    .filter(|salt| salt.len() <= YESCRYPT_SALT_BYTES)?;
                 (Scheme::Yescrypt { params, salt }, checksum)
             }
             _ => return None,
         };
-        Some(Self { scheme, checksum: checksum.to_owned() })
+        Some(Self {
+            scheme,
+            checksum: checksum.to_owned(),
+        })
     }
 
     /// Hashes `password` and compares the result in constant time. This can take seconds.
     pub(super) fn matches(&self, password: &[u8]) -> bool {
-        self.scheme.checksum(password).is_some_and(|found| found.as_bytes().ct_eq(self.checksum.as_bytes()).into())
+        self.scheme
+            .checksum(password)
+            .is_some_and(|found| found.as_bytes().ct_eq(self.checksum.as_bytes()).into())
     }
 }
 
@@ -85,7 +98,12 @@ impl Scheme {
     fn checksum(&self, password: &[u8]) -> Option<String> {
         Some(match self {
             Self::Bcrypt { cost, salt } => {
-                let key: Vec<u8> = password.iter().copied().chain([0]).take(BCRYPT_PASSWORD_BYTES).collect();
+                let key: Vec<u8> = password
+                    .iter()
+                    .copied()
+                    .chain([0])
+                    .take(BCRYPT_PASSWORD_BYTES)
+                    .collect();
                 // The format omits the last byte.
                 Base64Bcrypt::encode_string(&bcrypt::bcrypt(*cost, *salt, &key)[..23])
             }
@@ -113,14 +131,19 @@ impl ShaSetting {
         let (params, salt) = match *fields {
             [salt] if !salt.starts_with("rounds=") => (sha_crypt::Params::new(5_000).ok()?, salt),
             [rounds, salt] => {
-                let digits = rounds.strip_prefix("rounds=").filter(|digits| !digits.starts_with(['0', '+']))?;
+                let digits = rounds
+                    .strip_prefix("rounds=")
+                    .filter(|digits| !digits.starts_with(['0', '+']))?;
                 let rounds = digits.parse().ok().filter(|rounds| SHA_ROUNDS.contains(rounds))?;
                 (sha_crypt::Params::new(rounds).ok()?, salt)
             }
             _ => return None,
         };
         let is_allowed = |byte: u8| byte.is_ascii_graphic() && !b"!*:;\\".contains(&byte);
-        (salt.len() <= SHA_SALT_BYTES && salt.bytes().all(is_allowed)).then(|| Self { params, salt: salt.to_owned() })
+        (salt.len() <= SHA_SALT_BYTES && salt.bytes().all(is_allowed)).then(|| Self {
+            params,
+            salt: salt.to_owned(),
+        })
     }
 }
 
@@ -131,7 +154,9 @@ mod tests {
 
     #[test]
     fn agrees_with_libxcrypt() {
-        let vectors = include_str!("vectors.txt").lines().filter(|line| !line.starts_with('#'));
+        let vectors = include_str!("vectors.txt")
+            .lines()
+            .filter(|line| !line.starts_with('#'));
         let vectors: Vec<Vec<_>> = vectors.map(|line| line.split(' ').collect()).collect();
         assert!(vectors.len() > 50);
         for vector in vectors {

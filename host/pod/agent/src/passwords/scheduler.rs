@@ -54,7 +54,9 @@ struct QueueSlot<'a> {
 
 impl Scheduler {
     pub(super) fn new(haproxy_threads: u64, cpu_millicores: Option<u64>) -> Self {
-        let threads = usize::try_from(haproxy_threads).unwrap_or(MAX_THREADS).clamp(MIN_THREADS, MAX_THREADS);
+        let threads = usize::try_from(haproxy_threads)
+            .unwrap_or(MAX_THREADS)
+            .clamp(MIN_THREADS, MAX_THREADS);
         Self {
             queues: Mutex::default(),
             threads: Arc::new(Semaphore::new(threads)),
@@ -90,7 +92,9 @@ impl Scheduler {
             let cpu = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
             let _ = reply.send((output, cpu, permits));
         });
-        spawned.inspect_err(|error| warn!(%error, "could not start a thread to verify a password")).ok()?;
+        spawned
+            .inspect_err(|error| warn!(%error, "could not start a thread to verify a password"))
+            .ok()?;
         let (output, cpu, _permits) = result.await.ok()?;
         self.charge(started, cpu);
         Some(output)
@@ -100,13 +104,20 @@ impl Scheduler {
         let mut queues = self.queues.lock();
         let is_crowded = queues.values().map(|queue| queue.jobs).sum::<usize>() >= CROWDED_JOBS;
         let limit = if is_crowded { 1 } else { MAX_NAMESPACE_JOBS };
-        let empty = || NamespaceQueue { jobs: 0, turn: Arc::new(Semaphore::new(1)) };
+        let empty = || NamespaceQueue {
+            jobs: 0,
+            turn: Arc::new(Semaphore::new(1)),
+        };
         let queue = queues.entry(namespace.to_owned()).or_insert_with(empty);
         if queue.jobs >= limit {
             return None;
         }
         queue.jobs += 1;
-        Some(QueueSlot { scheduler: self, namespace, turn: queue.turn.clone() })
+        Some(QueueSlot {
+            scheduler: self,
+            namespace,
+            turn: queue.turn.clone(),
+        })
     }
 
     /// Delays later jobs so that all jobs use at most half of the CPU limit. A container at its limit is throttled as a
@@ -207,14 +218,20 @@ mod tests {
         scheduler.charge(start, Duration::from_millis(250));
         assert_eq!(scheduler.run("a", || ()).await, Some(()));
         assert_eq!(start.elapsed().as_secs(), 2);
-        assert!(*scheduler.resume_at.lock() > start + Duration::from_secs(2), "the job's own time is charged");
+        assert!(
+            *scheduler.resume_at.lock() > start + Duration::from_secs(2),
+            "the job's own time is charged"
+        );
     }
 
     #[tokio::test]
     async fn only_the_job_has_a_lower_priority() {
         let nice = || getpriority_process(Some(gettid())).unwrap();
         let own = nice();
-        assert_eq!(Scheduler::new(1, None).run("a", nice).await, Some((own + NICE_INCREMENT).min(19)));
+        assert_eq!(
+            Scheduler::new(1, None).run("a", nice).await,
+            Some((own + NICE_INCREMENT).min(19))
+        );
         assert_eq!(nice(), own);
     }
 }

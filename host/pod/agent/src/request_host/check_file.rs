@@ -30,7 +30,10 @@ pub(super) struct Owner {
 
 /// Returns the ID of the check that a file describes, or `None` for any other file.
 pub(crate) fn check_id(path: &FilePath) -> Option<&str> {
-    path.as_str().strip_prefix(CHECKS_DIRECTORY)?.strip_suffix(".json").filter(|id| !id.contains('/'))
+    path.as_str()
+        .strip_prefix(CHECKS_DIRECTORY)?
+        .strip_suffix(".json")
+        .filter(|id| !id.contains('/'))
 }
 
 // === impl CheckFile ===
@@ -44,13 +47,29 @@ impl CheckFile {
             CheckKind::Jwt { .. } | CheckKind::Oidc { .. } | CheckKind::RateLimit => None,
         });
         let module = plugin.and_then(|plugin| plugin.module.parse().ok());
-        let data =
-            plugin.iter().flat_map(|plugin| plugin.data.values()).filter_map(|digest| digest.parse().ok()).collect();
-        let identities =
-            spec.iter().flat_map(|spec| spec.key_sources().into_iter().map(|source| source.identity(&spec.tenant)));
-        let key_sources = identities.map(|identity| Digest::compute(identity.as_bytes())).collect();
+        let data = plugin
+            .iter()
+            .flat_map(|plugin| plugin.data.values())
+            .filter_map(|digest| digest.parse().ok())
+            .collect();
+        let identities = spec.iter().flat_map(|spec| {
+            spec.key_sources()
+                .into_iter()
+                .map(|source| source.identity(&spec.tenant))
+        });
+        let key_sources = identities
+            .map(|identity| Digest::compute(identity.as_bytes()))
+            .collect();
         let owner = serde_json::from_slice(content).unwrap_or_default();
-        Self { path: path.clone(), digest, spec, module, data, key_sources, owner }
+        Self {
+            path: path.clone(),
+            digest,
+            spec,
+            module,
+            data,
+            key_sources,
+            owner,
+        }
     }
 
     /// Returns the digests of the module and the data files.
@@ -62,7 +81,9 @@ impl CheckFile {
     pub(super) fn equals_except_module(&self, other: &Self) -> bool {
         let without_module = |file: &Self| {
             let mut spec = CheckSpec::clone(file.spec.as_ref()?);
-            let CheckKind::Plugin(plugin) = &mut spec.kind else { return None };
+            let CheckKind::Plugin(plugin) = &mut spec.kind else {
+                return None;
+            };
             plugin.module.clear();
             Some(spec)
         };

@@ -35,9 +35,18 @@ pub(crate) struct KeyStore {
 impl KeyStore {
     pub(super) fn open(directory: PathBuf) -> Result<Self, AgentError> {
         fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
-        let entries = fs::read_dir(&directory).map_err(file_error("list", &directory))?.flatten();
-        let stored = entries.filter_map(|entry| serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()).collect();
-        let store = Self { wait: KeyWait::default(), directory, ring: Mutex::default(), changed: Notify::new() };
+        let entries = fs::read_dir(&directory)
+            .map_err(file_error("list", &directory))?
+            .flatten();
+        let stored = entries
+            .filter_map(|entry| serde_json::from_slice(&fs::read(entry.path()).ok()?).ok())
+            .collect();
+        let store = Self {
+            wait: KeyWait::default(),
+            directory,
+            ring: Mutex::default(),
+            changed: Notify::new(),
+        };
         store.merge(stored);
         Ok(store)
     }
@@ -45,19 +54,42 @@ impl KeyStore {
     /// Stores the controller's keys, and returns the newer ones of this pod.
     pub(crate) fn exchange(&self, KeyExchange { known, keys }: KeyExchange) -> KeyExchange {
         self.merge(keys);
-        self.ring.lock().message(|keys| known.get(&keys.source).is_none_or(|at| *at < keys.fetched_at_ms))
+        self.ring
+            .lock()
+            .message(|keys| known.get(&keys.source).is_none_or(|at| *at < keys.fetched_at_ms))
     }
 
     pub(super) fn get(&self, source: Digest) -> Option<FetchedKeys> {
-        let ProviderKeys { fetched_at_ms, key_set, discovery, .. } = (**self.ring.lock().get(source)?).clone();
-        Some(FetchedKeys { source: *source.as_bytes(), fetched_at_ms, key_set, discovery })
+        let ProviderKeys {
+            fetched_at_ms,
+            key_set,
+            discovery,
+            ..
+        } = (**self.ring.lock().get(source)?).clone();
+        Some(FetchedKeys {
+            source: *source.as_bytes(),
+            fetched_at_ms,
+            key_set,
+            discovery,
+        })
     }
 
     /// Stores the keys that the host has fetched for the sources that have a tenant.
     pub(super) fn add(&self, fetched: Vec<FetchedKeys>, find_tenant: impl Fn(Digest) -> Option<String>) {
-        let convert = |FetchedKeys { source, fetched_at_ms, key_set, discovery }| {
+        let convert = |FetchedKeys {
+                           source,
+                           fetched_at_ms,
+                           key_set,
+                           discovery,
+                       }| {
             let source = Digest::from_bytes(source);
-            Some(Arc::new(ProviderKeys { source, tenant: find_tenant(source)?, fetched_at_ms, key_set, discovery }))
+            Some(Arc::new(ProviderKeys {
+                source,
+                tenant: find_tenant(source)?,
+                fetched_at_ms,
+                key_set,
+                discovery,
+            }))
         };
         if !fetched.is_empty() {
             self.merge(fetched.into_iter().filter_map(convert).collect());
@@ -83,12 +115,20 @@ impl KeyStore {
 
     fn write(&self) -> std::io::Result<()> {
         let ring = self.ring.lock().clone();
-        let path = |keys: &ProviderKeys| self.directory.join(format!("{}-{}.json", keys.source, keys.fetched_at_ms));
+        let path = |keys: &ProviderKeys| {
+            self.directory
+                .join(format!("{}-{}.json", keys.source, keys.fetched_at_ms))
+        };
         let files: BTreeMap<_, _> = ring.all().map(|keys| (path(keys), keys)).collect();
         for (path, keys) in files.iter().filter(|(path, _)| !path.exists()) {
-            AtomicFile::new(path).owner_only().single_writer().write(&serde_json::to_vec(keys)?)?;
+            AtomicFile::new(path)
+                .owner_only()
+                .single_writer()
+                .write(&serde_json::to_vec(keys)?)?;
         }
         let stored = fs::read_dir(&self.directory)?.flatten().map(|entry| entry.path());
-        stored.filter(|path| !files.contains_key(path)).try_for_each(fs::remove_file)
+        stored
+            .filter(|path| !files.contains_key(path))
+            .try_for_each(fs::remove_file)
     }
 }

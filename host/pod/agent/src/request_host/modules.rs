@@ -45,7 +45,10 @@ impl ModuleStore {
     pub(super) fn open(directory: PathBuf) -> Result<Self, AgentError> {
         fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
         let mut modules = BTreeMap::new();
-        for entry in fs::read_dir(&directory).map_err(file_error("list", &directory))?.flatten() {
+        for entry in fs::read_dir(&directory)
+            .map_err(file_error("list", &directory))?
+            .flatten()
+        {
             if let Ok(digest) = entry.file_name().to_string_lossy().parse() {
                 modules.insert(digest, None);
             } else if !is_image_of_module(&entry.path()) {
@@ -53,7 +56,10 @@ impl ModuleStore {
                 let _ = fs::remove_file(entry.path());
             }
         }
-        Ok(Self { directory, modules: Mutex::new(modules) })
+        Ok(Self {
+            directory,
+            modules: Mutex::new(modules),
+        })
     }
 
     pub(crate) fn contains(&self, digest: Digest) -> bool {
@@ -66,7 +72,9 @@ impl ModuleStore {
             return Err(AgentError::ModuleDigest(digest));
         }
         let path = self.path(digest);
-        AtomicFile::new(&path).write(module).map_err(file_error("write", &path))?;
+        AtomicFile::new(&path)
+            .write(module)
+            .map_err(file_error("write", &path))?;
         self.modules.lock().insert(digest, Some(Instant::now()));
         Ok(())
     }
@@ -74,7 +82,9 @@ impl ModuleStore {
     /// Reads and verifies a module. A damaged one is removed, so that the controller sends it again. This is a blocking
     /// call.
     pub(super) fn read(&self, digest: Digest) -> Option<Vec<u8>> {
-        let module = fs::read(self.path(digest)).ok().filter(|module| Digest::compute(module) == digest);
+        let module = fs::read(self.path(digest))
+            .ok()
+            .filter(|module| Digest::compute(module) == digest);
         if module.is_none() && self.modules.lock().remove(&digest).is_some() {
             warn!(module = digest.short(), "a stored module is missing or damaged");
             self.remove_file(digest);
@@ -101,7 +111,10 @@ impl ModuleStore {
 
     /// Records that checks use a module, so that it is removed as soon as they are.
     pub(crate) fn mark_used(&self, digest: Digest) {
-        self.modules.lock().entry(digest).and_modify(|uploaded| *uploaded = None);
+        self.modules
+            .lock()
+            .entry(digest)
+            .and_modify(|uploaded| *uploaded = None);
     }
 
     pub(crate) fn has_unused(&self, is_used: impl Fn(Digest) -> bool) -> bool {

@@ -96,7 +96,13 @@ impl HostProcess {
             forwarder.spawn(forward_log(stderr, log));
         }
         let control = BufReader::new(UnixStream::from_std(control)?);
-        Ok(Self { child, control, socket: socket.to_owned(), log: forwarder, checks: BTreeSet::new() })
+        Ok(Self {
+            child,
+            control,
+            socket: socket.to_owned(),
+            log: forwarder,
+            checks: BTreeSet::new(),
+        })
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
@@ -109,22 +115,36 @@ impl HostProcess {
 
     pub(super) async fn listen(&mut self) -> Result<(), HostFailure> {
         let verdict = self.run(&Command::Listen, &[], COMMAND_TIMEOUT).await?;
-        let renamed =
-            verdict.map_err(io::Error::other).and_then(|()| std::fs::rename(hidden(&self.socket), &self.socket));
+        let renamed = verdict
+            .map_err(io::Error::other)
+            .and_then(|()| std::fs::rename(hidden(&self.socket), &self.socket));
         renamed.map_err(HostFailure::Start)
     }
 
     pub(super) async fn add_module(&mut self, digest: Digest, code: &ModuleCode) -> Result<Verdict, HostFailure> {
-        let image = code.compiled.as_ref().and_then(|compiled| compiled.image()).unwrap_or_default();
+        let image = code
+            .compiled
+            .as_ref()
+            .and_then(|compiled| compiled.image())
+            .unwrap_or_default();
         let sha256 = digest.to_string();
         let bytes = code.wasm.len() as u64;
         let image_bytes = image.len() as u64;
-        let command = Command::AddModule { sha256, bytes, image_bytes, in_background: false };
-        self.run(&command, &[&code.wasm[..], &image].concat(), COMPILE_TIMEOUT).await
+        let command = Command::AddModule {
+            sha256,
+            bytes,
+            image_bytes,
+            in_background: false,
+        };
+        self.run(&command, &[&code.wasm[..], &image].concat(), COMPILE_TIMEOUT)
+            .await
     }
 
     pub(super) async fn add_data(&mut self, digest: Digest, content: &[u8]) -> Result<Verdict, HostFailure> {
-        let command = Command::AddData { sha256: digest.to_string(), bytes: content.len() as u64 };
+        let command = Command::AddData {
+            sha256: digest.to_string(),
+            bytes: content.len() as u64,
+        };
         self.run(&command, content, COMMAND_TIMEOUT).await
     }
 
@@ -138,7 +158,12 @@ impl HostProcess {
         let sha256 = digest.to_string();
         let bytes = module.len() as u64;
         let image_bytes = image.len() as u64;
-        let command = Command::AddModule { sha256, bytes, image_bytes, in_background: true };
+        let command = Command::AddModule {
+            sha256,
+            bytes,
+            image_bytes,
+            in_background: true,
+        };
         module.extend(image);
         self.run(&command, &module, COMMAND_TIMEOUT).await.map(drop)
     }
@@ -152,17 +177,35 @@ impl HostProcess {
     }
 
     pub(super) async fn remove_module(&mut self, digest: Digest) -> Result<(), HostFailure> {
-        self.run(&Command::RemoveModule { sha256: digest.to_string() }, &[], COMMAND_TIMEOUT).await.map(drop)
+        self.run(
+            &Command::RemoveModule {
+                sha256: digest.to_string(),
+            },
+            &[],
+            COMMAND_TIMEOUT,
+        )
+        .await
+        .map(drop)
     }
 
     pub(super) async fn set_check(&mut self, id: &str, spec: &CheckSpec) -> Result<Verdict, HostFailure> {
         self.checks.insert(id.to_owned());
-        self.run(&Command::SetCheck { id: id.to_owned(), spec: Box::new(spec.clone()) }, &[], COMMAND_TIMEOUT).await
+        self.run(
+            &Command::SetCheck {
+                id: id.to_owned(),
+                spec: Box::new(spec.clone()),
+            },
+            &[],
+            COMMAND_TIMEOUT,
+        )
+        .await
     }
 
     pub(super) async fn remove_check(&mut self, id: &str) -> Result<(), HostFailure> {
         self.checks.remove(id);
-        self.run(&Command::RemoveCheck { id: id.to_owned() }, &[], COMMAND_TIMEOUT).await.map(drop)
+        self.run(&Command::RemoveCheck { id: id.to_owned() }, &[], COMMAND_TIMEOUT)
+            .await
+            .map(drop)
     }
 
     pub(super) async fn offer_keys(&mut self, keys: FetchedKeys, limit: Duration) -> Result<(), HostFailure> {
@@ -185,7 +228,10 @@ impl HostProcess {
 
     /// Waits for the process to exit.
     pub(super) async fn exited(&mut self) -> HostFailure {
-        self.child.wait().await.map_or_else(HostFailure::Control, HostFailure::Exited)
+        self.child
+            .wait()
+            .await
+            .map_or_else(HostFailure::Control, HostFailure::Exited)
     }
 
     /// Kills the process, and forwards the rest of its log.
@@ -209,12 +255,17 @@ impl HostProcess {
             self.control.write_all(&line).await?;
             self.control.write_all(payload).await?;
             line.clear();
-            (&mut self.control).take(MAX_REPLY_BYTES).read_until(b'\n', &mut line).await?;
+            (&mut self.control)
+                .take(MAX_REPLY_BYTES)
+                .read_until(b'\n', &mut line)
+                .await?;
             serde_json::from_slice::<Reply>(&line).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
         };
         match timeout(limit, exchange).await {
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(error)) => Err(timeout(EXIT_TIMEOUT, self.exited()).await.unwrap_or(HostFailure::Control(error))),
+            Ok(Err(error)) => Err(timeout(EXIT_TIMEOUT, self.exited())
+                .await
+                .unwrap_or(HostFailure::Control(error))),
             Err(_) => Err(HostFailure::Hung(limit)),
         }
     }
@@ -238,7 +289,12 @@ fn hidden(socket: &Path) -> PathBuf {
 async fn forward_log(stderr: ChildStderr, log: LineQueue) {
     let mut stderr = BufReader::new(stderr);
     let mut line = Vec::new();
-    while (&mut stderr).take(MAX_LOG_LINE_BYTES).read_until(b'\n', &mut line).await.is_ok_and(|bytes| bytes > 0) {
+    while (&mut stderr)
+        .take(MAX_LOG_LINE_BYTES)
+        .read_until(b'\n', &mut line)
+        .await
+        .is_ok_and(|bytes| bytes > 0)
+    {
         if !line.ends_with(b"\n") {
             line.push(b'\n');
         }

@@ -127,7 +127,10 @@ impl Supervisor {
         if let Some(compilation) = self.compilation.take().filter(|_| outcome.is_err()) {
             self.record_crash(compilation.module);
         }
-        let outage = outcome.as_ref().err().map_or_else(|| STARTING.to_owned(), ToString::to_string);
+        let outage = outcome
+            .as_ref()
+            .err()
+            .map_or_else(|| STARTING.to_owned(), ToString::to_string);
         self.table.send_modify(|table| table.reset(outage));
         self.metrics.set_request_host(None);
         host.stop().await;
@@ -135,8 +138,13 @@ impl Supervisor {
     }
 
     async fn back_off(&self, failure: &HostFailure, uptime: Duration) {
-        let failures = if uptime < STABLE_AFTER { self.table.borrow().failures } else { 0 };
-        self.table.send_modify(|table| (table.failures, table.outage) = (failures + 1, Some(failure.to_string())));
+        let failures = if uptime < STABLE_AFTER {
+            self.table.borrow().failures
+        } else {
+            0
+        };
+        self.table
+            .send_modify(|table| (table.failures, table.outage) = (failures + 1, Some(failure.to_string())));
         let delay = RESTART_BACKOFF.delay(failures);
         warn!(error = %failure, retry_in = ?delay, "restarting the request host; checks fail until then");
         self.metrics.restarted_request_host();
@@ -158,7 +166,8 @@ impl Supervisor {
                 self.probe(host).await?;
                 probe_at = Instant::now() + PROBE_INTERVAL;
                 if started.elapsed() >= STABLE_AFTER {
-                    self.table.send_if_modified(|table| std::mem::take(&mut table.failures) > 0);
+                    self.table
+                        .send_if_modified(|table| std::mem::take(&mut table.failures) > 0);
                 }
             }
             self.poll_compilation(host).await?;
@@ -190,7 +199,8 @@ impl Supervisor {
         let files: Vec<_> = self.table.borrow().files().cloned().collect();
         for file in files {
             if self.set_check(host, &file).await?.is_ok() {
-                self.table.send_modify(|table| table.complete(&file.path, Some(file.digest), Ok(())));
+                self.table
+                    .send_modify(|table| table.complete(&file.path, Some(file.digest), Ok(())));
             }
         }
         host.listen().await?;
@@ -200,7 +210,8 @@ impl Supervisor {
     }
 
     async fn probe(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
-        self.metrics.set_request_host(Some(host.metrics(self.hang_timeout).await?));
+        self.metrics
+            .set_request_host(Some(host.metrics(self.hang_timeout).await?));
         if self.socket.try_exists().unwrap_or(true) {
             return self.uploads.listen().map_err(HostFailure::Start);
         }
@@ -210,7 +221,8 @@ impl Supervisor {
     /// Stores the keys that the host has fetched, and passes it those that it lacks and another pod has fetched.
     async fn poll_keys(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
         let report = host.poll_keys(self.hang_timeout).await?;
-        self.keys.add(report.fetched, |source| self.table.borrow().source_tenant(source));
+        self.keys
+            .add(report.fetched, |source| self.table.borrow().source_tenant(source));
         for missing in &report.missing {
             self.offer_keys(host, Digest::from_bytes(missing.source)).await?;
         }
@@ -226,7 +238,9 @@ impl Supervisor {
     }
 
     async fn offer_keys(&self, host: &mut HostProcess, source: Digest) -> Result<(), HostFailure> {
-        let Some(keys) = self.keys.get(source) else { return Ok(()) };
+        let Some(keys) = self.keys.get(source) else {
+            return Ok(());
+        };
         host.offer_keys(keys, self.hang_timeout).await
     }
 
@@ -260,9 +274,13 @@ impl Supervisor {
         if let Err(error) = &verdict {
             let namespace = &file.owner.tenant;
             let owner = &file.owner.object;
-            warn!(check = check_id(path), namespace, owner, error, "failed to load a check");
+            warn!(
+                check = check_id(path),
+                namespace, owner, error, "failed to load a check"
+            );
         }
-        self.table.send_modify(|table| table.complete(path, Some(file.digest), verdict));
+        self.table
+            .send_modify(|table| table.complete(path, Some(file.digest), verdict));
         Ok(())
     }
 
@@ -285,7 +303,8 @@ impl Supervisor {
         sleep(MEMORY_CHECK_DELAY).await;
         self.probe(host).await?;
         self.crashes.remove(&digest);
-        self.table.send_modify(|table| table.complete_module(digest, verdict.clone()));
+        self.table
+            .send_modify(|table| table.complete_module(digest, verdict.clone()));
         Ok(verdict)
     }
 
@@ -296,21 +315,30 @@ impl Supervisor {
             return Ok(known);
         }
         if self.is_held_back(digest) {
-            self.table.send_modify(|table| table.complete_module(digest, Err(CRASHED.to_owned())));
+            self.table
+                .send_modify(|table| table.complete_module(digest, Err(CRASHED.to_owned())));
             return Ok(self.table.borrow().module_verdict(digest));
         }
         let store = self.modules.clone();
         let read = move || Some((store.read(digest)?, store.read_image(digest).unwrap_or_default()));
         let Ok(Some((module, image))) = spawn_blocking(read).await else {
             self.table.send_modify(|table| table.forget_module(digest));
-            return Ok(Some(Err(format!("the pod does not have the module {}", digest.short()))));
+            return Ok(Some(Err(format!(
+                "the pod does not have the module {}",
+                digest.short()
+            ))));
         };
-        self.compilation = Some(Compilation { module: digest, deadline: Instant::now() + COMPILE_TIMEOUT });
+        self.compilation = Some(Compilation {
+            module: digest,
+            deadline: Instant::now() + COMPILE_TIMEOUT,
+        });
         host.start_module(digest, module, image).await.map(|()| None)
     }
 
     async fn poll_compilation(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
-        let Some(Compilation { module, deadline }) = self.compilation else { return Ok(()) };
+        let Some(Compilation { module, deadline }) = self.compilation else {
+            return Ok(());
+        };
         if let Some(verdict) = host.poll_module().await? {
             self.compilation = None;
             self.crashes.remove(&module);
@@ -325,7 +353,9 @@ impl Supervisor {
         let id = check_id(&file.path).unwrap_or_default();
         let Some(spec) = &file.spec else {
             host.remove_check(id).await?;
-            return Ok(Err("its file is not valid for this agent; use the controller's version of haptic".to_owned()));
+            return Ok(Err(
+                "its file is not valid for this agent; use the controller's version of haptic".to_owned(),
+            ));
         };
         if self.is_held_back(file.digest) {
             return Ok(Err(CRASHED.to_owned()));
@@ -334,7 +364,10 @@ impl Supervisor {
             self.offer_keys(host, *source).await?;
             self.keys.wait.begin();
         }
-        let verdict = host.set_check(id, spec).await.inspect_err(|_| self.record_crash(file.digest))?;
+        let verdict = host
+            .set_check(id, spec)
+            .await
+            .inspect_err(|_| self.record_crash(file.digest))?;
         if verdict.is_ok() {
             self.crashes.remove(&file.digest);
         }
@@ -342,12 +375,22 @@ impl Supervisor {
     }
 
     fn is_held_back(&self, digest: Digest) -> bool {
-        self.crashes.get(&digest).is_some_and(|crashes| Instant::now() < crashes.retry_at)
+        self.crashes
+            .get(&digest)
+            .is_some_and(|crashes| Instant::now() < crashes.retry_at)
     }
 
     fn record_crash(&mut self, digest: Digest) {
         let count = self.crashes.get(&digest).map_or(0, |crashes| crashes.count) + 1;
-        let delay = count.checked_sub(MAX_CRASHES).map_or(Duration::ZERO, |attempts| CRASH_BACKOFF.delay(attempts));
-        self.crashes.insert(digest, Crashes { count, retry_at: Instant::now() + delay });
+        let delay = count
+            .checked_sub(MAX_CRASHES)
+            .map_or(Duration::ZERO, |attempts| CRASH_BACKOFF.delay(attempts));
+        self.crashes.insert(
+            digest,
+            Crashes {
+                count,
+                retry_at: Instant::now() + delay,
+            },
+        );
     }
 }

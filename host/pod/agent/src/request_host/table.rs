@@ -98,40 +98,83 @@ impl Table {
     /// without keys.
     pub(crate) fn failed_checks(&self) -> Vec<FailedCheck> {
         let waiting = self.outage.as_deref().unwrap_or("the request host is still loading it");
-        let pending = self.pending.iter().filter(|path| !self.rejected.contains_key(*path)).map(|path| (path, waiting));
-        let rejected = self.rejected.iter().map(|(path, rejection)| (path, rejection.error.as_str()));
+        let pending = self
+            .pending
+            .iter()
+            .filter(|path| !self.rejected.contains_key(*path))
+            .map(|path| (path, waiting));
+        let rejected = self
+            .rejected
+            .iter()
+            .map(|(path, rejection)| (path, rejection.error.as_str()));
         let users = |source| self.key_users.get(&source).into_iter().flatten();
-        let keyless = self.key_errors.all().flat_map(|(source, error)| users(source).map(move |path| (path, error)));
+        let keyless = self
+            .key_errors
+            .all()
+            .flat_map(|(source, error)| users(source).map(move |path| (path, error)));
         let keyless = keyless.filter(|(path, _)| !self.pending.contains(*path) && !self.rejected.contains_key(*path));
         let describe = |(path, error): (&FilePath, &str)| self.describe(path, error);
-        let keyless = keyless.filter_map(describe).map(|check| FailedCheck { lacks_keys: true, ..check });
-        rejected.chain(pending).filter_map(describe).chain(keyless).take(MAX_REPORTED).collect()
+        let keyless = keyless.filter_map(describe).map(|check| FailedCheck {
+            lacks_keys: true,
+            ..check
+        });
+        rejected
+            .chain(pending)
+            .filter_map(describe)
+            .chain(keyless)
+            .take(MAX_REPORTED)
+            .collect()
     }
 
     /// Lists all checks of the file set with the same error.
     pub(crate) fn fail_all(&self, error: &str) -> Vec<FailedCheck> {
-        self.files.keys().filter_map(|path| self.describe(path, error)).take(MAX_REPORTED).collect()
+        self.files
+            .keys()
+            .filter_map(|path| self.describe(path, error))
+            .take(MAX_REPORTED)
+            .collect()
     }
 
     /// Returns `None` for a check that the file set no longer has.
     fn describe(&self, path: &FilePath, error: &str) -> Option<FailedCheck> {
-        let owner = self.files.get(path).filter(|_| !self.retired.contains_key(path))?.owner.clone();
+        let owner = self
+            .files
+            .get(path)
+            .filter(|_| !self.retired.contains_key(path))?
+            .owner
+            .clone();
         let id = check_id(path)?.to_owned();
         let error = error.to_owned();
-        Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error, lacks_keys: false })
+        Some(FailedCheck {
+            id,
+            tenant: owner.tenant,
+            owner: owner.object,
+            error,
+            lacks_keys: false,
+        })
     }
 
     /// Returns this check with another module, if the table has such a version and the host has compiled its module.
     pub(super) fn with_compiled_module(&self, file: &CheckFile) -> Option<CheckFile> {
         let is_compiled = |module| matches!(self.host_modules.get(&module), Some(Ok(())));
-        let other =
-            self.files().find(|known| known.equals_except_module(file) && known.module.is_some_and(is_compiled))?;
-        Some(CheckFile { path: file.path.clone(), ..other.clone() })
+        let other = self
+            .files()
+            .find(|known| known.equals_except_module(file) && known.module.is_some_and(is_compiled))?;
+        Some(CheckFile {
+            path: file.path.clone(),
+            ..other.clone()
+        })
     }
 
     /// Returns the namespace of the checks that use a source of keys.
     pub(super) fn source_tenant(&self, source: Digest) -> Option<String> {
-        Some(self.files.get(self.key_users.get(&source)?.first()?)?.owner.tenant.clone())
+        Some(
+            self.files
+                .get(self.key_users.get(&source)?.first()?)?
+                .owner
+                .tenant
+                .clone(),
+        )
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -148,7 +191,11 @@ impl Table {
 
     /// Adds or replaces a check. Returns whether that changes anything.
     pub(super) fn set(&mut self, file: CheckFile) -> bool {
-        if self.files.get(&file.path).is_some_and(|known| known.digest == file.digest) {
+        if self
+            .files
+            .get(&file.path)
+            .is_some_and(|known| known.digest == file.digest)
+        {
             return false;
         }
         self.remove(&file.path);
@@ -182,7 +229,10 @@ impl Table {
         let mut expired = Vec::new();
         let mut kept = Vec::new();
         for (path, retirement) in &mut self.retired {
-            let retirement = retirement.get_or_insert_with(|| Retirement { since: now, workers: old_workers.to_vec() });
+            let retirement = retirement.get_or_insert_with(|| Retirement {
+                since: now,
+                workers: old_workers.to_vec(),
+            });
             if self.oldest_upload.unwrap_or(now) < retirement.since + GRACE {
                 continue;
             }
@@ -193,7 +243,12 @@ impl Table {
             }
         }
         kept.sort();
-        expired.extend(kept.into_iter().rev().skip(MAX_KEPT_FOR_OLD_WORKERS).map(|(_, path)| path));
+        expired.extend(
+            kept.into_iter()
+                .rev()
+                .skip(MAX_KEPT_FOR_OLD_WORKERS)
+                .map(|(_, path)| path),
+        );
         for path in &expired {
             self.retired.remove(path);
             self.remove(path);
@@ -207,8 +262,16 @@ impl Table {
 
     /// Returns the check that the host must process next.
     pub(super) fn next(&self) -> Option<FilePath> {
-        let due = self.rejected.iter().filter(|(_, rejection)| rejection.is_due()).map(|(path, _)| path);
-        self.pending.iter().chain(due).find(|path| !self.postponed.contains(*path)).cloned()
+        let due = self
+            .rejected
+            .iter()
+            .filter(|(_, rejection)| rejection.is_due())
+            .map(|(path, _)| path);
+        self.pending
+            .iter()
+            .chain(due)
+            .find(|path| !self.postponed.contains(*path))
+            .cloned()
     }
 
     /// Returns the result of a module's compilation, or `None` if the host must compile it.
@@ -222,12 +285,18 @@ impl Table {
     pub(super) fn complete_module(&mut self, module: Digest, reply: Result<(), String>) {
         let previous = self.host_modules.remove(&module).and_then(Result::err);
         let describe = |error| format!("cannot compile the module {}: {error}", module.short());
-        self.host_modules.insert(module, reply.map_err(|error| Rejection::new(describe(error), previous.as_ref())));
+        self.host_modules.insert(
+            module,
+            reply.map_err(|error| Rejection::new(describe(error), previous.as_ref())),
+        );
         self.postponed.clear();
     }
 
     pub(super) fn unused_module(&self) -> Option<Digest> {
-        self.host_modules.keys().copied().find(|module| !self.uses_module(*module))
+        self.host_modules
+            .keys()
+            .copied()
+            .find(|module| !self.uses_module(*module))
     }
 
     pub(super) fn forget_module(&mut self, module: Digest) {
@@ -242,7 +311,8 @@ impl Table {
         self.pending.remove(path);
         let previous = self.rejected.remove(path);
         if let Err(error) = reply {
-            self.rejected.insert(path.clone(), Rejection::new(error, previous.as_ref()));
+            self.rejected
+                .insert(path.clone(), Rejection::new(error, previous.as_ref()));
         }
     }
 
@@ -267,7 +337,11 @@ impl Table {
         self.rejected.remove(path);
         let Some(file) = self.files.remove(path) else { return };
         for source in &file.key_sources {
-            if self.key_users.get_mut(source).is_some_and(|users| users.remove(path) && users.is_empty()) {
+            if self
+                .key_users
+                .get_mut(source)
+                .is_some_and(|users| users.remove(path) && users.is_empty())
+            {
                 self.key_users.remove(source);
             }
         }
@@ -284,7 +358,11 @@ impl Table {
 impl Rejection {
     fn new(error: String, previous: Option<&Self>) -> Self {
         let attempts = previous.map_or(0, |previous| previous.attempts + 1);
-        Self { error, attempts, retry_at: Instant::now() + RETRY_BACKOFF.delay(attempts) }
+        Self {
+            error,
+            attempts,
+            retry_at: Instant::now() + RETRY_BACKOFF.delay(attempts),
+        }
     }
 
     fn is_due(&self) -> bool {

@@ -70,7 +70,12 @@ impl UploadServer {
     pub(super) fn new(host_socket: &Path) -> Arc<Self> {
         let pending = Mutex::default();
         let listener = Mutex::default();
-        Arc::new(Self { host_socket: host_socket.to_owned(), budget: FairBudget::new(BUDGET_BYTES), pending, listener })
+        Arc::new(Self {
+            host_socket: host_socket.to_owned(),
+            budget: FairBudget::new(BUDGET_BYTES),
+            pending,
+            listener,
+        })
     }
 
     /// Ensures that the socket exists.
@@ -118,9 +123,15 @@ impl UploadServer {
         let upload = PendingUpload::new(self);
         let request = timeout(UPLOAD_TIMEOUT, BufferedRequest::read(client, &self.budget)).await;
         let mut request = request.map_err(|_| UploadError::Timeout)??;
-        let connecting = async { Ok((self.pass_to_host(&request).await?, connect(&request.return_socket).await?)) };
-        let connected: io::Result<_> =
-            timeout(HANDOVER_TIMEOUT, connecting).await.unwrap_or_else(|error| Err(error.into()));
+        let connecting = async {
+            Ok((
+                self.pass_to_host(&request).await?,
+                connect(&request.return_socket).await?,
+            ))
+        };
+        let connected: io::Result<_> = timeout(HANDOVER_TIMEOUT, connecting)
+            .await
+            .unwrap_or_else(|error| Err(error.into()));
         let (mut host, mut haproxy) = connected.map_err(UploadError::Handover)?;
 
         let (mut from_client, mut to_client) = tokio::io::split(client);
@@ -164,10 +175,14 @@ impl UploadServer {
     }
 
     async fn pass_to_host(&self, request: &BufferedRequest) -> io::Result<UnixStream> {
-        let upload =
-            Upload { ticket: request.ticket.clone(), bytes: request.body.len(), is_complete: request.is_complete };
+        let upload = Upload {
+            ticket: request.ticket.clone(),
+            bytes: request.body.len(),
+            is_complete: request.is_complete,
+        };
         let mut host = UnixStream::connect(&self.host_socket).await?;
-        host.write_all(&[&UPLOAD_MARKER[..], &serde_json::to_vec(&upload)?, b"\n"].concat()).await?;
+        host.write_all(&[&UPLOAD_MARKER[..], &serde_json::to_vec(&upload)?, b"\n"].concat())
+            .await?;
         host.write_all(&request.body).await?;
         host.read_u8().await?;
         Ok(host)

@@ -148,7 +148,10 @@ impl ServerCertificates {
                 RefreshOutcome::Rejected
             }
         };
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs();
         match self.reloader.unreported_expiry(now) {
             Some((Expiry::Soon, not_after)) => warn!(%not_after, "the certificate expires soon; renew it"),
             Some((Expiry::Expired, not_after)) => {
@@ -173,10 +176,14 @@ impl TlsFiles {
             // If the channel is full, the reload that is already queued will see this change too.
             let _ = changed.try_send(());
         };
-        let directories: BTreeSet<&Path> =
-            [&self.certificate, &self.key, &self.client_ca].map(|file| parent_dir(file)).into_iter().collect();
+        let directories: BTreeSet<&Path> = [&self.certificate, &self.key, &self.client_ca]
+            .map(|file| parent_dir(file))
+            .into_iter()
+            .collect();
         let watching = notify::recommended_watcher(on_event).and_then(|mut watcher| {
-            directories.iter().try_for_each(|parent_dir| watcher.watch(parent_dir, RecursiveMode::NonRecursive))?;
+            directories
+                .iter()
+                .try_for_each(|parent_dir| watcher.watch(parent_dir, RecursiveMode::NonRecursive))?;
             Ok(watcher)
         });
         match watching {

@@ -28,7 +28,9 @@ impl LogRateLimiter {
             message.suppressed += 1;
             return None;
         }
-        let suppressed = last.replace(LastMessage { at: now, suppressed: 0 }).map_or(0, |message| message.suppressed);
+        let suppressed = last
+            .replace(LastMessage { at: now, suppressed: 0 })
+            .map_or(0, |message| message.suppressed);
         Some(suppressed)
     }
 }

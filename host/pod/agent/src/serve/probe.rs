@@ -49,8 +49,14 @@ impl Agent {
     pub async fn serve_probes(&self, listener: TcpListener, shutdown: CancellationToken) {
         let router = Router::new()
             .route("/healthz", get(healthz))
-            .route("/readyz", get(|State(agent): State<Self>| async move { agent.readiness() }))
-            .route("/metrics", get(|State(agent): State<Self>| async move { agent.metrics_response() }))
+            .route(
+                "/readyz",
+                get(|State(agent): State<Self>| async move { agent.readiness() }),
+            )
+            .route(
+                "/metrics",
+                get(|State(agent): State<Self>| async move { agent.metrics_response() }),
+            )
             .with_state(self.clone());
         let connections = ConnectionLimit::new(MAX_PROBES);
         let settings = ServerSettings {
@@ -75,9 +81,11 @@ impl Agent {
         const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
         match self.metrics() {
             Ok(text) => ([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response(),
-            Err(error) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to encode metrics: {error}\n")).into_response()
-            }
+            Err(error) => (
+                StatusCode::INTERNAL_SERVER_ERROR,
+                format!("failed to encode metrics: {error}\n"),
+            )
+                .into_response(),
         }
     }
 }

@@ -46,7 +46,8 @@ impl PatchCache {
 
     /// Drops the content of files that were replaced or removed.
     pub(super) fn retain_current(&mut self, digests: &BTreeMap<FilePath, Digest>) {
-        self.files.retain(|path, (_, cached)| digests.get(path) == Some(&cached.digest()));
+        self.files
+            .retain(|path, (_, cached)| digests.get(path) == Some(&cached.digest()));
     }
 }
 
@@ -59,7 +60,11 @@ pub(super) fn read(file: &Path) -> io::Result<Content> {
 impl Stamp {
     fn from_file(file: &Path) -> Option<Self> {
         let metadata = fs::metadata(file).ok()?;
-        Some(Self { inode: metadata.ino(), size: metadata.len(), modified: metadata.modified().ok()? })
+        Some(Self {
+            inode: metadata.ino(),
+            size: metadata.len(),
+            modified: metadata.modified().ok()?,
+        })
     }
 }
 

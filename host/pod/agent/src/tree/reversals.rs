@@ -44,20 +44,28 @@ impl Tree {
                 && let Ok(metadata) = fs::metadata(self.backup_path(*number))
             {
                 let mode = std::os::unix::fs::MetadataExt::mode(&metadata) & 0o777;
-                let reversal = Reversal { splices: new.diff(&old), digest: old.digest(), mode };
+                let reversal = Reversal {
+                    splices: new.diff(&old),
+                    digest: old.digest(),
+                    mode,
+                };
                 if self.reversals.bytes + reversal.bytes() <= MAX_BYTES {
                     self.reversals.bytes += reversal.bytes();
                     self.reversals.patches.insert(*number, reversal);
                 }
             }
         }
-        self.backup_bytes(undo.backups().filter(|number| !self.reversals.patches.contains_key(number)))
+        self.backup_bytes(
+            undo.backups()
+                .filter(|number| !self.reversals.patches.contains_key(number)),
+        )
     }
 
     /// Marks the files of replaced backups for deletion. Call this once the record no longer refers to them.
     pub(crate) fn release_replaced(&mut self, backups: impl Iterator<Item = u64>) {
         self.reversals.candidates.clear();
-        self.released.extend(backups.filter(|number| self.reversals.patches.contains_key(number)));
+        self.released
+            .extend(backups.filter(|number| self.reversals.patches.contains_key(number)));
     }
 
     /// Writes the first backup of each path in `journals` again if it was replaced. The journals must be those of
@@ -70,7 +78,9 @@ impl Tree {
         for (path, before) in journals.flat_map(|journal| &journal.entries) {
             versions.entry(path).or_default().push(*before);
         }
-        versions.iter().try_for_each(|(path, versions)| self.rebuild_backup(path, versions))
+        versions
+            .iter()
+            .try_for_each(|(path, versions)| self.rebuild_backup(path, versions))
     }
 
     fn rebuild_backup(&mut self, path: &FilePath, versions: &[PreviousFile]) -> Result<(), AgentError> {
@@ -79,7 +89,9 @@ impl Tree {
             PreviousFile::Absent => None,
         };
         let patches: Vec<_> = versions.iter().map_while(find_patch).collect();
-        let Some(&(number, oldest)) = patches.first() else { return Ok(()) };
+        let Some(&(number, oldest)) = patches.first() else {
+            return Ok(());
+        };
         let staged = self.stage.join("backup");
         let target = self.backup_path(number);
         let newest = match versions.get(patches.len()) {
@@ -87,14 +99,19 @@ impl Tree {
             _ => self.patches.read(&self.base, path),
         };
         let newest = newest.map_err(file_error("rebuild", &target))?;
-        let content = patches.iter().rev().try_fold(newest, |content, (_, patch)| content.spliced(&patch.splices));
+        let content = patches
+            .iter()
+            .rev()
+            .try_fold(newest, |content, (_, patch)| content.spliced(&patch.splices));
         let content = content.filter(|content| content.digest() == oldest.digest);
         let content = content.ok_or_else(|| file_error("rebuild", &target)(io::ErrorKind::InvalidData.into()))?;
         remove_if_exists(&staged)?;
         write_file(&staged, oldest.mode, &content)?;
         // ext4 flushes a file that is renamed over another, so that a power loss does not leave it empty.
         let created = fs::OpenOptions::new().append(true).create(true).open(&target);
-        created.and_then(|_| fs::rename(&staged, &target)).map_err(file_error("rebuild", &target))?;
+        created
+            .and_then(|_| fs::rename(&staged, &target))
+            .map_err(file_error("rebuild", &target))?;
         self.reversals.forget(number);
         self.released.retain(|released| *released != number);
         Ok(())
@@ -114,6 +131,9 @@ impl Reversals {
 
 impl Reversal {
     fn bytes(&self) -> usize {
-        self.splices.iter().map(|splice| size_of::<Splice>() + splice.text.len()).sum()
+        self.splices
+            .iter()
+            .map(|splice| size_of::<Splice>() + splice.text.len())
+            .sum()
     }
 }

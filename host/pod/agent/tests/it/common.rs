@@ -73,7 +73,11 @@ impl Pod {
     }
 
     pub(crate) fn stopped(version: &str, interval: Duration) -> Self {
-        Self::stopped_in(version, interval, tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap())
+        Self::stopped_in(
+            version,
+            interval,
+            tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap(),
+        )
     }
 
     pub(crate) fn stopped_in(version: &str, interval: Duration, directory: tempfile::TempDir) -> Self {
@@ -116,7 +120,13 @@ impl Pod {
         let server = tokio::spawn(served);
         let task = tokio::spawn(task.run(shutdown.clone()));
         let client = Arc::new(AgentClient::unix(&socket));
-        self.agent = Some(Running { handle, task, server, shutdown, client });
+        self.agent = Some(Running {
+            handle,
+            task,
+            server,
+            shutdown,
+            client,
+        });
         let client = self.client();
         until("the agent responds", async || client.state(false).await.is_ok()).await;
     }
@@ -124,7 +134,10 @@ impl Pod {
     /// Waits for an injected crash, then restarts the agent.
     pub(crate) async fn reopen_after_crash(&mut self) {
         let running = self.agent.take().unwrap();
-        let result = tokio::time::timeout(TIMEOUT, running.task).await.expect("the agent crashes").unwrap();
+        let result = tokio::time::timeout(TIMEOUT, running.task)
+            .await
+            .expect("the agent crashes")
+            .unwrap();
         assert!(matches!(result, Err(AgentError::Crashed)), "{result:?}");
         running.server.abort();
         let _ = running.server.await;
@@ -194,7 +207,11 @@ impl Pod {
     /// after a reload.
     pub(crate) async fn runtime_command(&self, command: &str) -> String {
         let serving = self.launch().adopt().await.expect("HAProxy is running");
-        let mut runtime = RuntimeClient::new(&self.launch().worker_socket(), self.binary.minor, Duration::from_secs(5));
+        let mut runtime = RuntimeClient::new(
+            &self.launch().worker_socket(),
+            self.binary.minor,
+            Duration::from_secs(5),
+        );
         runtime.bind_to(Some(serving));
         runtime.send_one(command).await.unwrap().text
     }
@@ -222,11 +239,17 @@ impl Pod {
                 further_ranges: Vec::new(),
             });
         }
-        let bind = |port| BindAddress { address: Some(Ipv4Addr::LOCALHOST.into()), port };
+        let bind = |port| BindAddress {
+            address: Some(Ipv4Addr::LOCALHOST.into()),
+            port,
+        };
         let manifest = ApplyManifest {
             api_version: API_VERSION,
             plan_id: set.plan(),
-            token: Token { leader_epoch: 1, render_seq: self.seq },
+            token: Token {
+                leader_epoch: 1,
+                render_seq: self.seq,
+            },
             expected_plan: state.applied_plan,
             expected_worker: state.haproxy.map(|haproxy| haproxy.worker),
             validated_plan: None,
@@ -260,15 +283,20 @@ impl Pod {
     }
 
     pub(crate) async fn get(&self, host: &str) -> String {
-        get(self.http_port, host).await.unwrap_or_else(|error| format!("error: {error}"))
+        get(self.http_port, host)
+            .await
+            .unwrap_or_else(|error| format!("error: {error}"))
     }
 
     /// Asserts that the base directory contains exactly the files of `set`, byte for byte.
     pub(crate) fn assert_on_disk(&self, set: &Set) {
         let mut found = Vec::new();
         walk(&self.base(), &self.base(), &mut found);
-        let mut expected: Vec<_> =
-            set.files.iter().map(|(path, _, content)| (path.to_string(), content.to_vec())).collect();
+        let mut expected: Vec<_> = set
+            .files
+            .iter()
+            .map(|(path, _, content)| (path.to_string(), content.to_vec()))
+            .collect();
         expected.sort();
         found.sort();
         let names = |files: &[(String, Vec<u8>)]| files.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
@@ -361,7 +389,10 @@ pub(crate) fn backend(name: &str, servers: &[(&str, SocketAddr)]) -> String {
 /// Generates a self-signed certificate and its key. Every call uses a new serial number.
 pub(crate) fn certificate(name: &str) -> String {
     let key = rcgen::KeyPair::generate().unwrap();
-    let certificate = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap().self_signed(&key).unwrap();
+    let certificate = rcgen::CertificateParams::new(vec![name.to_owned()])
+        .unwrap()
+        .self_signed(&key)
+        .unwrap();
     format!("{}{}", certificate.pem(), key.serialize_pem())
 }
 
@@ -380,8 +411,10 @@ pub(crate) async fn echo(name: &'static str) -> SocketAddr {
                         _ => return,
                     }
                 }
-                let response =
-                    format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{name}", name.len());
+                let response = format!(
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{name}",
+                    name.len()
+                );
                 let _ = stream.write_all(response.as_bytes()).await;
             });
         }
@@ -392,10 +425,15 @@ pub(crate) async fn echo(name: &'static str) -> SocketAddr {
 /// Sends `GET /` through HAProxy and returns the response body.
 pub(crate) async fn get(port: u16, host: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
-    stream.write_all(format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())
+        .await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
-    Ok(response.rsplit_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default())
+    Ok(response
+        .rsplit_once("\r\n\r\n")
+        .map(|(_, body)| body.to_owned())
+        .unwrap_or_default())
 }
 
 pub(crate) async fn until(description: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -414,7 +452,10 @@ pub(crate) async fn stop_worker(worker: ProcessIdentity) {
         fs::read_to_string(thread.path().join("status")).is_ok_and(|status| status.contains("\nState:\tT"))
     };
     let threads = format!("/proc/{}/task", worker.pid);
-    until("the worker is stopped", async || fs::read_dir(&threads).unwrap().flatten().all(is_stopped)).await;
+    until("the worker is stopped", async || {
+        fs::read_dir(&threads).unwrap().flatten().all(is_stopped)
+    })
+    .await;
 }
 
 /// Returns the interval for polling conditions that have no event.

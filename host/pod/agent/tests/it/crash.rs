@@ -12,19 +12,34 @@ use rustix::process::Signal;
 use crate::common::{Pod, Set, backend, echo, path, until};
 
 pub(crate) async fn sets(pod: &Pod) -> (Set, Set) {
-    let old = Set::new(pod, &backend("be_one", &[("s1", echo("one").await)]), "old.test be_one\n");
+    let old = Set::new(
+        pod,
+        &backend("be_one", &[("s1", echo("one").await)]),
+        "old.test be_one\n",
+    );
     let new = old
         .with("maps/hosts.map", FileKind::Map, "new.test be_one\n")
         .with("added.txt", FileKind::General, "added")
-        .with("haproxy.cfg", FileKind::Config, format!("{}# changed\n", old.text("haproxy.cfg")));
+        .with(
+            "haproxy.cfg",
+            FileKind::Config,
+            format!("{}# changed\n", old.text("haproxy.cfg")),
+        );
     (old, new)
 }
 
 pub(crate) fn ops() -> Vec<Op> {
     let map = path("maps/hosts.map");
     vec![
-        Op::MapAdd { map: map.clone(), key: "new.test".into(), value: "be_one".into() },
-        Op::MapDel { map, key: "old.test".into() },
+        Op::MapAdd {
+            map: map.clone(),
+            key: "new.test".into(),
+            value: "be_one".into(),
+        },
+        Op::MapDel {
+            map,
+            key: "old.test".into(),
+        },
     ]
 }
 
@@ -42,7 +57,11 @@ pub(crate) async fn assert_settled(pod: &Pod, old: &Set, new: &Set, description:
     pod.assert_on_disk(set);
     assert_eq!(pod.get(serves).await, "one", "{description}");
     assert_eq!(pod.get(not).await, "none", "{description}");
-    assert_eq!(pod.client().verified_state().await.unwrap().applied_plan, state.applied_plan, "{description}");
+    assert_eq!(
+        pod.client().verified_state().await.unwrap().applied_plan,
+        state.applied_plan,
+        "{description}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,7 +83,8 @@ async fn agent_crash_at_any_step_recovers_the_old_or_the_new_set() {
                 let (old, new) = sets(&pod).await;
                 assert!(pod.reload(&old).await.ok, "{description}");
                 pod.close().await;
-                pod.open(Some(Arc::new(ScriptedFault::new(step, FaultAction::Crash)))).await;
+                pod.open(Some(Arc::new(ScriptedFault::new(step, FaultAction::Crash))))
+                    .await;
                 let wanted = if mode == ApplyMode::Auto { ops() } else { Vec::new() };
                 let (manifest, parts) = pod.manifest(&new, mode, wanted).await;
                 assert!(
@@ -108,12 +128,18 @@ async fn worker_or_master_killed_at_any_step_is_replaced() {
                 assert!(fault.has_fired(), "{description}: {result:?}");
                 let replaced = format!("worker {first:?} is replaced: {description}: {result:?}");
                 pod.until_state(&replaced, |state| {
-                    state.haproxy.as_ref().is_some_and(|haproxy| Some(haproxy.worker) != first)
+                    state
+                        .haproxy
+                        .as_ref()
+                        .is_some_and(|haproxy| Some(haproxy.worker) != first)
                 })
                 .await;
                 assert_settled(&pod, &old, &new, &description).await;
                 let launch = pod.launch();
-                until("only master and worker are left", async || launch.leftovers().len() == 2).await;
+                until("only master and worker are left", async || {
+                    launch.leftovers().len() == 2
+                })
+                .await;
                 assert!(pod.reload(&new).await.ok, "{description}");
             }
         }
@@ -133,8 +159,16 @@ async fn haproxy_survives_its_agent_and_is_adopted() {
         assert_eq!(pod.get("old.test").await, "one", "{version}");
         pod.open(None).await;
         let state = pod.state().await;
-        assert_eq!(state.haproxy.map(|haproxy| haproxy.worker), worker, "{version}: HAProxy was not reloaded");
-        assert_eq!((state.applied_plan, state.running_plan), (Some(old.plan()), Some(old.plan())), "{version}");
+        assert_eq!(
+            state.haproxy.map(|haproxy| haproxy.worker),
+            worker,
+            "{version}: HAProxy was not reloaded"
+        );
+        assert_eq!(
+            (state.applied_plan, state.running_plan),
+            (Some(old.plan()), Some(old.plan())),
+            "{version}"
+        );
         let result = pod.run(&new, ops()).await;
         assert!(result.ok && result.worker == worker, "{version}: {result:?}");
     }
@@ -146,14 +180,23 @@ async fn agent_that_starts_during_a_reload_adopts_the_master() {
     // This version's master refuses connections while it loads the configuration.
     let mut pod = Pod::new("3.0").await;
     let (set, _) = sets(&pod).await;
-    let config = format!("{}global\n    lua-load {}\n", set.text("haproxy.cfg"), pod.base().join("slow.lua").display());
+    let config = format!(
+        "{}global\n    lua-load {}\n",
+        set.text("haproxy.cfg"),
+        pod.base().join("slow.lua").display()
+    );
     let script = "local start = os.clock() while os.clock() - start < 0.5 do end";
-    let set = set.with("haproxy.cfg", FileKind::Config, config).with("slow.lua", FileKind::General, script);
+    let set = set
+        .with("haproxy.cfg", FileKind::Config, config)
+        .with("slow.lua", FileKind::General, script);
     assert!(pod.reload(&set).await.ok);
     let master = pod.launch().adopt().await.unwrap().master;
     pod.close().await;
     master.signal(Signal::USR2);
-    until("the master is reloading", async || UnixStream::connect(pod.launch().master_socket()).is_err()).await;
+    until("the master is reloading", async || {
+        UnixStream::connect(pod.launch().master_socket()).is_err()
+    })
+    .await;
     pod.open(None).await;
     assert_eq!(pod.launch().adopt().await.unwrap().master, master);
     assert_eq!(pod.get("old.test").await, "one");
@@ -170,7 +213,10 @@ async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
         let master = pod.launch().adopt().await.unwrap().master;
         master.signal(Signal::KILL);
         until("a new master is running", async || {
-            pod.launch().adopt().await.is_some_and(|running| running.master != master)
+            pod.launch()
+                .adopt()
+                .await
+                .is_some_and(|running| running.master != master)
         })
         .await;
         assert_settled(&pod, &new, &new, version).await;

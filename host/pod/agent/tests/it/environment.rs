@@ -47,7 +47,10 @@ fn set(pod: &Pod, global: &str, frontend: &str) -> Set {
 
 /// Waits for a response, because the old worker may still accept a connection just after a reload.
 async fn expect(pod: &Pod, host: &str, response: &str) {
-    until(&format!("`{response}` for {host}"), async || pod.get(host).await == response).await;
+    until(&format!("`{response}` for {host}"), async || {
+        pod.get(host).await == response
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -55,11 +58,19 @@ async fn expect(pod: &Pod, host: &str, response: &str) {
 async fn lua_verifies_passwords_at_the_longest_path_and_after_an_agent_restart() {
     for version in VERSIONS {
         let prefix = "h".repeat(MAX_SOCKET_PATH - "/tmp/123456/r/worker.sock".len());
-        let directory = tempfile::Builder::new().prefix(&prefix).rand_bytes(6).tempdir_in("/tmp").unwrap();
+        let directory = tempfile::Builder::new()
+            .prefix(&prefix)
+            .rand_bytes(6)
+            .tempdir_in("/tmp")
+            .unwrap();
         let mut pod = Pod::stopped_in(version, Duration::ZERO, directory);
         pod.open(None).await;
         pod.reload(&set(&pod, "", "")).await;
-        assert_eq!([pod.get("secret").await, pod.get("wrong").await], ["valid", "invalid"], "{version}");
+        assert_eq!(
+            [pod.get("secret").await, pod.get("wrong").await],
+            ["valid", "invalid"],
+            "{version}"
+        );
         let socket = pod.path("r/verify.sock");
         assert_eq!(fs::metadata(&socket).unwrap().permissions().mode() & 0o777, 0o600);
 
@@ -68,11 +79,19 @@ async fn lua_verifies_passwords_at_the_longest_path_and_after_an_agent_restart()
         expect(&pod, "secret", "unreachable").await;
         pod.open(None).await;
         assert_eq!(pod.get("secret").await, "valid", "{version}");
-        assert_eq!(pod.state().await.haproxy.unwrap().worker, worker, "{version}: adoption needs no reload");
+        assert_eq!(
+            pod.state().await.haproxy.unwrap().worker,
+            worker,
+            "{version}: adoption needs no reload"
+        );
 
         fs::remove_file(&socket).unwrap();
         pod.reload(&set(&pod, "# changed", "")).await;
-        assert_eq!(pod.get("secret").await, "valid", "{version}: a reload restores the socket");
+        assert_eq!(
+            pod.get("secret").await,
+            "valid",
+            "{version}: a reload restores the socket"
+        );
     }
 }
 
@@ -82,7 +101,8 @@ async fn the_password_socket_is_unset_where_haproxy_cannot_rely_on_it() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
         pod.reload(&set(&pod, "", "")).await;
-        pod.reload(&set(&pod, &format!("  uid {}", rustix::process::getuid().as_raw()), "")).await;
+        pod.reload(&set(&pod, &format!("  uid {}", rustix::process::getuid().as_raw()), ""))
+            .await;
         expect(&pod, "secret", "unset").await;
         pod.reload(&set(&pod, "", "")).await;
         expect(&pod, "secret", "valid").await;
@@ -103,8 +123,13 @@ async fn own_ports_follow_the_binds_and_the_agent() {
         pod.open(None).await;
         let http = pod.http_port;
         let other = pod.https_port;
-        pod.reload(&set(&pod, "", &format!("  bind ipv4@127.0.0.1:{other}"))).await;
-        assert_eq!(pod.get("ports").await, format!("1|2|{}|{}", http.min(other), http.max(other)), "{version}");
+        pod.reload(&set(&pod, "", &format!("  bind ipv4@127.0.0.1:{other}")))
+            .await;
+        assert_eq!(
+            pod.get("ports").await,
+            format!("1|2|{}|{}", http.min(other), http.max(other)),
+            "{version}"
+        );
         pod.reload(&set(&pod, "", "")).await;
         expect(&pod, "ports", &format!("1|2|{http}")).await;
 
@@ -137,14 +162,20 @@ async fn malformed_requests_are_invalid_and_idle_clients_lock_nobody_out() {
     let good = line(BCRYPT, "secret");
     for request in [
         line("$5$rounds=1000$salt$oacEarljCLl1hnwSHaKByNaFLSC8faCZtGSPISXgwZ.", ""),
-        line("$5$rounds=1000$salt$q99pH5uojcmjkTFrfVhD5joFA78htSZnARnT9278mG1", &"a".repeat(256)),
+        line(
+            "$5$rounds=1000$salt$q99pH5uojcmjkTFrfVhD5joFA78htSZnARnT9278mG1",
+            &"a".repeat(256),
+        ),
         good.to_uppercase(),
     ] {
         assert_eq!(exchange(&pod, &request).await, "valid\n", "{request}");
     }
     for request in [
         // The password matches, but is too long.
-        line("$5$rounds=1000$salt$7aIG0vExupb671VI7Yz/1WZLgyd3f8fW2ApnfIz5Lk9", &"a".repeat(257)),
+        line(
+            "$5$rounds=1000$salt$7aIG0vExupb671VI7Yz/1WZLgyd3f8fW2ApnfIz5Lk9",
+            &"a".repeat(257),
+        ),
         // bcrypt repeats its key, so it would accept this password.
         line(BCRYPT, "secret\0secret"),
         line(&BCRYPT.replace("$04$", "$31$"), "secret"),

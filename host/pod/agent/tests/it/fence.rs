@@ -8,7 +8,11 @@ use crate::common::{Pod, Set, backend, echo, path};
 
 async fn serving() -> (Pod, Set) {
     let mut pod = Pod::new("3.2").await;
-    let set = Set::new(&pod, &backend("be_one", &[("s1", echo("one").await)]), "one.test be_one\n");
+    let set = Set::new(
+        &pod,
+        &backend("be_one", &[("s1", echo("one").await)]),
+        "one.test be_one\n",
+    );
     assert!(pod.reload(&set).await.ok);
     (pod, set)
 }
@@ -30,27 +34,42 @@ async fn rejects_stale_epoch_wrong_plan_wrong_worker_and_missing_content() {
 
     let mut stale = good.clone();
     stale.token.leader_epoch = 0;
-    assert_eq!(expect_conflict(&pod, &stale, &parts).await.reason, ConflictReason::StaleEpoch);
+    assert_eq!(
+        expect_conflict(&pod, &stale, &parts).await.reason,
+        ConflictReason::StaleEpoch
+    );
 
     let mut other_plan = good.clone();
     other_plan.expected_plan = Some(PlanId(Digest::compute(b"another")));
     let conflict = expect_conflict(&pod, &other_plan, &parts).await;
     assert_eq!(conflict.reason, ConflictReason::PrevMismatch);
-    assert_eq!(conflict.state.applied_plan, before.applied_plan, "the response includes the baseline to diff against");
+    assert_eq!(
+        conflict.state.applied_plan, before.applied_plan,
+        "the response includes the baseline to diff against"
+    );
 
     let mut no_plan = good.clone();
     no_plan.expected_plan = None;
-    assert_eq!(expect_conflict(&pod, &no_plan, &parts).await.reason, ConflictReason::UnknownBaseline);
+    assert_eq!(
+        expect_conflict(&pod, &no_plan, &parts).await.reason,
+        ConflictReason::UnknownBaseline
+    );
 
     let mut other_worker = good.clone();
     other_worker.expected_worker = Some(WorkerIdentity { pid: 1, start_ticks: 1 });
-    assert_eq!(expect_conflict(&pod, &other_worker, &parts).await.reason, ConflictReason::WorkerMismatch);
+    assert_eq!(
+        expect_conflict(&pod, &other_worker, &parts).await.reason,
+        ConflictReason::WorkerMismatch
+    );
 
     let mut missing = good.clone();
     missing.parts.clear();
     let conflict = expect_conflict(&pod, &missing, &[]).await;
     assert_eq!(conflict.reason, ConflictReason::Missing);
-    assert_eq!(conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(), ["note.txt"]);
+    assert_eq!(
+        conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["note.txt"]
+    );
 
     let mut wrong = parts.clone();
     wrong[0] = Bytes::from_static(b"NEXT");
@@ -90,19 +109,34 @@ async fn stores_only_the_document_of_the_applied_plan() {
     let (mut pod, set) = serving().await;
     let document = Bytes::from_static(br#"{"schema_version":1}"#);
     assert!(pod.client().put_plan(set.plan(), document.clone()).await.unwrap());
-    assert!(!pod.client().put_plan(PlanId(Digest::compute(b"another")), document).await.unwrap());
-    assert_eq!(pod.client().state(true).await.unwrap().plan.unwrap()["schema_version"], 1);
+    assert!(
+        !pod.client()
+            .put_plan(PlanId(Digest::compute(b"another")), document)
+            .await
+            .unwrap()
+    );
+    assert_eq!(
+        pod.client().state(true).await.unwrap().plan.unwrap()["schema_version"],
+        1
+    );
     assert_eq!(pod.client().state(false).await.unwrap().plan, None);
     let next = set.with("note.txt", FileKind::General, "next");
     assert!(pod.run(&next, Vec::new()).await.ok);
-    assert_eq!(pod.client().state(true).await.unwrap().plan, None, "the new plan's document was not stored yet");
+    assert_eq!(
+        pod.client().state(true).await.unwrap().plan,
+        None,
+        "the new plan's document was not stored yet"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
 async fn verification_detects_an_externally_modified_file() {
     let (pod, set) = serving().await;
-    assert_eq!(pod.client().verified_state().await.unwrap().applied_plan, Some(set.plan()));
+    assert_eq!(
+        pod.client().verified_state().await.unwrap().applied_plan,
+        Some(set.plan())
+    );
     std::fs::write(pod.base().join("maps/hosts.map"), "tampered x\n").unwrap();
     assert_eq!(pod.client().verified_state().await.unwrap().applied_plan, None);
 }
@@ -116,28 +150,61 @@ async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
 
     let next = set.with("note.txt", FileKind::General, "one 2 three");
     let (mut manifest, _) = pod.manifest(&next, ApplyMode::Auto, Vec::new()).await;
-    let note = manifest.files.iter_mut().find(|file| file.path.as_str() == "note.txt").unwrap();
+    let note = manifest
+        .files
+        .iter_mut()
+        .find(|file| file.path.as_str() == "note.txt")
+        .unwrap();
     let base = Digest::compute(b"one two three");
-    note.patch = Some(FilePatch { base, offset: 4, replaced: 3, length: 1 });
+    note.patch = Some(FilePatch {
+        base,
+        offset: 4,
+        replaced: 3,
+        length: 1,
+    });
     let part = [Bytes::from_static(b"2")];
 
     for wrong in [
-        FilePatch { base: Digest::compute(b"other"), offset: 4, replaced: 3, length: 1 },
-        FilePatch { base, offset: 5, replaced: 3, length: 1 },
-        FilePatch { base, offset: 4, replaced: u64::MAX, length: 1 },
+        FilePatch {
+            base: Digest::compute(b"other"),
+            offset: 4,
+            replaced: 3,
+            length: 1,
+        },
+        FilePatch {
+            base,
+            offset: 5,
+            replaced: 3,
+            length: 1,
+        },
+        FilePatch {
+            base,
+            offset: 4,
+            replaced: u64::MAX,
+            length: 1,
+        },
     ] {
         let mut manifest = manifest.clone();
-        manifest.files.iter_mut().for_each(|file| file.patch = file.patch.map(|_| wrong));
+        manifest
+            .files
+            .iter_mut()
+            .for_each(|file| file.patch = file.patch.map(|_| wrong));
         let conflict = expect_conflict(&pod, &manifest, &part).await;
         assert_eq!(conflict.reason, ConflictReason::Missing, "{wrong:?}");
-        assert_eq!(conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(), ["note.txt"]);
+        assert_eq!(
+            conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ["note.txt"]
+        );
         pod.assert_on_disk(&set);
     }
 
     // The file was modified externally, so the recorded digest matches the patch but the disk does not.
     let path = pod.base().join("note.txt");
     std::fs::write(&path, "one TWO three!").unwrap();
-    assert_eq!(expect_conflict(&pod, &manifest, &part).await.reason, ConflictReason::Missing);
+    assert_eq!(
+        expect_conflict(&pod, &manifest, &part).await.reason,
+        ConflictReason::Missing
+    );
     std::fs::write(&path, "one two three").unwrap();
 
     let result = pod.client().apply(&manifest, &part).await.unwrap();
@@ -150,30 +217,58 @@ async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
 async fn detects_externally_modified_configuration_before_running_operations() {
     let (mut pod, set) = serving().await;
     let text = set.text("haproxy.cfg");
-    let next = set.with("haproxy.cfg", FileKind::Config, format!("{text}# next\n")).with(
-        "maps/hosts.map",
-        FileKind::Map,
-        "next.test be_one\n",
-    );
+    let next = set
+        .with("haproxy.cfg", FileKind::Config, format!("{text}# next\n"))
+        .with("maps/hosts.map", FileKind::Map, "next.test be_one\n");
     let map = path("maps/hosts.map");
     let ops = vec![
-        Op::MapAdd { map: map.clone(), key: "next.test".into(), value: "be_one".into() },
-        Op::MapDel { map, key: "one.test".into() },
+        Op::MapAdd {
+            map: map.clone(),
+            key: "next.test".into(),
+            value: "be_one".into(),
+        },
+        Op::MapDel {
+            map,
+            key: "one.test".into(),
+        },
     ];
     let (mut manifest, mut parts) = pod.manifest(&next, ApplyMode::Auto, ops).await;
-    let patch = FilePatch { base: Digest::compute(text.as_bytes()), offset: text.len() as u64, replaced: 0, length: 7 };
-    manifest.files.iter_mut().find(|file| file.path.as_str() == "haproxy.cfg").unwrap().patch = Some(patch);
-    let position = manifest.parts.iter().position(|part| part.as_str() == "haproxy.cfg").unwrap();
+    let patch = FilePatch {
+        base: Digest::compute(text.as_bytes()),
+        offset: text.len() as u64,
+        replaced: 0,
+        length: 7,
+    };
+    manifest
+        .files
+        .iter_mut()
+        .find(|file| file.path.as_str() == "haproxy.cfg")
+        .unwrap()
+        .patch = Some(patch);
+    let position = manifest
+        .parts
+        .iter()
+        .position(|part| part.as_str() == "haproxy.cfg")
+        .unwrap();
     parts[position] = Bytes::from_static(b"# next\n");
 
     std::fs::write(pod.base().join("haproxy.cfg"), format!("{text}# theirs\n")).unwrap();
     let conflict = expect_conflict(&pod, &manifest, &parts).await;
     assert_eq!(conflict.reason, ConflictReason::Missing);
-    assert_eq!(conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(), ["haproxy.cfg"]);
-    assert_eq!((pod.get("next.test").await, pod.get("one.test").await), ("none".to_owned(), "one".to_owned()));
+    assert_eq!(
+        conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["haproxy.cfg"]
+    );
+    assert_eq!(
+        (pod.get("next.test").await, pod.get("one.test").await),
+        ("none".to_owned(), "one".to_owned())
+    );
 
     let result = pod.reload(&next).await;
     assert!(result.ok, "{result:?}");
     pod.assert_on_disk(&next);
-    assert_eq!((pod.get("next.test").await, pod.get("one.test").await), ("one".to_owned(), "none".to_owned()));
+    assert_eq!(
+        (pod.get("next.test").await, pod.get("one.test").await),
+        ("one".to_owned(), "none".to_owned())
+    );
 }

@@ -22,14 +22,19 @@ struct KeepAliveConnection(BufReader<TcpStream>);
 
 impl KeepAliveConnection {
     async fn open(pod: &Pod) -> Self {
-        let mut kept = Self(BufReader::new(TcpStream::connect(("127.0.0.1", pod.http_port)).await.unwrap()));
+        let mut kept = Self(BufReader::new(
+            TcpStream::connect(("127.0.0.1", pod.http_port)).await.unwrap(),
+        ));
         assert!(kept.route("/").await.is_some());
         kept
     }
 
     /// Returns the value that the maps have for `target`, or `None` if the connection is closed.
     async fn route(&mut self, target: &str) -> Option<String> {
-        self.0.write_all(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes()).await.ok()?;
+        self.0
+            .write_all(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes())
+            .await
+            .ok()?;
         let mut lines = (&mut self.0).lines();
         let mut route = None;
         loop {
@@ -51,8 +56,15 @@ fn routes(pod: &Pod, maps: &[(&str, &str)]) -> Set {
     );
     let mut set = Set { files: Vec::new() };
     for &(map, content) in maps {
-        let method = [(PREFIX, "beg"), (ORDERED, "reg")].iter().find(|pair| pair.0 == map).map_or("str", |pair| pair.1);
-        writeln!(config, " http-request set-var(txn.route,ifnotset) path,map_{method}({map})").unwrap();
+        let method = [(PREFIX, "beg"), (ORDERED, "reg")]
+            .iter()
+            .find(|pair| pair.0 == map)
+            .map_or("str", |pair| pair.1);
+        writeln!(
+            config,
+            " http-request set-var(txn.route,ifnotset) path,map_{method}({map})"
+        )
+        .unwrap();
         set.put(map, FileKind::Map, content);
     }
     config.push_str(" http-request return status 200 hdr route %[var(txn.route,none)]\n");
@@ -64,12 +76,21 @@ fn keys(map: &str, key: &str) -> MapKeys {
 }
 
 fn guarding(map: &str, key: &str) -> GuardChanges {
-    GuardChanges { restricts: true, set: keys(map, key), ordered: [path(ORDERED)].into(), ..GuardChanges::default() }
+    GuardChanges {
+        restricts: true,
+        set: keys(map, key),
+        ordered: [path(ORDERED)].into(),
+        ..GuardChanges::default()
+    }
 }
 
 /// Applies a set by running `ops`, or with a reload if there are none.
 async fn apply(pod: &mut Pod, set: &Set, ops: Vec<Op>, guards: GuardChanges) -> ApplyResult {
-    let mode = if ops.is_empty() { ApplyMode::Reload } else { ApplyMode::Auto };
+    let mode = if ops.is_empty() {
+        ApplyMode::Reload
+    } else {
+        ApplyMode::Auto
+    };
     let (mut manifest, parts) = pod.manifest(set, mode, ops).await;
     manifest.guards = guards;
     let result = pod.client().apply(&manifest, &parts).await.unwrap();
@@ -92,23 +113,59 @@ async fn serve<const N: usize>(pod: &mut Pod, maps: &[(&str, &str)]) -> [KeepAli
 async fn old_worker_catches_up_when_a_runtime_change_restricts_access() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
-        let first = [(EXACT, "/admin/public open\n"), (SECRET, "/ann 1\n/bob 1\n"), (PREFIX, "/ open\n")];
-        let [mut unrelated, mut guarded, mut shadowed, mut changed, mut revoked, mut last, _idle] =
-            serve(&mut pod, &first).await;
+        let first = [
+            (EXACT, "/admin/public open\n"),
+            (SECRET, "/ann 1\n/bob 1\n"),
+            (PREFIX, "/ open\n"),
+        ];
+        let [
+            mut unrelated,
+            mut guarded,
+            mut shadowed,
+            mut changed,
+            mut revoked,
+            mut last,
+            _idle,
+        ] = serve(&mut pod, &first).await;
         // These entries need several requests to the master.
         let many = (0..1_000).fold(String::new(), |text, number| text + &format!("/{number} v{number}\n"));
         let second = routes(&pod, &[(EXACT, &many), first[1], first[2]]);
         apply(&mut pod, &second, Vec::new(), GuardChanges::default()).await;
-        assert_eq!(unrelated.route("/admin/public").await.as_deref(), Some("open"), "{version}");
+        assert_eq!(
+            unrelated.route("/admin/public").await.as_deref(),
+            Some("open"),
+            "{version}"
+        );
 
         let value = r"deny; a\b <<c";
-        let third =
-            routes(&pod, &[(EXACT, &many), (SECRET, "/ann 2\n"), (PREFIX, &format!("/ open\n/admin {value}\n"))]);
-        let ops = vec![Op::MapReplace { map: path(SECRET) }, Op::Barrier, Op::MapReplace { map: path(PREFIX) }];
-        let guards = GuardChanges { sensitive: [path(SECRET)].into(), ..guarding(PREFIX, "/admin") };
-        assert_eq!(apply(&mut pod, &third, ops, guards).await.mode, Mode::Runtime, "{version}");
+        let third = routes(
+            &pod,
+            &[
+                (EXACT, &many),
+                (SECRET, "/ann 2\n"),
+                (PREFIX, &format!("/ open\n/admin {value}\n")),
+            ],
+        );
+        let ops = vec![
+            Op::MapReplace { map: path(SECRET) },
+            Op::Barrier,
+            Op::MapReplace { map: path(PREFIX) },
+        ];
+        let guards = GuardChanges {
+            sensitive: [path(SECRET)].into(),
+            ..guarding(PREFIX, "/admin")
+        };
+        assert_eq!(
+            apply(&mut pod, &third, ops, guards).await.mode,
+            Mode::Runtime,
+            "{version}"
+        );
         assert_eq!(guarded.route("/admin").await.as_deref(), Some(value), "{version}");
-        assert_eq!(shadowed.route("/admin/public").await.as_deref(), Some(value), "{version}");
+        assert_eq!(
+            shadowed.route("/admin/public").await.as_deref(),
+            Some(value),
+            "{version}"
+        );
         assert_eq!(changed.route("/ann").await.as_deref(), Some("2"), "{version}");
         assert_eq!(revoked.route("/bob").await.as_deref(), Some("open"), "{version}");
         assert_eq!(last.route("/999").await.as_deref(), Some("v999"), "{version}");
@@ -122,7 +179,10 @@ async fn reload_guards_every_old_worker_and_lifts_guards_only_under_the_same_rul
         let mut pod = Pod::new(version).await;
         let before = [(ORDERED, "^/gone deny\n^/ad open\n"), (PREFIX, "/lifted deny\n")];
         let oldest: [KeepAliveConnection; 3] = serve(&mut pod, &before).await;
-        let other_rules = GuardChanges { rules_changed: true, ..GuardChanges::default() };
+        let other_rules = GuardChanges {
+            rules_changed: true,
+            ..GuardChanges::default()
+        };
         let same = routes(&pod, &before);
         apply(&mut pod, &same, Vec::new(), other_rules).await;
         let newer = [
@@ -131,8 +191,20 @@ async fn reload_guards_every_old_worker_and_lifts_guards_only_under_the_same_rul
             KeepAliveConnection::open(&pod).await,
         ];
         let after = routes(&pod, &[(ORDERED, "^/admin\\b deny\n^/ad open\n"), (PREFIX, "")]);
-        let lifted = keys(PREFIX, "/lifted").into_iter().chain(keys(ORDERED, "^/gone")).collect();
-        apply(&mut pod, &after, Vec::new(), GuardChanges { lifted, ..guarding(ORDERED, "^/admin\\b") }).await;
+        let lifted = keys(PREFIX, "/lifted")
+            .into_iter()
+            .chain(keys(ORDERED, "^/gone"))
+            .collect();
+        apply(
+            &mut pod,
+            &after,
+            Vec::new(),
+            GuardChanges {
+                lifted,
+                ..guarding(ORDERED, "^/admin\\b")
+            },
+        )
+        .await;
         for ([mut admin, mut lifted, mut gone], expected) in [(oldest, "deny"), (newer, "none")] {
             assert_eq!(admin.route("/admin").await.as_deref(), Some("deny"), "{version}");
             assert_eq!(lifted.route("/lifted").await.as_deref(), Some(expected), "{version}");
@@ -166,8 +238,15 @@ async fn old_worker_is_stopped_if_the_master_refuses_connections() {
     drop(UnixListener::bind(&socket).unwrap());
 
     let next = routes(&pod, &[(PREFIX, "/ deny\n")]);
-    let applied = apply(&mut pod, &next, vec![Op::MapReplace { map: path(PREFIX) }], guarding(PREFIX, "/"));
-    tokio::time::timeout(TIMEOUT, applied).await.expect("the agent does not wait as long as for a reload");
+    let applied = apply(
+        &mut pod,
+        &next,
+        vec![Op::MapReplace { map: path(PREFIX) }],
+        guarding(PREFIX, "/"),
+    );
+    tokio::time::timeout(TIMEOUT, applied)
+        .await
+        .expect("the agent does not wait as long as for a reload");
     assert_eq!(old.route("/").await, None);
     assert_eq!(current.route("/").await.as_deref(), Some("deny"));
     fs::rename(&moved, &socket).unwrap();
@@ -185,16 +264,28 @@ async fn scheduled_reload_guards_the_old_worker_and_a_failed_guard_holds_back_op
         manifest.guards = guarding(PREFIX, "/admin");
         // The worker lacks the key that the first operation sets.
         manifest.in_place_ops = vec![
-            Op::MapSet { map: path(PREFIX), key: "/admin".into(), value: "deny".into() },
+            Op::MapSet {
+                map: path(PREFIX),
+                key: "/admin".into(),
+                value: "deny".into(),
+            },
             Op::Barrier,
-            Op::MapAdd { map: path(PREFIX), key: "/".into(), value: "open".into() },
+            Op::MapAdd {
+                map: path(PREFIX),
+                key: "/".into(),
+                value: "open".into(),
+            },
         ];
-        assert_eq!(pod.client().apply(&manifest, &parts).await.unwrap().mode, Mode::Scheduled);
+        assert_eq!(
+            pod.client().apply(&manifest, &parts).await.unwrap().mode,
+            Mode::Scheduled
+        );
         assert_eq!(kept.route("/admin").await.as_deref(), Some("none"), "{version}");
         let (mut manifest, parts) = pod.manifest(&next, ApplyMode::Reload, Vec::new()).await;
         manifest.reload_interval_ms = Some(500);
         assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
-        pod.until_state("the reload", |state| state.running_plan == Some(next.plan())).await;
+        pod.until_state("the reload", |state| state.running_plan == Some(next.plan()))
+            .await;
         assert_eq!(kept.route("/admin").await.as_deref(), Some("deny"), "{version}");
     }
 }
@@ -205,7 +296,11 @@ async fn guards_reach_the_old_worker_after_the_agent_crashed() {
     let mut pod = Pod::new("3.4").await;
     let [mut kept] = serve(&mut pod, &[(PREFIX, "/ open\n")]).await;
     pod.close().await;
-    pod.open(Some(Arc::new(ScriptedFault::new(ApplyStep::Reloading, FaultAction::Crash)))).await;
+    pod.open(Some(Arc::new(ScriptedFault::new(
+        ApplyStep::Reloading,
+        FaultAction::Crash,
+    ))))
+    .await;
     let next = routes(&pod, &[(PREFIX, "/ deny\n")]);
     let (mut manifest, parts) = pod.manifest(&next, ApplyMode::Reload, Vec::new()).await;
     manifest.guards = guarding(PREFIX, "/");
@@ -216,10 +311,21 @@ async fn guards_reach_the_old_worker_after_the_agent_crashed() {
 
 /// Sends a request on a kept connection, and returns the body, which has three bytes.
 async fn served_by(connection: &mut TcpStream) -> String {
-    connection.write_all(b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n").await.unwrap();
+    connection
+        .write_all(b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+        .await
+        .unwrap();
     let mut response = Vec::new();
-    while !response.get(..response.len().saturating_sub(3)).is_some_and(|head| head.ends_with(b"\r\n\r\n")) {
-        response.push(tokio::time::timeout(TIMEOUT, connection.read_u8()).await.unwrap().unwrap());
+    while !response
+        .get(..response.len().saturating_sub(3))
+        .is_some_and(|head| head.ends_with(b"\r\n\r\n"))
+    {
+        response.push(
+            tokio::time::timeout(TIMEOUT, connection.read_u8())
+                .await
+                .unwrap()
+                .unwrap(),
+        );
     }
     String::from_utf8_lossy(&response[response.len() - 3..]).into_owned()
 }
@@ -228,9 +334,19 @@ fn serving(address: SocketAddr) -> GuardChanges {
     let name = "pod".into();
     let port = address.port();
     let address = ServerAddress::Ip(address.ip());
-    let server = ServerRecord { name, address, port, weight: 1, disabled: false, keywords: Vec::new() };
+    let server = ServerRecord {
+        name,
+        address,
+        port,
+        weight: 1,
+        disabled: false,
+        keywords: Vec::new(),
+    };
     let servers = [("be".into(), vec![server.clone()]), ("unknown".into(), vec![server])].into();
-    GuardChanges { servers, ..GuardChanges::default() }
+    GuardChanges {
+        servers,
+        ..GuardChanges::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -261,7 +377,10 @@ async fn old_worker_gets_the_servers_of_reloads_and_of_runtime_changes() {
                 port: address.port(),
             };
             let next = set(&pod, address);
-            assert_eq!(apply(&mut pod, &next, vec![op], serving(address)).await.mode, Mode::Runtime);
+            assert_eq!(
+                apply(&mut pod, &next, vec![op], serving(address)).await.mode,
+                Mode::Runtime
+            );
             assert_eq!(served_by(connection).await, name, "{version}");
         }
     }

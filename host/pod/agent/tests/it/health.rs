@@ -17,7 +17,11 @@ async fn serving(version: &str, hang_timeout: Duration) -> (Pod, Set, Running) {
     let mut pod = Pod::stopped(version, HOUR);
     pod.timeouts = Some((SECOND, hang_timeout));
     pod.open(None).await;
-    let set = Set::new(&pod, &backend("be_one", &[("s1", echo("one").await)]), "one.test be_one\n");
+    let set = Set::new(
+        &pod,
+        &backend("be_one", &[("s1", echo("one").await)]),
+        "one.test be_one\n",
+    );
     assert!(pod.reload(&set).await.ok);
     let running = pod.launch().adopt().await.unwrap();
     (pod, set, running)
@@ -36,7 +40,10 @@ async fn a_stopped_worker_fails_readiness_and_is_replaced() {
         until("the worker is killed", async || !running.worker.is_alive()).await;
         pod.until_state("the set runs again", |state| {
             state.running_plan == Some(set.plan())
-                && state.haproxy.as_ref().is_some_and(|haproxy| haproxy.worker.pid != running.worker.pid)
+                && state
+                    .haproxy
+                    .as_ref()
+                    .is_some_and(|haproxy| haproxy.worker.pid != running.worker.pid)
         })
         .await;
         until("the pod is ready", async || pod.client().ready().await.unwrap()).await;
@@ -52,10 +59,19 @@ async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inven
         stop_worker(running.worker).await;
         let state = pod.client().verified_state().await.unwrap();
         running.worker.signal(Signal::CONT);
-        assert_eq!((state.running_plan, state.reload_pending, state.audit), (None, true, None), "{version}");
-        pod.until_state("the reload", |state| state.running_plan == Some(set.plan())).await;
+        assert_eq!(
+            (state.running_plan, state.reload_pending, state.audit),
+            (None, true, None),
+            "{version}"
+        );
+        pod.until_state("the reload", |state| state.running_plan == Some(set.plan()))
+            .await;
         let state = pod.state().await;
-        assert_eq!((state.reloads, state.inventory.maps), (1, vec![path("maps/hosts.map")]), "{version}");
+        assert_eq!(
+            (state.reloads, state.inventory.maps),
+            (1, vec![path("maps/hosts.map")]),
+            "{version}"
+        );
     }
 }
 
@@ -63,7 +79,9 @@ async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inven
 #[ignore = "make test"]
 async fn an_apply_without_operations_is_not_acknowledged_by_a_stopped_worker() {
     let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
-    let (manifest, parts) = pod.manifest(&set.with("note.txt", FileKind::General, "x"), ApplyMode::Auto, vec![]).await;
+    let (manifest, parts) = pod
+        .manifest(&set.with("note.txt", FileKind::General, "x"), ApplyMode::Auto, vec![])
+        .await;
     stop_worker(running.worker).await;
     let outcome = pod.client().apply(&manifest, &parts).await;
     running.worker.signal(Signal::CONT);
@@ -99,7 +117,14 @@ async fn a_master_that_dies_during_a_reload_does_not_reject_the_files() {
     let socket = UnixListener::bind(pod.launch().master_socket()).unwrap();
     let killer = tokio::spawn(async move {
         let mut request = String::new();
-        socket.accept().await.unwrap().0.read_to_string(&mut request).await.unwrap();
+        socket
+            .accept()
+            .await
+            .unwrap()
+            .0
+            .read_to_string(&mut request)
+            .await
+            .unwrap();
         running.master.signal(Signal::KILL);
         request
     });
@@ -115,6 +140,7 @@ async fn a_worker_whose_socket_was_deleted_is_restarted() {
     let (pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
     std::fs::remove_file(pod.launch().worker_socket()).unwrap();
     assert_eq!(pod.client().verified_state().await.unwrap().running_plan, None);
-    pod.until_state("the restart", |state| state.running_plan == Some(set.plan())).await;
+    pod.until_state("the restart", |state| state.running_plan == Some(set.plan()))
+        .await;
     assert_ne!(pod.state().await.haproxy.unwrap().worker.pid, running.worker.pid);
 }

@@ -16,7 +16,11 @@ use crate::{
 /// Surrounds comments of so many kilobytes in the configuration with `mark`.
 fn padded(set: &Set, kilobytes: usize, mark: usize) -> Set {
     let padding: String = (0..kilobytes).map(|number| format!("# {number:997}\n")).collect();
-    set.with("haproxy.cfg", FileKind::Config, format!("# {mark}\n{}{padding}# {mark}\n", set.text("haproxy.cfg")))
+    set.with(
+        "haproxy.cfg",
+        FileKind::Config,
+        format!("# {mark}\n{}{padding}# {mark}\n", set.text("haproxy.cfg")),
+    )
 }
 
 async fn large_sets(pod: &Pod) -> (Set, Set) {
@@ -33,7 +37,9 @@ async fn patching(
 ) -> (ApplyManifest, Vec<Bytes>) {
     let (mut manifest, mut parts) = pod.manifest(new, ApplyMode::Auto, ops).await;
     for (name, part) in manifest.parts.iter().zip(&mut parts) {
-        let Some((.., before)) = old.files.iter().find(|(known, ..)| known == name) else { continue };
+        let Some((.., before)) = old.files.iter().find(|(known, ..)| known == name) else {
+            continue;
+        };
         let before = Content::from(before.clone());
         let after = Content::from(part.clone());
         let splices = before.diff(&after);
@@ -42,9 +48,18 @@ async fn patching(
             replaced: splice.range.len() as u64,
             length: splice.text.len() as u64,
         });
-        let PatchRange { offset, replaced, length } = ranges.next().unwrap();
+        let PatchRange {
+            offset,
+            replaced,
+            length,
+        } = ranges.next().unwrap();
         let file = manifest.files.iter_mut().find(|file| file.path == *name).unwrap();
-        file.patch = Some(FilePatch { base: digest(&before), offset, replaced, length });
+        file.patch = Some(FilePatch {
+            base: digest(&before),
+            offset,
+            replaced,
+            length,
+        });
         file.digest = digest(&after);
         file.further_ranges = ranges.collect();
         *part = splices.iter().flat_map(|splice| splice.text.clone()).collect();
@@ -58,9 +73,14 @@ async fn crashing(step: ApplyStep) -> (Pod, Set, Set, bool) {
     let (old, new) = large_sets(&pod).await;
     assert!(pod.reload(&old).await.ok);
     pod.close().await;
-    pod.open(Some(Arc::new(ScriptedFault::new(step, FaultAction::Crash)))).await;
+    pod.open(Some(Arc::new(ScriptedFault::new(step, FaultAction::Crash))))
+        .await;
     let (manifest, parts) = patching(&mut pod, (&old, &new), ops(), Content::digest).await;
-    let is_acknowledged = pod.client().apply(&manifest, &parts).await.is_ok_and(|result| result.ok);
+    let is_acknowledged = pod
+        .client()
+        .apply(&manifest, &parts)
+        .await
+        .is_ok_and(|result| result.ok);
     (pod, old, new, is_acknowledged)
 }
 
@@ -69,7 +89,10 @@ async fn crashing(step: ApplyStep) -> (Pod, Set, Set, bool) {
 async fn crash_at_any_step_keeps_a_patch_that_may_have_taken_effect() {
     for step in ApplyStep::ALL.into_iter().filter(|step| *step != ApplyStep::Reloading) {
         let (mut pod, old, new, is_acknowledged) = crashing(step).await;
-        let is_late = matches!(step, ApplyStep::Acknowledged | ApplyStep::ConfigRenamed | ApplyStep::Committed);
+        let is_late = matches!(
+            step,
+            ApplyStep::Acknowledged | ApplyStep::ConfigRenamed | ApplyStep::Committed
+        );
         assert_eq!(is_acknowledged, is_late, "{step}");
         pod.reopen_after_crash().await;
         assert_settled(&pod, &old, &new, step.name()).await;
@@ -85,17 +108,32 @@ async fn crash_between_two_files_keeps_an_acknowledged_patch_by_sha256() {
     let mut pod = Pod::new("3.4").await;
     let (small, _) = sets(&pod).await;
     let [old, new] = [1, 22].map(|mark| {
-        let entries: String = (0..10_000).map(|number| format!("host-{number}.test be_one\n")).collect();
-        padded(&small, 1_100, mark).with("maps/large.map", FileKind::Map, format!("{entries}{mark}.test be_one\n"))
+        let entries: String = (0..10_000)
+            .map(|number| format!("host-{number}.test be_one\n"))
+            .collect();
+        padded(&small, 1_100, mark).with(
+            "maps/large.map",
+            FileKind::Map,
+            format!("{entries}{mark}.test be_one\n"),
+        )
     });
     assert!(pod.reload(&old).await.ok);
     pod.close().await;
-    pod.open(Some(Arc::new(ScriptedFault::new(ApplyStep::FileRenamed, FaultAction::Crash)))).await;
-    let ops = vec![Op::MapSet { map: path("maps/hosts.map"), key: "old.test".into(), value: "be_one".into() }];
+    pod.open(Some(Arc::new(ScriptedFault::new(
+        ApplyStep::FileRenamed,
+        FaultAction::Crash,
+    ))))
+    .await;
+    let ops = vec![Op::MapSet {
+        map: path("maps/hosts.map"),
+        key: "old.test".into(),
+        value: "be_one".into(),
+    }];
     let (manifest, parts) = patching(&mut pod, (&old, &new), ops, Content::sha256).await;
     assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
     pod.reopen_after_crash().await;
-    pod.until_state("the acknowledged set", |state| state.running_plan == Some(new.plan())).await;
+    pod.until_state("the acknowledged set", |state| state.running_plan == Some(new.plan()))
+        .await;
     pod.assert_on_disk(&new);
 }
 
@@ -149,7 +187,11 @@ async fn patch_by_sha256_is_written_before_the_reload_that_follows_a_failed_oper
     let mut pod = Pod::new("3.4").await;
     let (old, new) = large_sets(&pod).await;
     assert!(pod.reload(&old).await.ok);
-    let failing = vec![Op::MapSet { map: path("maps/unknown.map"), key: "a".into(), value: "b".into() }];
+    let failing = vec![Op::MapSet {
+        map: path("maps/unknown.map"),
+        key: "a".into(),
+        value: "b".into(),
+    }];
     let (manifest, parts) = patching(&mut pod, (&old, &new), failing, Content::sha256).await;
     assert_eq!(pod.client().apply(&manifest, &parts).await.unwrap().mode, Mode::Reload);
     pod.assert_on_disk(&new);
@@ -168,20 +210,32 @@ async fn set_whose_backup_is_a_patch_can_become_the_last_known_good_one() {
     let sets: Vec<_> = (0..14).map(|mark| padded(&small, 4_500, mark)).collect();
     assert!(pod.reload(&sets[0]).await.ok);
     for pair in sets.windows(2) {
-        let ops = vec![Op::MapSet { map: path("maps/hosts.map"), key: "old.test".into(), value: "be_one".into() }];
+        let ops = vec![Op::MapSet {
+            map: path("maps/hosts.map"),
+            key: "old.test".into(),
+            value: "be_one".into(),
+        }];
         let (manifest, parts) = patching(&mut pod, (&pair[0], &pair[1]), ops, Content::digest).await;
         assert_eq!(pod.client().apply(&manifest, &parts).await.unwrap().mode, Mode::Runtime);
     }
     let (mut manifest, _) = pod.manifest(&sets[13], ApplyMode::Auto, Vec::new()).await;
-    assert_eq!(pod.base().join(".haptic/backup").read_dir().unwrap().count(), 8, "the others are patches");
+    assert_eq!(
+        pod.base().join(".haptic/backup").read_dir().unwrap().count(),
+        8,
+        "the others are patches"
+    );
     manifest.validated_plan = Some(sets[10].plan());
     manifest.parts = Vec::new();
-    assert_eq!(pod.client().apply(&manifest, &[]).await.unwrap().lkg_plan, Some(sets[10].plan()));
+    assert_eq!(
+        pod.client().apply(&manifest, &[]).await.unwrap().lkg_plan,
+        Some(sets[10].plan())
+    );
 
     // The agent falls back once HAProxy has crashed after three restarts in a row.
     for _ in 0..4 {
         kill_worker(&pod).await;
     }
-    pod.until_state("the promoted set", |state| state.running_plan == Some(sets[10].plan())).await;
+    pod.until_state("the promoted set", |state| state.running_plan == Some(sets[10].plan()))
+        .await;
     pod.assert_on_disk(&sets[10]);
 }

@@ -18,9 +18,17 @@ async fn counts_starts_reloads_operations_rejections_and_rollbacks() {
     assert_has_line(&before, "haptic_agent_reloads_total{result=\"refused\"} 0");
     assert_has_line(&before, "haptic_agent_limit{name=\"files\"} 50000");
 
-    let set = Set::new(&pod, &backend("be_one", &[("s1", echo("one").await)]), "one.test be_one\n");
+    let set = Set::new(
+        &pod,
+        &backend("be_one", &[("s1", echo("one").await)]),
+        "one.test be_one\n",
+    );
     assert!(pod.reload(&set).await.ok);
-    let weigh = |server: &str| Op::ServerSetWeight { backend: "be_one".into(), server: server.into(), weight: 7 };
+    let weigh = |server: &str| Op::ServerSetWeight {
+        backend: "be_one".into(),
+        server: server.into(),
+        weight: 7,
+    };
     let one = set.with("note.txt", FileKind::General, "one");
     assert!(pod.run(&one, vec![weigh("s1")]).await.ok);
     // The server does not exist, so the agent falls back to a reload.
@@ -63,5 +71,8 @@ async fn counts_starts_reloads_operations_rejections_and_rollbacks() {
     // An external write to the set is detected at the next verification.
     std::fs::write(pod.base().join("note.txt"), "three").unwrap();
     pod.client().verified_state().await.unwrap();
-    assert_has_line(&pod.metrics(), "haptic_agent_invariant_violations_total{name=\"disk_is_the_record\"} 1");
+    assert_has_line(
+        &pod.metrics(),
+        "haptic_agent_invariant_violations_total{name=\"disk_is_the_record\"} 1",
+    );
 }

@@ -56,8 +56,16 @@ async fn restart_reloads(pod: &mut Pod) -> bool {
 async fn worker_loads_the_module_also_after_its_file_was_removed() {
     for version in VERSIONS {
         let mut pod = pod_with_engine(version).await;
-        assert_eq!(pod.state().await.request_engine, Some(RequestEngine::LOADED), "{version}");
-        assert_eq!(pod.state().await.features, features(Some(&RequestEngine::LOADED)), "{version}");
+        assert_eq!(
+            pod.state().await.request_engine,
+            Some(RequestEngine::LOADED),
+            "{version}"
+        );
+        assert_eq!(
+            pod.state().await.features,
+            features(Some(&RequestEngine::LOADED)),
+            "{version}"
+        );
         fs::remove_file(pod.path("r").join(FILE_NAME)).unwrap();
         assert!(pod.reload(&set(&pod)).await.ok, "{version}");
         assert_eq!(pod.get("any").await, INTERFACE.to_string(), "{version}");
@@ -76,12 +84,19 @@ async fn adoption_reloads_only_a_worker_that_runs_another_build() {
         let mapped = fs::File::open(&path).unwrap();
         pod.configure = |config| config.request_engine = Some(&OTHER_BUILD);
         assert!(restart_reloads(&mut pod).await, "{version}");
-        assert_ne!(fs::metadata(&path).unwrap().ino(), mapped.metadata().unwrap().ino(), "the file is replaced");
+        assert_ne!(
+            fs::metadata(&path).unwrap().ino(),
+            mapped.metadata().unwrap().ino(),
+            "the file is replaced"
+        );
         assert_eq!(pod.get("any").await, INTERFACE.to_string(), "{version}");
 
         pod.reload(&Set::new(&pod, "", "")).await;
         pod.configure = |config| config.request_engine = Some(&MODULE);
-        assert!(!restart_reloads(&mut pod).await, "{version}: these files do not use the module");
+        assert!(
+            !restart_reloads(&mut pod).await,
+            "{version}: these files do not use the module"
+        );
     }
 }
 
@@ -93,7 +108,10 @@ async fn corrupt_module_is_reported_and_leaves_the_adopted_worker_running() {
     pod.configure = |config| config.request_engine = Some(&CORRUPT);
     assert!(!restart_reloads(&mut pod).await);
     let probed = pod.state().await.request_engine;
-    assert!(matches!(&probed, Some(RequestEngine::Error(error)) if error.contains("invalid ELF header")), "{probed:?}");
+    assert!(
+        matches!(&probed, Some(RequestEngine::Error(error)) if error.contains("invalid ELF header")),
+        "{probed:?}"
+    );
     assert_eq!(pod.get("any").await, INTERFACE.to_string());
     assert!(pod.reload(&Set::new(&pod, "", "")).await.ok, "other files still load");
 }

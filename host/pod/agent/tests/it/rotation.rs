@@ -52,13 +52,20 @@ impl LoadGenerator {
                 failed
             });
         }
-        Self { stop, responses, clients }
+        Self {
+            stop,
+            responses,
+            clients,
+        }
     }
 
     /// Waits for more successful requests, so that the previous change has been exercised by traffic.
     async fn wait_for_traffic(&self) {
         let goal = self.responses.load(Ordering::Relaxed) + 40;
-        until("requests succeed", async || self.responses.load(Ordering::Relaxed) >= goal).await;
+        until("requests succeed", async || {
+            self.responses.load(Ordering::Relaxed) >= goal
+        })
+        .await;
     }
 
     async fn finish(mut self) {
@@ -67,16 +74,29 @@ impl LoadGenerator {
         while let Some(client) = self.clients.join_next().await {
             failed.extend(client.unwrap());
         }
-        assert!(failed.is_empty(), "{} requests failed: {:#?}", failed.len(), &failed[..failed.len().min(5)]);
+        assert!(
+            failed.is_empty(),
+            "{} requests failed: {:#?}",
+            failed.len(),
+            &failed[..failed.len().min(5)]
+        );
     }
 }
 
 /// Returns the certificate that the agent presents to a new client.
 async fn presented_certificate(service: &Service, trusts: &str, controller: &Issued) -> Option<Vec<u8>> {
-    let client = RawClient { trusts, presents: Some(controller), version: &TLS13 };
+    let client = RawClient {
+        trusts,
+        presents: Some(controller),
+        version: &TLS13,
+    };
     let mut stream = service.raw(client).await.ok()?;
     // Only a client that the agent accepts gets a response.
-    http_get(&mut stream, "/healthz").await.ok()?.contains("200").then_some(())?;
+    http_get(&mut stream, "/healthz")
+        .await
+        .ok()?
+        .contains("200")
+        .then_some(())?;
     Some(stream.get_ref().1.peer_certificates()?.first()?.to_vec())
 }
 
@@ -98,7 +118,10 @@ async fn certificate_and_ca_rotation_under_load_fail_no_request() {
     let identity = identity(&controller, old.pem());
     let address = service.address;
     let shared = identity.clone();
-    let timeouts = ClientTimeouts { read: Duration::from_mins(1), ..ClientTimeouts::default() };
+    let timeouts = ClientTimeouts {
+        read: Duration::from_mins(1),
+        ..ClientTimeouts::default()
+    };
     let load = LoadGenerator::start(&move || AgentClient::tls_with_timeouts(address, shared.clone(), timeouts));
     load.wait_for_traffic().await;
 
@@ -128,7 +151,11 @@ async fn certificate_and_ca_rotation_under_load_fail_no_request() {
     load.wait_for_traffic().await;
 
     load.finish().await;
-    assert_eq!(presented_certificate(&service, new.pem(), &outdated).await, None, "the old CA is no longer trusted");
+    assert_eq!(
+        presented_certificate(&service, new.pem(), &outdated).await,
+        None,
+        "the old CA is no longer trusted"
+    );
     service.stop().await;
 }
 
@@ -138,14 +165,21 @@ async fn existing_connection_survives_certificate_rotation() {
     let ca = Authority::new("test CA").unwrap();
     let mut service = Service::with_ca(&ca).await;
     let controller = ca.issue(&Subject::controller()).unwrap();
-    let client = RawClient { trusts: ca.pem(), presents: Some(&controller), version: &TLS13 };
+    let client = RawClient {
+        trusts: ca.pem(),
+        presents: Some(&controller),
+        version: &TLS13,
+    };
     let mut connection = service.raw(client).await.unwrap();
     assert!(http_get(&mut connection, "/healthz").await.unwrap().contains("200"));
 
     let agent = ca.issue(&Subject::agent()).unwrap();
     service.volume.update(&agent, ca.pem()).unwrap();
     until_presented(&service, &agent, ca.pem(), &controller).await;
-    assert!(http_get(&mut connection, "/healthz").await.unwrap().contains("200"), "the old connection still works");
+    assert!(
+        http_get(&mut connection, "/healthz").await.unwrap().contains("200"),
+        "the old connection still works"
+    );
     service.stop().await;
 }
 
@@ -159,8 +193,20 @@ async fn keeps_the_old_certificate_until_the_new_pair_is_complete() {
     let agent = ca.issue(&Subject::agent()).unwrap();
     // The new certificate with a mismatched key, as seen between two file writes. Clients are still served.
     let other = ca.issue(&Subject::agent()).unwrap();
-    service.volume.update(&Issued { key: other.key, ..agent.clone() }, ca.pem()).unwrap();
-    assert_eq!(presented_certificate(&service, ca.pem(), &controller).await, Some(before));
+    service
+        .volume
+        .update(
+            &Issued {
+                key: other.key,
+                ..agent.clone()
+            },
+            ca.pem(),
+        )
+        .unwrap();
+    assert_eq!(
+        presented_certificate(&service, ca.pem(), &controller).await,
+        Some(before)
+    );
     service.volume.update(&agent, ca.pem()).unwrap();
     until_presented(&service, &agent, ca.pem(), &controller).await;
     service.stop().await;

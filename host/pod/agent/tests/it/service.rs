@@ -39,7 +39,12 @@ pub(crate) struct Service {
 impl Service {
     /// Starts an agent with a certificate from `ca` that accepts controllers of the same CA.
     pub(crate) async fn with_ca(ca: &Authority) -> Self {
-        Self::start(&ca.issue(&Subject::agent()).unwrap(), ca.pem(), "127.0.0.1:0".parse().unwrap()).await
+        Self::start(
+            &ca.issue(&Subject::agent()).unwrap(),
+            ca.pem(),
+            "127.0.0.1:0".parse().unwrap(),
+        )
+        .await
     }
 
     pub(crate) async fn start(pair: &Issued, client_ca: &str, address: SocketAddr) -> Self {
@@ -55,7 +60,14 @@ impl Service {
         let server_shutdown = shutdown.clone();
         let work = tokio::spawn(task.run(shutdown.clone()));
         let server = tokio::spawn(async move { agent.serve_tls(listener, &certificates, server_shutdown).await });
-        Self { address, volume, shutdown, work, server, _directory: directory }
+        Self {
+            address,
+            volume,
+            shutdown,
+            work,
+            server,
+            _directory: directory,
+        }
     }
 
     pub(crate) async fn stop(mut self) {
@@ -72,7 +84,9 @@ impl Service {
     pub(crate) async fn raw(&self, client: RawClient<'_>) -> std::io::Result<TlsStream<TcpStream>> {
         let connector = TlsConnector::from(Arc::new(client.config()));
         let stream = TcpStream::connect(self.address).await?;
-        connector.connect(ServerName::try_from("haptic-agent").unwrap(), stream).await
+        connector
+            .connect(ServerName::try_from("haptic-agent").unwrap(), stream)
+            .await
     }
 }
 
@@ -110,7 +124,11 @@ impl RawClient<'_> {
 }
 
 pub(crate) fn files(volume: &SecretVolume) -> TlsFiles {
-    TlsFiles { certificate: volume.path("tls.crt"), key: volume.path("tls.key"), client_ca: volume.path("ca.crt") }
+    TlsFiles {
+        certificate: volume.path("tls.crt"),
+        key: volume.path("tls.key"),
+        client_ca: volume.path("ca.crt"),
+    }
 }
 
 pub(crate) fn credentials(pair: &Issued, ca: &str) -> Credentials {
@@ -126,7 +144,9 @@ pub(crate) fn controller_identity(ca: &Authority) -> Arc<ClientIdentity> {
 }
 
 pub(crate) fn chain(pair: &Issued) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pair.certificate.as_bytes()).map(Result::unwrap).collect()
+    CertificateDer::pem_slice_iter(pair.certificate.as_bytes())
+        .map(Result::unwrap)
+        .collect()
 }
 
 pub(crate) fn key(pair: &Issued) -> PrivateKeyDer<'static> {
@@ -135,7 +155,9 @@ pub(crate) fn key(pair: &Issued) -> PrivateKeyDer<'static> {
 
 /// Sends `GET path` and returns the complete response.
 pub(crate) async fn http_get(stream: &mut TlsStream<TcpStream>, path: &str) -> std::io::Result<String> {
-    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: agent\r\n\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("GET {path} HTTP/1.1\r\nHost: agent\r\n\r\n").as_bytes())
+        .await?;
     let mut response = Vec::new();
     let mut buffer = [0; 4096];
     loop {
@@ -143,7 +165,11 @@ pub(crate) async fn http_get(stream: &mut TlsStream<TcpStream>, path: &str) -> s
         response.extend_from_slice(&buffer[..read]);
         let text = String::from_utf8_lossy(&response);
         // Every response in these tests is short, and its body ends with a newline.
-        if read == 0 || text.split_once("\r\n\r\n").is_some_and(|(_, body)| body.ends_with('\n')) {
+        if read == 0
+            || text
+                .split_once("\r\n\r\n")
+                .is_some_and(|(_, body)| body.ends_with('\n'))
+        {
             return Ok(text.into_owned());
         }
     }

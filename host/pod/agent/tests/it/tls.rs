@@ -69,7 +69,12 @@ async fn imposter(pair: &Issued) -> SocketAddr {
 /// Returns the error with which a valid controller rejects a server that has this certificate.
 async fn rejects_agent(ca: &Authority, subject: &Subject) -> HandshakeError {
     let address = imposter(&ca.issue(subject).unwrap()).await;
-    handshake_error(AgentClient::tls(address, controller_identity(ca)).state(false).await.unwrap_err())
+    handshake_error(
+        AgentClient::tls(address, controller_identity(ca))
+            .state(false)
+            .await
+            .unwrap_err(),
+    )
 }
 
 fn handshake_error(error: ClientError) -> HandshakeError {
@@ -106,7 +111,10 @@ async fn controller_distinguishes_agent_certificate_errors() {
 
     for other in [test_ca(), Authority::new("another CA").unwrap()] {
         let address = imposter(&other.issue(&Subject::agent()).unwrap()).await;
-        let error = AgentClient::tls(address, controller_identity(&ca)).state(false).await.unwrap_err();
+        let error = AgentClient::tls(address, controller_identity(&ca))
+            .state(false)
+            .await
+            .unwrap_err();
         let error = handshake_error(error);
         assert!(
             matches!(&error, HandshakeError::Untrusted { source: rustls::Error::InvalidCertificate(reason) }
@@ -118,7 +126,13 @@ async fn controller_distinguishes_agent_certificate_errors() {
 
 /// Returns the error that a controller with this certificate gets from a valid agent.
 async fn rejected_by_agent(service: &Service, pair: &Issued, trusts: &Authority) -> HandshakeError {
-    handshake_error(service.client(identity(pair, trusts.pem())).state(false).await.unwrap_err())
+    handshake_error(
+        service
+            .client(identity(pair, trusts.pem()))
+            .state(false)
+            .await
+            .unwrap_err(),
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +143,15 @@ async fn controller_reports_why_the_agent_rejected_it() {
     let rejection = async |subject: Subject| rejected_by_agent(&service, &ca.issue(&subject).unwrap(), &ca).await;
 
     let error = rejection(Subject::controller().named("somebody")).await;
-    assert!(matches!(error, HandshakeError::RejectedByAgent { alert: AlertDescription::BadCertificate }), "{error:?}");
+    assert!(
+        matches!(
+            error,
+            HandshakeError::RejectedByAgent {
+                alert: AlertDescription::BadCertificate
+            }
+        ),
+        "{error:?}"
+    );
     let error = rejection(Subject::controller().valid(Validity::Expired)).await;
     assert!(matches!(error, HandshakeError::ControllerExpired { .. }), "{error:?}");
     assert!(error.to_string().contains("2020-02-29T00:00:00Z"), "{error}");
@@ -138,7 +160,15 @@ async fn controller_reports_why_the_agent_rejected_it() {
     for other in [test_ca(), Authority::new("another CA").unwrap()] {
         let untrusted = other.issue(&Subject::controller()).unwrap();
         let error = rejected_by_agent(&service, &untrusted, &ca).await;
-        assert!(matches!(error, HandshakeError::RejectedByAgent { alert: AlertDescription::UnknownCA }), "{error:?}");
+        assert!(
+            matches!(
+                error,
+                HandshakeError::RejectedByAgent {
+                    alert: AlertDescription::UnknownCA
+                }
+            ),
+            "{error:?}"
+        );
     }
 }
 
@@ -162,22 +192,64 @@ async fn agent_rejects_clients_with_wrong_identity_or_tls_version() {
     let ca = test_ca();
     let service = Service::with_ca(&ca).await;
     let controller = ca.issue(&Subject::controller()).unwrap();
-    let valid = RawClient { trusts: ca.pem(), presents: Some(&controller), version: &TLS13 };
+    let valid = RawClient {
+        trusts: ca.pem(),
+        presents: Some(&controller),
+        version: &TLS13,
+    };
     assert_eq!(
-        alert(&service, RawClient { trusts: ca.pem(), presents: None, version: &TLS13 }).await,
+        alert(
+            &service,
+            RawClient {
+                trusts: ca.pem(),
+                presents: None,
+                version: &TLS13
+            }
+        )
+        .await,
         AlertDescription::CertificateRequired
     );
-    assert_eq!(alert(&service, RawClient { version: &TLS12, ..valid }).await, AlertDescription::ProtocolVersion);
+    assert_eq!(
+        alert(
+            &service,
+            RawClient {
+                version: &TLS12,
+                ..valid
+            }
+        )
+        .await,
+        AlertDescription::ProtocolVersion
+    );
     // An agent certificate is never accepted as a controller certificate, even if its name matches.
     let wrong = [
         (Subject::agent(), AlertDescription::UnsupportedCertificate),
-        (Subject::controller().usable_for(&[ServerAuth]), AlertDescription::UnsupportedCertificate),
-        (Subject::controller().usable_for(&[]), AlertDescription::UnsupportedCertificate),
-        (Subject::agent().usable_for(&[ServerAuth, ClientAuth]), AlertDescription::BadCertificate),
+        (
+            Subject::controller().usable_for(&[ServerAuth]),
+            AlertDescription::UnsupportedCertificate,
+        ),
+        (
+            Subject::controller().usable_for(&[]),
+            AlertDescription::UnsupportedCertificate,
+        ),
+        (
+            Subject::agent().usable_for(&[ServerAuth, ClientAuth]),
+            AlertDescription::BadCertificate,
+        ),
     ];
     for (subject, expected) in wrong {
         let pair = ca.issue(&subject).unwrap();
-        assert_eq!(alert(&service, RawClient { presents: Some(&pair), ..valid }).await, expected, "{subject:?}");
+        assert_eq!(
+            alert(
+                &service,
+                RawClient {
+                    presents: Some(&pair),
+                    ..valid
+                }
+            )
+            .await,
+            expected,
+            "{subject:?}"
+        );
     }
 
     let mut stream = service.raw(valid).await.unwrap();
@@ -191,10 +263,16 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
     let ca = test_ca();
     let service = Service::with_ca(&ca).await;
     let mut plain = TcpStream::connect(service.address).await.unwrap();
-    plain.write_all(b"GET /v1/state HTTP/1.1\r\nHost: agent\r\n\r\n").await.unwrap();
+    plain
+        .write_all(b"GET /v1/state HTTP/1.1\r\nHost: agent\r\n\r\n")
+        .await
+        .unwrap();
     let mut response = Vec::new();
     plain.read_to_end(&mut response).await.unwrap();
-    assert!(!response.windows(4).any(|bytes| bytes == b"HTTP"), "no HTTP without TLS: {response:?}");
+    assert!(
+        !response.windows(4).any(|bytes| bytes == b"HTTP"),
+        "no HTTP without TLS: {response:?}"
+    );
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -203,14 +281,20 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
             let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
         }
     });
-    let error = AgentClient::tls(address, controller_identity(&ca)).state(false).await.unwrap_err();
+    let error = AgentClient::tls(address, controller_identity(&ca))
+        .state(false)
+        .await
+        .unwrap_err();
     assert!(matches!(handshake_error(error), HandshakeError::Protocol { .. }));
 
     // The socket reserves the port without listening on it.
     let reserved = tokio::net::TcpSocket::new_v4().unwrap();
     reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let closed = reserved.local_addr().unwrap();
-    let error = AgentClient::tls(closed, controller_identity(&ca)).state(false).await.unwrap_err();
+    let error = AgentClient::tls(closed, controller_identity(&ca))
+        .state(false)
+        .await
+        .unwrap_err();
     assert!(matches!(&error, ClientError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused));
     assert!(error.is_unsent());
 }
@@ -262,22 +346,51 @@ fn agent_does_not_start_with_an_invalid_certificate() {
         number += 1;
         let volume = SecretVolume::mount(&directory.path().join(number.to_string()), pair, client_ca).unwrap();
         let error = ServerCertificates::load(files(&volume), controller.clone()).unwrap_err();
-        let TlsFilesError::Content { path, source } = error else { panic!("{error:?}") };
+        let TlsFilesError::Content { path, source } = error else {
+            panic!("{error:?}")
+        };
         (path.file_name().unwrap().to_str().unwrap().to_owned(), source)
     };
     let valid = ca.issue(&Subject::agent()).unwrap();
-    let (file, error) = rejection(&ca.issue(&Subject::agent().usable_for(&[ClientAuth])).unwrap(), ca.pem());
-    assert!(file == "tls.crt" && matches!(error, CredentialsError::Purpose { server: true }), "{file}: {error}");
-    let (file, error) = rejection(&ca.issue(&Subject::agent().named("haptic-controller")).unwrap(), ca.pem());
-    assert!(file == "tls.crt" && matches!(error, CredentialsError::OtherSide { .. }), "{file}: {error}");
-    let other_key = Issued { key: ca.issue(&Subject::agent()).unwrap().key, ..valid.clone() };
+    let (file, error) = rejection(
+        &ca.issue(&Subject::agent().usable_for(&[ClientAuth])).unwrap(),
+        ca.pem(),
+    );
+    assert!(
+        file == "tls.crt" && matches!(error, CredentialsError::Purpose { server: true }),
+        "{file}: {error}"
+    );
+    let (file, error) = rejection(
+        &ca.issue(&Subject::agent().named("haptic-controller")).unwrap(),
+        ca.pem(),
+    );
+    assert!(
+        file == "tls.crt" && matches!(error, CredentialsError::OtherSide { .. }),
+        "{file}: {error}"
+    );
+    let other_key = Issued {
+        key: ca.issue(&Subject::agent()).unwrap().key,
+        ..valid.clone()
+    };
     let (file, error) = rejection(&other_key, ca.pem());
-    assert!(file == "tls.key" && matches!(error, CredentialsError::Pair { .. }), "{file}: {error}");
-    let half = Issued { certificate: valid.certificate[..valid.certificate.len() / 2].to_owned(), ..valid.clone() };
+    assert!(
+        file == "tls.key" && matches!(error, CredentialsError::Pair { .. }),
+        "{file}: {error}"
+    );
+    let half = Issued {
+        certificate: valid.certificate[..valid.certificate.len() / 2].to_owned(),
+        ..valid.clone()
+    };
     let (file, error) = rejection(&half, ca.pem());
-    assert!(file == "tls.crt" && matches!(error, CredentialsError::Pem { .. }), "{file}: {error}");
+    assert!(
+        file == "tls.crt" && matches!(error, CredentialsError::Pem { .. }),
+        "{file}: {error}"
+    );
     let (file, error) = rejection(&valid, "");
-    assert!(file == "ca.crt" && matches!(error, CredentialsError::Empty { .. }), "{file}: {error}");
+    assert!(
+        file == "ca.crt" && matches!(error, CredentialsError::Empty { .. }),
+        "{file}: {error}"
+    );
 
     let volume = SecretVolume::mount(&directory.path().join("right"), &valid, ca.pem()).unwrap();
     let loaded = ServerCertificates::load(files(&volume), controller.clone()).unwrap();
@@ -285,7 +398,10 @@ fn agent_does_not_start_with_an_invalid_certificate() {
     assert_eq!(never.to_string(), "4096-01-01T00:00:00Z");
     std::fs::remove_file(volume.path("tls.key")).unwrap();
     let error = ServerCertificates::load(files(&volume), controller).unwrap_err();
-    assert!(error.to_string().contains("tls.key") && error.source().is_some(), "{error}");
+    assert!(
+        error.to_string().contains("tls.key") && error.source().is_some(),
+        "{error}"
+    );
 }
 
 #[test]
@@ -299,19 +415,31 @@ fn invalid_files_keep_the_current_certificate_and_valid_ones_replace_it() {
     let served = ServerCertificates::load(files(&volume), "haptic-controller".parse().unwrap()).unwrap();
     assert_eq!(served.refresh(), RefreshOutcome::Unchanged);
 
-    let mixed = Issued { key: first.key.clone(), ..second.clone() };
-    let half = Issued { key: second.key[..second.key.len() / 2].to_owned(), ..second.clone() };
+    let mixed = Issued {
+        key: first.key.clone(),
+        ..second.clone()
+    };
+    let half = Issued {
+        key: second.key[..second.key.len() / 2].to_owned(),
+        ..second.clone()
+    };
     let wrong_usage = Subject::agent().usable_for(&[ClientAuth]);
     for broken in [mixed, half, ca.issue(&wrong_usage).unwrap()] {
         volume.update(&broken, ca.pem()).unwrap();
-        assert_eq!((served.refresh(), served.refresh()), (RefreshOutcome::Rejected, RefreshOutcome::Rejected));
+        assert_eq!(
+            (served.refresh(), served.refresh()),
+            (RefreshOutcome::Rejected, RefreshOutcome::Rejected)
+        );
     }
     std::fs::rename(volume.path("..data"), volume.path("..gone")).unwrap();
     assert_eq!(served.refresh(), RefreshOutcome::Rejected);
     std::fs::rename(volume.path("..gone"), volume.path("..data")).unwrap();
 
     volume.update(&second, ca.pem()).unwrap();
-    assert_eq!((served.refresh(), served.refresh()), (RefreshOutcome::Reloaded, RefreshOutcome::Unchanged));
+    assert_eq!(
+        (served.refresh(), served.refresh()),
+        (RefreshOutcome::Reloaded, RefreshOutcome::Unchanged)
+    );
     // Reverting to an earlier certificate also counts as a change.
     volume.update(&first, ca.pem()).unwrap();
     assert_eq!(served.refresh(), RefreshOutcome::Reloaded);
@@ -328,15 +456,23 @@ async fn without_tls_only_loopback_is_served() {
     let work = tokio::spawn(task.run(shutdown.clone()));
     let everywhere = TcpListener::bind("0.0.0.0:0").await.unwrap();
     let rejection = agent.serve_loopback(everywhere, shutdown.clone()).await;
-    assert!(matches!(rejection, Err(ServeError::NotLoopback { .. })), "{rejection:?}");
+    assert!(
+        matches!(rejection, Err(ServeError::NotLoopback { .. })),
+        "{rejection:?}"
+    );
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let server_shutdown = shutdown.clone();
     let server = tokio::spawn(async move { agent.serve_loopback(listener, server_shutdown).await });
     until("the API responds on loopback", async || {
-        let Ok(mut stream) = TcpStream::connect(address).await else { return false };
-        stream.write_all(b"GET /v1/state?plan=0 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await.unwrap();
+        let Ok(mut stream) = TcpStream::connect(address).await else {
+            return false;
+        };
+        stream
+            .write_all(b"GET /v1/state?plan=0 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+            .await
+            .unwrap();
         let mut response = String::new();
         stream.read_to_string(&mut response).await.unwrap();
         response.starts_with("HTTP/1.1 200")

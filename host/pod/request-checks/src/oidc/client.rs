@@ -87,18 +87,26 @@ impl Client {
         let is_reserved =
             |name: &str| name.is_empty() || RESERVED_PARAMETERS.split(' ').any(|reserved| reserved == name);
         if let Some((name, _)) = login_parameters.iter().find(|(name, _)| is_reserved(name)) {
-            return Err(CheckError::Settings(format!("the login parameter `{name}` cannot be set")));
+            return Err(CheckError::Settings(format!(
+                "the login parameter `{name}` cannot be set"
+            )));
         }
         let id_token_header = settings.id_token_header.as_ref().map(|name| name.to_ascii_lowercase());
-        let others =
-            claim_rules.header_names().chain(["cookie"]).chain(settings.forward_token.then_some("authorization"));
+        let others = claim_rules
+            .header_names()
+            .chain(["cookie"])
+            .chain(settings.forward_token.then_some("authorization"));
         if let Some(name) = others.into_iter().find(|name| id_token_header.as_deref() == Some(name)) {
             return Err(CheckError::Settings(format!(
                 "the ID token cannot be passed in `{name}`, which has another use"
             )));
         }
         let rules = json!([spec.settings["required_claims"], spec.settings["claim_headers"]]).to_string();
-        let scopes = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
+        let scopes = settings
+            .scopes
+            .iter()
+            .map(String::as_str)
+            .filter(|scope| *scope != "openid");
         let policy = format!("{}/{}", spec.tenant, spec.owner);
         let shares_sessions = settings.cookie_domain.is_some();
         let short_id = |text: &[u8]| URL_SAFE_NO_PAD.encode(&cache_key(&[text])[..9]);
@@ -111,7 +119,11 @@ impl Client {
             rules: short_id(rules.as_bytes()),
         };
         Ok(Self {
-            session_owner: if shares_sessions { spec.tenant.clone() } else { policy.clone() },
+            session_owner: if shares_sessions {
+                spec.tenant.clone()
+            } else {
+                policy.clone()
+            },
             policy,
             shares_sessions,
             claim_rules,
@@ -119,7 +131,11 @@ impl Client {
             id_token_header,
             provider,
             scopes: ["openid"].into_iter().chain(scopes).map(str::to_owned).collect(),
-            tenants: settings.tenants.iter().map(|tenant| tenant.to_ascii_lowercase()).collect(),
+            tenants: settings
+                .tenants
+                .iter()
+                .map(|tenant| tenant.to_ascii_lowercase())
+                .collect(),
             id: settings.client_id.clone(),
             secret: secret.to_owned(),
             method: settings.client_method,
@@ -129,14 +145,26 @@ impl Client {
 
     /// Returns the provider's login page.
     pub(super) async fn login_url(&self, callback: &Url, state: &str, login: &PendingLogin) -> Result<Url, CheckError> {
-        let mut url = self.provider.snapshot().await?.metadata.endpoint("authorization_endpoint")?;
+        let mut url = self
+            .provider
+            .snapshot()
+            .await?
+            .metadata
+            .endpoint("authorization_endpoint")?;
         let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, login.verifier.as_bytes()));
-        let other_scopes = login.needs.iter().flat_map(|needs| needs.scopes.difference(&self.needs.scopes));
+        let other_scopes = login
+            .needs
+            .iter()
+            .flat_map(|needs| needs.scopes.difference(&self.needs.scopes));
         let scopes: Vec<_> = self.scopes.iter().chain(other_scopes).map(String::as_str).collect();
         url.query_pairs_mut()
             .extend_pairs([("response_type", "code"), ("client_id", &self.id), ("state", state)])
             .extend_pairs([("code_challenge", &*challenge), ("code_challenge_method", "S256")])
-            .extend_pairs([("redirect_uri", callback.as_str()), ("scope", &scopes.join(" ")), ("nonce", &login.nonce)])
+            .extend_pairs([
+                ("redirect_uri", callback.as_str()),
+                ("scope", &scopes.join(" ")),
+                ("nonce", &login.nonce),
+            ])
             .extend_pairs(&self.login_parameters);
         Ok(url)
     }
@@ -152,26 +180,46 @@ impl Client {
         let metadata = &self.provider.snapshot().await?.metadata;
         let is_other =
             |issuer: &str| issuer != metadata.issuer() && !self.issuers(metadata).iter().any(|known| known == issuer);
-        if issuer.map_or(metadata.is_true("authorization_response_iss_parameter_supported"), is_other) {
+        if issuer.map_or(
+            metadata.is_true("authorization_response_iss_parameter_supported"),
+            is_other,
+        ) {
             self.reject_other_tenant(metadata, issuer.unwrap_or_default())?;
             return Err(LoginError::Rejected("the code is from another issuer".to_owned()));
         }
-        let fields = [("code", code), ("code_verifier", &login.verifier), ("redirect_uri", callback.as_str())];
-        let tokens = self.grant("authorization_code", &fields).await.map_err(|error| match error {
-            // Only `invalid_grant` is caused by the browser. Other codes become failures, so that the operator sees
-            // them.
-            LoginError::Rejected(code) if code != "invalid_grant" => token_endpoint_error(&code),
-            other => other,
-        })?;
-        let id_token = tokens.text("id_token").ok_or_else(|| invalid_id_token("it is missing"))?;
-        self.reject_other_tenant(metadata, token_issuer(&unverified_claims(id_token.as_bytes())).unwrap_or_default())?;
+        let fields = [
+            ("code", code),
+            ("code_verifier", &login.verifier),
+            ("redirect_uri", callback.as_str()),
+        ];
+        let tokens = self
+            .grant("authorization_code", &fields)
+            .await
+            .map_err(|error| match error {
+                // Only `invalid_grant` is caused by the browser. Other codes become failures, so that the operator sees
+                // them.
+                LoginError::Rejected(code) if code != "invalid_grant" => token_endpoint_error(&code),
+                other => other,
+            })?;
+        let id_token = tokens
+            .text("id_token")
+            .ok_or_else(|| invalid_id_token("it is missing"))?;
+        self.reject_other_tenant(
+            metadata,
+            token_issuer(&unverified_claims(id_token.as_bytes())).unwrap_or_default(),
+        )?;
         let claims = self.verify_id_token(id_token).await?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
             return Err(invalid_id_token("its nonce is from another login"));
         }
         let now = now_ms();
         let expires_at = expiry(&claims).saturating_mul(1000);
-        let mut session = Session { logged_in_at: now, issued_at: now, expires_at, ..Session::default() };
+        let mut session = Session {
+            logged_in_at: now,
+            issued_at: now,
+            expires_at,
+            ..Session::default()
+        };
         let needs = login.needs.as_ref().unwrap_or(&self.needs);
         tokens.apply(&mut session, needs)?;
         self.add_missing_claims(&mut session, &tokens, needs).await?;
@@ -180,7 +228,10 @@ impl Client {
 
     /// Returns `None` if the session has ended.
     pub(super) async fn refresh(&self, mut session: Session) -> Result<Option<Session>, LoginError> {
-        let tokens = match self.grant("refresh_token", &[("refresh_token", &session.refresh_token)]).await {
+        let tokens = match self
+            .grant("refresh_token", &[("refresh_token", &session.refresh_token)])
+            .await
+        {
             Err(LoginError::Rejected(_)) => return Ok(None),
             result => result?,
         };
@@ -209,14 +260,18 @@ impl Client {
 
     /// Returns the needs of a login that replaces a shared session, or `None` if sessions are not shared.
     pub(super) fn shared_needs(&self, previous: Option<&SessionNeeds>) -> Option<SessionNeeds> {
-        self.shares_sessions.then(|| previous.map_or_else(|| self.needs.clone(), |others| self.needs.with(others)))
+        self.shares_sessions
+            .then(|| previous.map_or_else(|| self.needs.clone(), |others| self.needs.with(others)))
     }
 
     /// A refresh cannot change the scopes of the login.
     fn needs_at_refresh(&self, session: &Session) -> SessionNeeds {
         let met = session.details.needs.as_ref().unwrap_or(&self.needs);
         let needs = self.shared_needs(Some(met)).unwrap_or_else(|| self.needs.clone());
-        SessionNeeds { scopes: met.scopes.clone(), ..needs }
+        SessionNeeds {
+            scopes: met.scopes.clone(),
+            ..needs
+        }
     }
 
     /// Returns whether the session has everything that a new login would provide for this policy.
@@ -227,7 +282,12 @@ impl Client {
             Some(met) => self.needs.are_covered_by(met, has_claim),
             None => self.claim_rules.names().all(has_claim) || self.claim_rules.unmet_by(&claims).is_none(),
         };
-        has_needs && session.details.reduced_for.as_ref().is_none_or(|rules| *rules == self.needs.rules)
+        has_needs
+            && session
+                .details
+                .reduced_for
+                .as_ref()
+                .is_none_or(|rules| *rules == self.needs.rules)
     }
 
     /// Returns the provider's logout page and its parameters, if it has one.
@@ -238,8 +298,9 @@ impl Client {
     ) -> Option<(Url, Vec<(&'static str, String)>)> {
         let metadata = &self.provider.snapshot().await.ok()?.metadata;
         let url = metadata.endpoint("end_session_endpoint").ok()?;
-        let hint =
-            session.map(|session| &*session.id_token).filter(|token| (1..=MAX_HINT_BYTES).contains(&token.len()));
+        let hint = session
+            .map(|session| &*session.id_token)
+            .filter(|token| (1..=MAX_HINT_BYTES).contains(&token.len()));
         // Cognito has its own name for the target.
         let fields = [
             ("client_id", Some(&*self.id)),
@@ -247,8 +308,10 @@ impl Client {
             ("post_logout_redirect_uri", target),
             ("logout_uri", target),
         ];
-        let mut fields: Vec<_> =
-            fields.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned()))).collect();
+        let mut fields: Vec<_> = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?.to_owned())))
+            .collect();
         // Cognito rejects a logout by form POST, and needs no hint. No discovery field states that, so Cognito is
         // recognized by its claims or by the absence of `claims_supported`.
         let is_cognito_session = |session: &Session| session.claims().keys().any(|name| name.starts_with("cognito:"));
@@ -265,18 +328,27 @@ impl Client {
             return Ok(());
         }
         match self
-            .post("revocation_endpoint", vec![("token", token), ("token_type_hint", "refresh_token")])
+            .post(
+                "revocation_endpoint",
+                vec![("token", token), ("token_type_hint", "refresh_token")],
+            )
             .await?
             .status
         {
             200..300 => Ok(()),
-            status => Err(CheckError::Unavailable(format!("the revocation endpoint returned HTTP {status}"))),
+            status => Err(CheckError::Unavailable(format!(
+                "the revocation endpoint returned HTTP {status}"
+            ))),
         }
     }
 
     /// Returns whether the policy lists the tenant of a session's claims.
     pub(super) fn has_allowed_tenant(&self, claims: &Claims) -> bool {
-        let is_listed = |issuer: &str| issuer.split('/').any(|part| self.tenants.iter().any(|tenant| tenant == part));
+        let is_listed = |issuer: &str| {
+            issuer
+                .split('/')
+                .any(|part| self.tenants.iter().any(|tenant| tenant == part))
+        };
         self.tenants.is_empty() || token_issuer(claims).is_some_and(is_listed)
     }
 
@@ -299,8 +371,9 @@ impl Client {
 
     /// Errors omit the body, which can contain tokens.
     async fn grant(&self, grant_type: &str, fields: &[(&str, &str)]) -> Result<TokenResponse, LoginError> {
-        let Response { status, body, .. } =
-            self.post("token_endpoint", [&[("grant_type", grant_type)], fields].concat()).await?;
+        let Response { status, body, .. } = self
+            .post("token_endpoint", [&[("grant_type", grant_type)], fields].concat())
+            .await?;
         let tokens = TokenResponse(serde_json::from_str(trimmed(&String::from_utf8_lossy(&body))).unwrap_or_default());
         let unexpected = format!("the token endpoint returned HTTP {status} without a token");
         match (status, tokens.text("error").map(|code| haptic_util::truncate(code, 40))) {
@@ -316,8 +389,10 @@ impl Client {
     /// Sends a form with the client's credentials.
     async fn post<'a>(&'a self, endpoint: &str, mut fields: Vec<(&'a str, &'a str)>) -> Result<Response, CheckError> {
         let metadata = &self.provider.snapshot().await?.metadata;
-        let mut headers =
-            vec![header("content-type", "application/x-www-form-urlencoded"), header("accept", "application/json")];
+        let mut headers = vec![
+            header("content-type", "application/x-www-form-urlencoded"),
+            header("accept", "application/json"),
+        ];
         if self.posts_secret(metadata) {
             fields.extend([("client_id", self.id.as_str()), ("client_secret", self.secret.as_str())]);
         } else {
@@ -325,15 +400,25 @@ impl Client {
             let credentials = STANDARD.encode(format!("{}:{}", encode(&self.id), encode(&self.secret)));
             headers.push(header("authorization", format!("Basic {credentials}")));
         }
-        let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        self.provider.source.http.send("POST", metadata.endpoint(endpoint)?.as_str(), &headers, body.into()).await
+        let body = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(fields)
+            .finish();
+        self.provider
+            .source
+            .http
+            .send("POST", metadata.endpoint(endpoint)?.as_str(), &headers, body.into())
+            .await
     }
 
     /// Returns the values of `iss` that an ID token may have.
     fn issuers(&self, metadata: &Metadata) -> Vec<String> {
         let issuer = metadata.issuer();
         if !self.tenants.is_empty() {
-            return self.tenants.iter().map(|tenant| issuer.replace(TENANT_PLACEHOLDER, tenant)).collect();
+            return self
+                .tenants
+                .iter()
+                .map(|tenant| issuer.replace(TENANT_PLACEHOLDER, tenant))
+                .collect();
         }
         [issuer]
             .into_iter()
@@ -364,8 +449,10 @@ impl Client {
     async fn verify_id_token(&self, id_token: &str) -> Result<Claims, LoginError> {
         let result = self.verify(id_token.as_bytes(), |rules| rules).await?;
         let claims = result.map_err(|reason| invalid_id_token(&reason))?;
-        let has_other_audiences =
-            claims.get("aud").and_then(Value::as_array).is_some_and(|audiences| audiences.len() > 1);
+        let has_other_audiences = claims
+            .get("aud")
+            .and_then(Value::as_array)
+            .is_some_and(|audiences| audiences.len() > 1);
         if claims.get("azp").map_or(has_other_audiences, |party| *party != self.id) {
             return Err(invalid_id_token("it was issued to another client"));
         }
@@ -384,10 +471,15 @@ impl Client {
     ) -> Result<(), LoginError> {
         let known = session.claims();
         let lacks_claim = needs.claims.iter().any(|name| claims::find(&known, name).is_none());
-        let Some(access_token) = tokens.text("access_token").filter(|_| lacks_claim) else { return Ok(()) };
+        let Some(access_token) = tokens.text("access_token").filter(|_| lacks_claim) else {
+            return Ok(());
+        };
         let found = self.user_info(access_token, &known).await;
         let found = found.inspect_err(|error| tracing::warn!(policy = %self.policy, %error, "cannot read UserInfo"))?;
-        session.details.claims.extend(found.into_iter().filter(|(name, _)| needs.reads(name)));
+        session
+            .details
+            .claims
+            .extend(found.into_iter().filter(|(name, _)| needs.reads(name)));
         Ok(())
     }
 
@@ -404,8 +496,10 @@ impl Client {
             tracing::warn!(policy = %self.policy, "{message}");
             return Ok(Claims::new());
         }
-        let headers =
-            vec![header("authorization", format!("Bearer {access_token}")), header("accept", "application/json")];
+        let headers = vec![
+            header("authorization", format!("Bearer {access_token}")),
+            header("accept", "application/json"),
+        ];
         let failed = |reason: &str| LoginError::Failed(format!("the ID token lacks a claim, and UserInfo {reason}"));
         let Response { status, body, .. } = http.send("GET", url.as_str(), &headers, Vec::new()).await?;
         match status {
@@ -433,14 +527,23 @@ impl TokenResponse {
     fn apply(&self, session: &mut Session, needs: &SessionNeeds) -> Result<(), LoginError> {
         let missing =
             || LoginError::Failed("the provider gave no access token to forward; check the scopes".to_owned());
-        let access_token = if needs.access_token { self.text("access_token").ok_or_else(missing)? } else { "" };
+        let access_token = if needs.access_token {
+            self.text("access_token").ok_or_else(missing)?
+        } else {
+            ""
+        };
         access_token.clone_into(&mut session.access_token);
-        for (name, field) in [("id_token", &mut session.id_token), ("refresh_token", &mut session.refresh_token)] {
+        for (name, field) in [
+            ("id_token", &mut session.id_token),
+            ("refresh_token", &mut session.refresh_token),
+        ] {
             self.text(name).inspect(|token| (*token).clone_into(field));
         }
         let previous_ms = session.expires_at.saturating_sub(session.issued_at);
         session.issued_at = now_ms();
-        let mut expires_at = session.issued_at.saturating_add(self.lifetime_ms().unwrap_or(previous_ms));
+        let mut expires_at = session
+            .issued_at
+            .saturating_add(self.lifetime_ms().unwrap_or(previous_ms));
         if needs.id_token {
             expires_at = expires_at.min(expiry(&session.claims()).saturating_mul(1000));
         }

@@ -65,7 +65,9 @@ pub(super) struct Cookies<'a> {
 
 pub(super) fn random<const N: usize>() -> Result<[u8; N], CheckError> {
     let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| CheckError::Unavailable("no random numbers".to_owned()))?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| CheckError::Unavailable("no random numbers".to_owned()))?;
     Ok(bytes)
 }
 
@@ -74,7 +76,8 @@ pub(super) fn random_text<const N: usize>() -> Result<String, CheckError> {
 }
 
 pub(super) fn is_in_domain(host: &str, domain: &str) -> bool {
-    host.strip_suffix(domain).is_some_and(|start| start.is_empty() || start.ends_with('.'))
+    host.strip_suffix(domain)
+        .is_some_and(|start| start.is_empty() || start.ends_with('.'))
 }
 
 // === impl CookieKey ===
@@ -83,7 +86,11 @@ impl CookieKey {
     /// `identity` is a digest of everything that a session is bound to, except for the host.
     pub(super) fn new(secret: &str, identity: &CacheKey, domain: Option<String>) -> Self {
         let name: String = identity[..4].iter().map(|byte| format!("{byte:02x}")).collect();
-        Self { secret: Salt::new(HKDF_SHA256, identity).extract(secret.as_bytes()), name, domain }
+        Self {
+            secret: Salt::new(HKDF_SHA256, identity).extract(secret.as_bytes()),
+            name,
+            domain,
+        }
     }
 }
 
@@ -98,15 +105,36 @@ impl<'a> Cookies<'a> {
         let prefix = format!("{}haptic-{}-", if is_secure { restriction } else { "" }, key.name);
         let attributes = domain.map(|domain| format!("; Domain={domain}")).unwrap_or_default();
         let attributes = attributes + if is_secure { "; Secure" } else { "" };
-        let cipher = Cipher { secret: key.secret.clone(), scope: format!("{prefix}{}", domain.unwrap_or(host)) };
+        let cipher = Cipher {
+            secret: key.secret.clone(),
+            scope: format!("{prefix}{}", domain.unwrap_or(host)),
+        };
         let pairs = |name| {
-            let pairs = request.header_values(name).flat_map(|value| value.split(|byte| *byte == b';'));
+            let pairs = request
+                .header_values(name)
+                .flat_map(|value| value.split(|byte| *byte == b';'));
             pairs.map(<[u8]>::trim_ascii).filter(|pair| !pair.is_empty())
         };
-        let parse = |pair: &'a [u8]| str::from_utf8(pair.strip_prefix(prefix.as_bytes())?).ok()?.split_once('=');
-        let own = pairs(SESSIONS_HEADER).chain(pairs("cookie")).filter_map(parse).collect();
-        let others = pairs("cookie").filter(|pair| !pair.starts_with(prefix.as_bytes())).collect();
-        Self { cipher, has_domain: domain.is_some(), prefix, attributes, own, others }
+        let parse = |pair: &'a [u8]| {
+            str::from_utf8(pair.strip_prefix(prefix.as_bytes())?)
+                .ok()?
+                .split_once('=')
+        };
+        let own = pairs(SESSIONS_HEADER)
+            .chain(pairs("cookie"))
+            .filter_map(parse)
+            .collect();
+        let others = pairs("cookie")
+            .filter(|pair| !pair.starts_with(prefix.as_bytes()))
+            .collect();
+        Self {
+            cipher,
+            has_domain: domain.is_some(),
+            prefix,
+            attributes,
+            own,
+            others,
+        }
     }
 
     /// Returns the edits that hide the cookies from later checks and from the backend.
@@ -136,7 +164,10 @@ impl<'a> Cookies<'a> {
         let count = (sealed.len() + 1).div_ceil(CHUNK_BYTES);
         let text = format!("{count}{sealed}");
         let chunks = SESSION_COOKIES.iter().zip(text.as_bytes().chunks(CHUNK_BYTES));
-        let unused = SESSION_COOKIES.iter().skip(count).filter(|name| self.get(name).is_some());
+        let unused = SESSION_COOKIES
+            .iter()
+            .skip(count)
+            .filter(|name| self.get(name).is_some());
         let set = chunks.map(|(name, chunk)| self.set(name, &String::from_utf8_lossy(chunk), seconds));
         Ok(set.chain(unused.map(|name| self.set(name, "", 0))).collect())
     }
@@ -147,21 +178,31 @@ impl<'a> Cookies<'a> {
     }
 
     pub(super) fn clear_session(&self) -> Headers {
-        SESSION_COOKIES.iter().chain(&[LAST_LOGIN]).map(|name| self.set(name, "", 0)).collect()
+        SESSION_COOKIES
+            .iter()
+            .chain(&[LAST_LOGIN])
+            .map(|name| self.set(name, "", 0))
+            .collect()
     }
 
     /// Returns the login that this browser began with `state`.
     pub(super) fn login(&self, state: &str) -> Option<Vec<u8>> {
         let [first, second] = login_names(state).map(|name| self.get(&name));
-        self.cipher.open(&format!("{LOGIN}{state}"), &[first?, second.unwrap_or_default()].concat())
+        self.cipher.open(
+            &format!("{LOGIN}{state}"),
+            &[first?, second.unwrap_or_default()].concat(),
+        )
     }
 
     /// Gives each login its own cookie, so that several tabs can log in at once, and removes the oldest ones.
     pub(super) fn set_login(&self, state: &str, login: &[u8]) -> Result<Headers, CheckError> {
         let sealed = self.cipher.seal(&format!("{LOGIN}{state}"), login)?;
-        let chunks = login_names(state).into_iter().zip(sealed.as_bytes().chunks(CHUNK_BYTES));
-        let mut headers: Headers =
-            chunks.map(|(name, chunk)| self.set(&name, &String::from_utf8_lossy(chunk), LOGIN_SECONDS)).collect();
+        let chunks = login_names(state)
+            .into_iter()
+            .zip(sealed.as_bytes().chunks(CHUNK_BYTES));
+        let mut headers: Headers = chunks
+            .map(|(name, chunk)| self.set(&name, &String::from_utf8_lossy(chunk), LOGIN_SECONDS))
+            .collect();
         let mut bytes = sealed.len();
         // Browsers send the oldest cookie first.
         for (name, value) in self.own.iter().rev().filter(|(name, _)| is_login_name(name)).take(32) {
@@ -174,7 +215,11 @@ impl<'a> Cookies<'a> {
     }
 
     pub(super) fn clear_login(&self, state: &str) -> Headers {
-        login_names(state).iter().filter(|name| self.get(name).is_some()).map(|name| self.set(name, "", 0)).collect()
+        login_names(state)
+            .iter()
+            .filter(|name| self.get(name).is_some())
+            .map(|name| self.set(name, "", 0))
+            .collect()
     }
 
     /// Returns the time at which a login finished in the last few seconds, and the number of logins directly before it.

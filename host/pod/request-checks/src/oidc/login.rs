@@ -55,7 +55,10 @@ struct StateParameter {
 impl StateParameter {
     fn parse(text: &str) -> Option<Self> {
         let [owner, _random, path] = text.split('.').collect::<Vec<_>>().try_into().ok()?;
-        Some(Self { owner: owner.to_owned(), path: String::from_utf8(URL_SAFE_NO_PAD.decode(path).ok()?).ok()? })
+        Some(Self {
+            owner: owner.to_owned(),
+            path: String::from_utf8(URL_SAFE_NO_PAD.decode(path).ok()?).ok()?,
+        })
     }
 }
 
@@ -69,22 +72,42 @@ impl OidcRequest<'_> {
         // Only a lost session counts towards a redirect loop, not one that lacks something for this policy: adding
         // needs cannot loop. A login that changes only the claim rules does count, because two policies could alternate
         // forever.
-        let is_lost =
-            met.is_none_or(|met| needs == Some(SessionNeeds { rules: self.oidc.client.needs.rules.clone(), ..met }));
-        let last = self.cookies.last_login().filter(|[at, _]| is_lost && at.abs_diff(now_ms()) < LOOP_MS);
+        let is_lost = met.is_none_or(|met| {
+            needs
+                == Some(SessionNeeds {
+                    rules: self.oidc.client.needs.rules.clone(),
+                    ..met
+                })
+        });
+        let last = self
+            .cookies
+            .last_login()
+            .filter(|[at, _]| is_lost && at.abs_diff(now_ms()) < LOOP_MS);
         let loops = last.map_or(0, |[_, loops]| loops + 1);
         if loops >= MAX_LOOPS {
-            return Err(LoginError::Failed("its session is lost at once; check the cookie settings".to_owned()));
+            return Err(LoginError::Failed(
+                "its session is lost at once; check the cookie settings".to_owned(),
+            ));
         }
         let path = target.split('?').next().unwrap_or_default();
         let redirect_uri = self.redirect_uri();
         let origin = (redirect_uri != self.callback).then(|| self.callback.origin().ascii_serialization());
-        let other_bytes = needs.as_ref().map_or(0, |needs| json!([needs, origin]).to_string().len());
+        let other_bytes = needs
+            .as_ref()
+            .map_or(0, |needs| json!([needs, origin]).to_string().len());
         let is_usable = |target: &&str| json!(target).to_string().len() + other_bytes <= MAX_TARGET_BYTES;
         let target = [target, path].into_iter().find(is_usable).unwrap_or("/").to_owned();
         let nonce = random_text::<16>()?;
         let verifier = random_text::<32>()?;
-        let login = PendingLogin { nonce, verifier, began_at: now_ms(), target, loops, needs, origin };
+        let login = PendingLogin {
+            nonce,
+            verifier,
+            began_at: now_ms(),
+            target,
+            loops,
+            needs,
+            origin,
+        };
         let short_path = URL_SAFE_NO_PAD.encode(if path.len() <= MAX_STATE_PATH_BYTES { path } else { "/" });
         let state = format!("{}.{}.{short_path}", self.oidc.cookie_key.name, random_text::<16>()?);
         let url = self.oidc.client.login_url(&redirect_uri, &state, &login).await?;
@@ -95,12 +118,21 @@ impl OidcRequest<'_> {
     /// Returns the URL to which the provider redirects. `redirect_host` is used only for hosts in the cookie domain,
     /// because it would not receive the cookies of other hosts.
     fn redirect_uri(&self) -> Url {
-        let central = self.oidc.redirect_host.as_ref().filter(|_| self.cookies.has_domain).and_then(|host| {
-            let port = self.callback.port().filter(|_| !host.contains(':')).map(|port| format!(":{port}"));
-            let scheme = self.callback.scheme();
-            let port = port.unwrap_or_default();
-            Url::parse(&format!("{scheme}://{host}{port}{}", self.oidc.redirect_path)).ok()
-        });
+        let central = self
+            .oidc
+            .redirect_host
+            .as_ref()
+            .filter(|_| self.cookies.has_domain)
+            .and_then(|host| {
+                let port = self
+                    .callback
+                    .port()
+                    .filter(|_| !host.contains(':'))
+                    .map(|port| format!(":{port}"));
+                let scheme = self.callback.scheme();
+                let port = port.unwrap_or_default();
+                Url::parse(&format!("{scheme}://{host}{port}{}", self.oidc.redirect_path)).ok()
+            });
         central.unwrap_or_else(|| self.callback.clone())
     }
 
@@ -112,7 +144,9 @@ impl OidcRequest<'_> {
 
     pub(super) fn login_link_to(&self, target: &str) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
-        query.append_pair("login", &self.oidc.cookie_key.name).append_pair("target", target);
+        query
+            .append_pair("login", &self.oidc.cookie_key.name)
+            .append_pair("target", target);
         format!("{}?{}", self.oidc.redirect_path, query.finish())
     }
 
@@ -123,7 +157,9 @@ impl OidcRequest<'_> {
 
     /// Returns whether a request for the redirect path belongs to an inner policy with the same path.
     pub(super) fn is_for_another_login(&self) -> bool {
-        let owner = self.parameter("login").or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.owner));
+        let owner = self
+            .parameter("login")
+            .or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.owner));
         let is_name = |name: &str| name.len() == 8 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
         let mut keys = [&self.oidc.cookie_key].into_iter().chain(&self.oidc.unshared_key);
         owner.is_some_and(|owner| is_name(&owner) && keys.all(|key| key.name != owner))
@@ -137,24 +173,35 @@ impl OidcRequest<'_> {
         let is_recent = |login: &PendingLogin| now_ms() < login.began_at.saturating_add(LOGIN_SECONDS * 1000);
         let Some(login) = self.begun_login().filter(is_recent) else {
             let cause = "The login has expired, or this browser did not begin it or blocks its cookie.";
-            return Ok(self.abandon(400, cause, &self.absolute_url(&self.return_path()), Vec::new()).await);
+            return Ok(self
+                .abandon(400, cause, &self.absolute_url(&self.return_path()), Vec::new())
+                .await);
         };
-        let url = login
-            .origin
-            .as_ref()
-            .map_or_else(|| self.absolute_url(&login.target), |origin| url_on(origin, &login.target));
+        let url = login.origin.as_ref().map_or_else(
+            || self.absolute_url(&login.target),
+            |origin| url_on(origin, &login.target),
+        );
         let mut cookies = self.cookies.clear_login(&self.parameter("state").unwrap_or_default());
         let Some(code) = self.parameter("code") else {
-            let parts = ["error", "error_description"].into_iter().filter_map(|name| self.parameter(name));
+            let parts = ["error", "error_description"]
+                .into_iter()
+                .filter_map(|name| self.parameter(name));
             let error = haptic_util::truncate(&parts.collect::<Vec<_>>().join(": "), 400);
             let cause = format!("The identity provider has denied the login: {error}");
             return Ok(self.deny(&login, 403, &cause, &url, cookies).await);
         };
         let redirect_uri = self.redirect_uri();
         let issuer = self.parameter("iss");
-        let mut session = match self.oidc.client.finish_login(&redirect_uri, &login, &code, issuer.as_deref()).await {
+        let mut session = match self
+            .oidc
+            .client
+            .finish_login(&redirect_uri, &login, &code, issuer.as_deref())
+            .await
+        {
             Err(error @ LoginError::Rejected(_)) => {
-                return Ok(self.deny(&login, 400, &format!("The login has failed: {error}."), &url, cookies).await);
+                return Ok(self
+                    .deny(&login, 400, &format!("The login has failed: {error}."), &url, cookies)
+                    .await);
             }
             Err(error @ LoginError::OtherTenant) => return Ok(self.no_access(&error.to_string()).respond(cookies)),
             result => result?,
@@ -174,7 +221,11 @@ impl OidcRequest<'_> {
     /// Handles a login that the provider has denied. If it was started with other needs than this policy's, this always
     /// responds with an error page: after a redirect, the policy that started it could start it again.
     async fn deny(&self, login: &PendingLogin, status: u16, cause: &str, url: &str, cookies: Headers) -> Decision {
-        if login.needs.as_ref().is_some_and(|needs| *needs != self.oidc.client.needs) {
+        if login
+            .needs
+            .as_ref()
+            .is_some_and(|needs| *needs != self.oidc.client.needs)
+        {
             return self.page(status, cause).respond(cookies);
         }
         self.abandon(status, cause, url, cookies).await
@@ -193,7 +244,8 @@ impl OidcRequest<'_> {
     fn return_path(&self) -> String {
         let own_paths = [&self.oidc.redirect_path, &self.oidc.logout_path];
         let wanted = if self.request.path() == self.oidc.redirect_path {
-            self.parameter("target").or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.path))
+            self.parameter("target")
+                .or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.path))
         } else {
             [&*self.request.target, self.request.path()]
                 .into_iter()
@@ -203,19 +255,30 @@ impl OidcRequest<'_> {
         let is_page = |target: &String| {
             let url = self.absolute_url(target);
             target.starts_with('/')
-                && own_paths.iter().all(|own| url.split(['?', '#']).next() != Some(&self.absolute_url(own)))
+                && own_paths
+                    .iter()
+                    .all(|own| url.split(['?', '#']).next() != Some(&self.absolute_url(own)))
         };
         wanted.filter(is_page).unwrap_or_else(|| self.home())
     }
 
     /// Returns the path that the policy most likely covers.
     pub(super) fn home(&self) -> String {
-        format!("{}/", self.oidc.redirect_path.strip_suffix("/oauth2/callback").unwrap_or_default())
+        format!(
+            "{}/",
+            self.oidc
+                .redirect_path
+                .strip_suffix("/oauth2/callback")
+                .unwrap_or_default()
+        )
     }
 
     /// Returns a query parameter, unless it is repeated.
     fn parameter(&self, name: &str) -> Option<String> {
         let mut values = form_urlencoded::parse(self.request.query().as_bytes()).filter(|(key, _)| key == name);
-        values.next().filter(|_| values.next().is_none()).map(|(_, value)| value.into_owned())
+        values
+            .next()
+            .filter(|_| values.next().is_none())
+            .map(|(_, value)| value.into_owned())
     }
 }

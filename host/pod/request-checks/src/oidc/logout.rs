@@ -18,7 +18,11 @@ const MAX_WAIT: Duration = Duration::from_secs(2);
 
 impl OidcRequest<'_> {
     pub(super) async fn log_out(&self) -> Decision {
-        if self.request.header_values("sec-fetch-site").any(|site| site == b"cross-site") {
+        if self
+            .request
+            .header_values("sec-fetch-site")
+            .any(|site| site == b"cross-site")
+        {
             let page = Page::new(self.request, 403, "Another site cannot log you out.");
             return page.link("Log out", self.oidc.logout_path.clone()).respond(Vec::new());
         }
@@ -31,18 +35,27 @@ impl OidcRequest<'_> {
             cookies.extend(unshared.clear_session());
         }
         let revoke = async {
-            let Some(session) = session.as_ref().filter(|session| !session.refresh_token.is_empty()) else { return };
+            let Some(session) = session.as_ref().filter(|session| !session.refresh_token.is_empty()) else {
+                return;
+            };
             let result = timeout(MAX_WAIT, client.revoke(&session.refresh_token)).await;
             if let Err(error) = result.unwrap_or_else(|elapsed| Err(CheckError::Unavailable(elapsed.to_string()))) {
                 tracing::warn!(policy = %client.policy, %error, "cannot revoke a refresh token");
             }
         };
-        let target = self
-            .oidc
-            .post_logout_url
-            .as_ref()
-            .map(|url| if url.starts_with('/') { self.absolute_url(url) } else { url.clone() });
-        cookies.extend(target.as_deref().and_then(strip_query).map(|page| self.cookies.set_logout_page(&page)));
+        let target = self.oidc.post_logout_url.as_ref().map(|url| {
+            if url.starts_with('/') {
+                self.absolute_url(url)
+            } else {
+                url.clone()
+            }
+        });
+        cookies.extend(
+            target
+                .as_deref()
+                .and_then(strip_query)
+                .map(|page| self.cookies.set_logout_page(&page)),
+        );
         let logout = timeout(MAX_WAIT, client.logout_request(session.as_ref(), target.as_deref()));
         match (tokio::join!(logout, revoke).0, &target) {
             (Ok(Some((url, fields))), _) => pages::submit(url, &fields, cookies),

@@ -38,7 +38,10 @@ impl SessionNeeds {
     pub(super) fn are_covered_by(&self, met: &Self, has_claim: impl Fn(&str) -> bool) -> bool {
         let has_scopes = self.scopes.is_subset(&met.scopes);
         (has_scopes || !self.access_token)
-            && self.claims.iter().all(|name| (has_scopes && met.claims.contains(name)) || has_claim(name))
+            && self
+                .claims
+                .iter()
+                .all(|name| (has_scopes && met.claims.contains(name)) || has_claim(name))
     }
 
     /// Returns whether a top-level claim, or a field of it, is needed.

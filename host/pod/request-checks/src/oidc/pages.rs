@@ -20,11 +20,18 @@ pub(super) struct Page {
 }
 
 pub(super) fn accepts_html(request: &CheckRequest) -> bool {
-    request.header_values("accept").any(|value| value.windows(9).any(|part| part == b"text/html"))
+    request
+        .header_values("accept")
+        .any(|value| value.windows(9).any(|part| part == b"text/html"))
 }
 
 pub(super) fn redirect(url: &str, mut cookies: Headers) -> Decision {
-    if cookies.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>() + url.len() > MAX_REDIRECT_BYTES
+    if cookies
+        .iter()
+        .map(|(name, value)| name.len() + value.len() + 4)
+        .sum::<usize>()
+        + url.len()
+        > MAX_REDIRECT_BYTES
     {
         let body = format!(r#"<meta http-equiv="refresh" content="0; url={}">"#, html_escape(url));
         return Decision::Respond(html(200, &body, cookies));
@@ -50,21 +57,37 @@ pub(super) fn submit(url: Url, fields: &[(&str, String)], cookies: Headers) -> D
     let action = html_escape(&String::from(url));
     let inputs = fields.iter().map(input).collect::<String>();
     let form = format!(r#"<form method="post" action="{action}">{inputs}<button>Continue</button></form>"#);
-    Decision::Respond(html(200, &(form + "<script>document.forms[0].submit()</script>"), cookies))
+    Decision::Respond(html(
+        200,
+        &(form + "<script>document.forms[0].submit()</script>"),
+        cookies,
+    ))
 }
 
 fn html(status: u16, body: &str, mut headers: Headers) -> Response {
     const HEAD: &str =
         r#"<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>Login</title>"#;
-    headers.extend([header("content-type", "text/html; charset=utf-8"), header("cache-control", "no-store")]);
-    Response { status, headers, body: format!("{HEAD}\n{body}\n").into() }
+    headers.extend([
+        header("content-type", "text/html; charset=utf-8"),
+        header("cache-control", "no-store"),
+    ]);
+    Response {
+        status,
+        headers,
+        body: format!("{HEAD}\n{body}\n").into(),
+    }
 }
 
 // === impl Page ===
 
 impl Page {
     pub(super) fn new(request: &CheckRequest, status: u16, text: &str) -> Self {
-        Self { status, is_html: accepts_html(request), text: text.replace(char::is_control, " "), links: Vec::new() }
+        Self {
+            status,
+            is_html: accepts_html(request),
+            text: text.replace(char::is_control, " "),
+            links: Vec::new(),
+        }
     }
 
     pub(super) fn link(mut self, label: &'static str, target: String) -> Self {
@@ -78,13 +101,27 @@ impl Page {
 
     pub(super) fn response(self, mut headers: Headers) -> Response {
         if self.is_html {
-            let links =
-                self.links.iter().map(|(label, link)| format!(r#"<p><a href="{}">{label}</a>"#, html_escape(link)));
-            return html(self.status, &format!("<p>{}{}", html_escape(&self.text), links.collect::<String>()), headers);
+            let links = self
+                .links
+                .iter()
+                .map(|(label, link)| format!(r#"<p><a href="{}">{label}</a>"#, html_escape(link)));
+            return html(
+                self.status,
+                &format!("<p>{}{}", html_escape(&self.text), links.collect::<String>()),
+                headers,
+            );
         }
-        let lines =
-            [self.text].into_iter().chain(self.links.iter().map(|(label, target)| format!("{label}: {target}")));
-        headers.extend([header("content-type", "text/plain; charset=utf-8"), header("cache-control", "no-store")]);
-        Response { status: self.status, headers, body: lines.flat_map(|line| (line + "\n").into_bytes()).collect() }
+        let lines = [self.text]
+            .into_iter()
+            .chain(self.links.iter().map(|(label, target)| format!("{label}: {target}")));
+        headers.extend([
+            header("content-type", "text/plain; charset=utf-8"),
+            header("cache-control", "no-store"),
+        ]);
+        Response {
+            status: self.status,
+            headers,
+            body: lines.flat_map(|line| (line + "\n").into_bytes()).collect(),
+        }
     }
 }

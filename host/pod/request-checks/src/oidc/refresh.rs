@@ -66,7 +66,11 @@ pub(super) async fn keep_fresh(
     let is_valid = |session: &Session| now < session.expires_at && !lacks_token(session);
     if session.refresh_token.is_empty() {
         let continues = is_valid(&session) || !(client.needs.access_token || forwards_id_token);
-        return Ok(if continues { Freshness::Current(session) } else { Freshness::Ended });
+        return Ok(if continues {
+            Freshness::Current(session)
+        } else {
+            Freshness::Ended
+        });
     }
     if is_valid(&session) {
         if now >= refresh_time(&session)
@@ -124,7 +128,12 @@ async fn refresh_once(
         &times,
         cipher.scope.as_bytes(),
     ]);
-    let is_kept = |refresh: &Refresh| refresh.borrow().as_ref().is_none_or(|(expiry, _)| Instant::now() < *expiry);
+    let is_kept = |refresh: &Refresh| {
+        refresh
+            .borrow()
+            .as_ref()
+            .is_none_or(|(expiry, _)| Instant::now() < *expiry)
+    };
     let mut refresh = {
         let mut recent = storage.caches.refreshes.lock();
         recent.get(&key).filter(is_kept).unwrap_or_else(|| {
@@ -144,13 +153,24 @@ async fn refresh_once(
                 }
                 let bytes = result.iter().flatten().map(Session::memory_bytes).sum::<usize>();
                 sender.send_replace(Some((Instant::now() + result_lifetime(&result), result)));
-                storage.caches.refreshes.lock().insert(key, sender.subscribe(), 1024 + bytes);
+                storage
+                    .caches
+                    .refreshes
+                    .lock()
+                    .insert(key, sender.subscribe(), 1024 + bytes);
             });
             refresh
         })
     };
-    let result = refresh.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
-    result.map_or_else(|| Err(LoginError::Failed("the refresh was cancelled".to_owned())), |(_, result)| result)
+    let result = refresh
+        .wait_for(Option::is_some)
+        .await
+        .ok()
+        .and_then(|result| result.clone());
+    result.map_or_else(
+        || Err(LoginError::Failed("the refresh was cancelled".to_owned())),
+        |(_, result)| result,
+    )
 }
 
 /// Refreshes, unless the store shows that another pod does.

@@ -50,7 +50,9 @@ pub(super) struct SessionDetails {
 }
 
 pub(super) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis().try_into().unwrap_or(u64::MAX))
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |time| time.as_millis().try_into().unwrap_or(u64::MAX))
 }
 
 // === impl Session ===
@@ -74,16 +76,29 @@ impl Session {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let plain = self.encode(|_| None);
         // Each part is compressed on its own, so that a user's claims reveal nothing about another token.
-        if plain.len() <= MAX_PLAIN_BYTES { plain } else { self.encode(|part| Some(compress_to_vec(part, 6))) }
+        if plain.len() <= MAX_PLAIN_BYTES {
+            plain
+        } else {
+            self.encode(|part| Some(compress_to_vec(part, 6)))
+        }
     }
 
     /// Decodes the tokens' Base64, because encoding it twice would make the cookies a third larger.
     fn encode(&self, compress: fn(&[u8]) -> Option<Vec<u8>>) -> Vec<u8> {
         let mut bytes = vec![VERSION];
-        bytes.extend([self.logged_in_at, self.issued_at, self.expires_at].into_iter().flat_map(u64::to_be_bytes));
-        let details = serde_json::to_vec(&self.details).ok().filter(|_| self.details != SessionDetails::default());
+        bytes.extend(
+            [self.logged_in_at, self.issued_at, self.expires_at]
+                .into_iter()
+                .flat_map(u64::to_be_bytes),
+        );
+        let details = serde_json::to_vec(&self.details)
+            .ok()
+            .filter(|_| self.details != SessionDetails::default());
         let details = details.map(|json| URL_SAFE_NO_PAD.encode(json));
-        for token in [&self.id_token, &self.refresh_token, &self.access_token].into_iter().chain(&details) {
+        for token in [&self.id_token, &self.refresh_token, &self.access_token]
+            .into_iter()
+            .chain(&details)
+        {
             for part in token.splitn(MAX_PARTS, '.') {
                 let (tag, part) = match URL_SAFE_NO_PAD.decode(part) {
                     Ok(plain) => {

@@ -77,11 +77,17 @@ impl SessionStorage {
             tenants.insert(tenant.to_owned(), Arc::downgrade(&caches));
             caches
         });
-        Self { tenant: tenant.into(), store, caches }
+        Self {
+            tenant: tenant.into(),
+            store,
+            caches,
+        }
     }
 
     pub(super) async fn load(&self, cookies: &Cookies<'_>) -> Result<Option<(Session, SessionLocation)>, LoginError> {
-        let Some(content) = cookies.session() else { return Ok(None) };
+        let Some(content) = cookies.session() else {
+            return Ok(None);
+        };
         if content.first() != Some(&STORED) {
             return Ok(Session::from_bytes(&content).map(|session| (session, SessionLocation::Cookies)));
         }
@@ -97,7 +103,9 @@ impl SessionStorage {
         } else {
             remembered.ok_or_else(|| LoginError::Failed("the store of the sessions is unavailable".to_owned()))?
         };
-        Ok(bytes.and_then(|bytes| Session::from_bytes(&bytes)).map(|session| (session, SessionLocation::Store(id))))
+        Ok(bytes
+            .and_then(|bytes| Session::from_bytes(&bytes))
+            .map(|session| (session, SessionLocation::Store(id))))
     }
 
     /// Saves a session and returns the cookies to set. A new session goes to the store if that is available. A session
@@ -115,7 +123,11 @@ impl SessionStorage {
             let bytes = stored()?;
             self.remember(id, Some(&bytes));
             // A refresh must not undo a logout. Without the store, only cookies bring the new tokens to other pods.
-            let is_saved = self.entry("session", id, &cookies.cipher).set(&bytes, lifetime, Some("XX")).await.is_ok();
+            let is_saved = self
+                .entry("session", id, &cookies.cipher)
+                .set(&bytes, lifetime, Some("XX"))
+                .await
+                .is_ok();
             if is_saved || fit(session, client, MAX_SESSION_BYTES).is_err() {
                 return Ok(Vec::new());
             }
@@ -124,7 +136,12 @@ impl SessionStorage {
             let content = [&[STORED], &random::<32>()?[..]].concat();
             let bytes = stored()?;
             let id = cache_key(&[&content]);
-            if self.entry("session", &id, &cookies.cipher).set(&bytes, lifetime, None).await.is_ok() {
+            if self
+                .entry("session", &id, &cookies.cipher)
+                .set(&bytes, lifetime, None)
+                .await
+                .is_ok()
+            {
                 self.remember(&id, Some(&bytes));
                 return Ok(cookies.set_session(&content, lifetime)?);
             }
@@ -169,10 +186,16 @@ fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, Logi
     let mut bytes = session.to_bytes();
     let needs = session.details.needs.as_ref().unwrap_or(&client.needs);
     if bytes.len() > limit && !needs.id_token {
-        let mut reduced = Session { id_token: String::new(), ..session.clone() };
+        let mut reduced = Session {
+            id_token: String::new(),
+            ..session.clone()
+        };
         reduced.details.claims = session.claims();
         let is_needed = |claim: &str| claim == "sub" || needs.reads(claim);
-        reduced.details.claims.retain(|claim, value| is_needed(claim) || claims::text(value).len() <= MAX_UNUSED_BYTES);
+        reduced
+            .details
+            .claims
+            .retain(|claim, value| is_needed(claim) || claims::text(value).len() <= MAX_UNUSED_BYTES);
         bytes = reduced.to_bytes();
         // On a shared `redirect_host`, this policy may not be the one that started the login, and lacks its claim
         // rules.
@@ -185,7 +208,11 @@ fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, Logi
     if bytes.len() <= limit {
         return Ok(bytes);
     }
-    let remedy = if limit == MAX_SESSION_BYTES { ", or use a shared store" } else { "" };
+    let remedy = if limit == MAX_SESSION_BYTES {
+        ", or use a shared store"
+    } else {
+        ""
+    };
     let size = bytes.len();
     Err(LoginError::Failed(format!(
         "the session needs {size} bytes, and the limit is {limit}; request fewer claims{remedy}"
@@ -210,8 +237,17 @@ impl StoreEntry<'_> {
     ) -> Result<bool, StoreUnavailable> {
         let sealed = self.cipher.seal(&self.key, value).map_err(|_| StoreUnavailable)?;
         let mut command = redis::cmd("SET");
-        command.arg(&self.key).arg(sealed).arg("PX").arg(lifetime.as_millis().to_string()).arg(condition);
-        Ok(self.store.query::<Option<String>>(&command, STORE_TIMEOUT).await?.is_some())
+        command
+            .arg(&self.key)
+            .arg(sealed)
+            .arg("PX")
+            .arg(lifetime.as_millis().to_string())
+            .arg(condition);
+        Ok(self
+            .store
+            .query::<Option<String>>(&command, STORE_TIMEOUT)
+            .await?
+            .is_some())
     }
 
     pub(super) async fn delete(&self) -> Result<(), StoreUnavailable> {

@@ -41,7 +41,13 @@ impl<'a> OidcRequest<'a> {
         let host = callback.host_str().unwrap_or_default();
         let cookies = Cookies::new(&oidc.cookie_key, request, host);
         let unshared = oidc.unshared_key.as_ref().map(|key| Cookies::new(key, request, host));
-        Self { oidc, request, callback, cookies, unshared: unshared.filter(Cookies::has_session) }
+        Self {
+            oidc,
+            request,
+            callback,
+            cookies,
+            unshared: unshared.filter(Cookies::has_session),
+        }
     }
 
     pub(super) async fn decide(&self) -> Result<Decision, LoginError> {
@@ -55,7 +61,10 @@ impl<'a> OidcRequest<'a> {
         } else if passes_preflight && is_preflight(self.request) {
             return Ok(self.without_session(anonymous([].into_iter())));
         }
-        let has_token = self.request.header_values("authorization").any(|value| bearer_token(value).is_some());
+        let has_token = self
+            .request
+            .header_values("authorization")
+            .any(|value| bearer_token(value).is_some());
         let bearer_result = match oidc.bearer.as_ref().filter(|_| has_token) {
             Some(jwt) => Some(jwt.check(self.request).await),
             None => None,
@@ -77,17 +86,21 @@ impl<'a> OidcRequest<'a> {
 
     /// Returns the session with valid tokens, and the cookies that the browser needs for it.
     pub(super) async fn fresh_session(&self) -> Result<Option<(Session, Headers)>, LoginError> {
-        let Some((session, location)) = self.session().await? else { return Ok(None) };
+        let Some((session, location)) = self.session().await? else {
+            return Ok(None);
+        };
         let Oidc { client, storage, .. } = self.oidc;
-        Ok(match keep_fresh(client, storage, &self.session_cookies().cipher, session).await? {
-            Freshness::Current(session) => Some((session, Vec::new())),
-            Freshness::Refreshed(session) => {
-                let cookies = self.save(&session, Some(&location)).await?;
-                Some((session, cookies))
-            }
-            // The cookies stay, because another pod may just have replaced them with valid ones.
-            Freshness::Ended => None,
-        })
+        Ok(
+            match keep_fresh(client, storage, &self.session_cookies().cipher, session).await? {
+                Freshness::Current(session) => Some((session, Vec::new())),
+                Freshness::Refreshed(session) => {
+                    let cookies = self.save(&session, Some(&location)).await?;
+                    Some((session, cookies))
+                }
+                // The cookies stay, because another pod may just have replaced them with valid ones.
+                Freshness::Ended => None,
+            },
+        )
     }
 
     async fn session(&self) -> Result<Option<(Session, SessionLocation)>, LoginError> {
@@ -101,7 +114,10 @@ impl<'a> OidcRequest<'a> {
     }
 
     fn session_cookies(&self) -> &Cookies<'a> {
-        self.unshared.as_ref().filter(|_| !self.cookies.has_session()).unwrap_or(&self.cookies)
+        self.unshared
+            .as_ref()
+            .filter(|_| !self.cookies.has_session())
+            .unwrap_or(&self.cookies)
     }
 
     /// Returns the needs recorded in the request's shared session, even if this policy cannot use that session.
@@ -119,7 +135,11 @@ impl<'a> OidcRequest<'a> {
         let Oidc { client, storage, .. } = self.oidc;
         let needs = session.details.needs.as_ref().unwrap_or(&client.needs);
         let lifetime = Duration::from_millis(remaining_ms(session, needs.lifetime_ms).max(1));
-        let cookies = if location.is_some() { self.session_cookies() } else { &self.cookies };
+        let cookies = if location.is_some() {
+            self.session_cookies()
+        } else {
+            &self.cookies
+        };
         storage.save(cookies, client, session, location, lifetime).await
     }
 
@@ -138,24 +158,39 @@ impl<'a> OidcRequest<'a> {
         }
         let mut request_edits = self.identity_edits(session, &claims)?;
         request_edits.extend(self.session_cookies().hide());
-        let mut response_edits: Vec<_> =
-            cookies.into_iter().map(|(name, cookie)| HeaderEdit::Add(name, cookie)).collect();
+        let mut response_edits: Vec<_> = cookies
+            .into_iter()
+            .map(|(name, cookie)| HeaderEdit::Add(name, cookie))
+            .collect();
         if !response_edits.is_empty() {
             // A shared cache would give the session to other users.
             response_edits.push(HeaderEdit::Set("cache-control".to_owned(), b"no-store".to_vec()));
         }
-        Ok(Decision::Continue { request_edits, response_edits, claims: Some(Arc::new(claims)) })
+        Ok(Decision::Continue {
+            request_edits,
+            response_edits,
+            claims: Some(Arc::new(claims)),
+        })
     }
 
     fn identity_edits(&self, session: &Session, claims: &Claims) -> Result<Vec<HeaderEdit>, LoginError> {
         let client = &self.oidc.client;
         // The backend of a route that accepts bearer tokens may take any such token for a verified one.
-        let bearer_headers =
-            self.oidc.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names().chain(["authorization"]));
+        let bearer_headers = self
+            .oidc
+            .bearer
+            .iter()
+            .flat_map(|jwt| jwt.claim_rules.header_names().chain(["authorization"]));
         let mut edits: Vec<_> = bearer_headers.map(|name| HeaderEdit::Remove(name.to_owned())).collect();
         edits.extend(client.claim_rules.header_edits(claims));
-        let access = client.needs.access_token.then_some(("authorization", &session.access_token));
-        for (name, token) in access.into_iter().chain(client.id_token_header.as_deref().zip(Some(&session.id_token))) {
+        let access = client
+            .needs
+            .access_token
+            .then_some(("authorization", &session.access_token));
+        for (name, token) in access
+            .into_iter()
+            .chain(client.id_token_header.as_deref().zip(Some(&session.id_token)))
+        {
             let scheme = if name == "authorization" { "Bearer " } else { "" };
             edits.push(HeaderEdit::Set(name.to_owned(), format!("{scheme}{token}").into()));
         }
@@ -173,10 +208,16 @@ impl<'a> OidcRequest<'a> {
 
     /// Adds the removal of the session's cookies and headers to a decision that does not use the session.
     fn without_session(&self, mut decision: Decision) -> Decision {
-        if let Decision::Continue { request_edits, claims, .. } = &mut decision {
+        if let Decision::Continue {
+            request_edits, claims, ..
+        } = &mut decision
+        {
             let is_forged = |name: &&str| claims.is_none() || *name != "authorization";
-            let removals =
-                self.oidc.identity_headers().filter(is_forged).map(|name| HeaderEdit::Remove(name.to_owned()));
+            let removals = self
+                .oidc
+                .identity_headers()
+                .filter(is_forged)
+                .map(|name| HeaderEdit::Remove(name.to_owned()));
             request_edits.splice(..0, removals.chain(self.session_cookies().hide()));
         }
         decision
@@ -200,12 +241,18 @@ impl<'a> OidcRequest<'a> {
             }
             other => other.to_string(),
         };
-        let page = self.page(503, &format!("The login has failed: {cause}.")).response(Vec::new());
-        CheckError::WithPage { reason: error.to_string(), page }
+        let page = self
+            .page(503, &format!("The login has failed: {cause}."))
+            .response(Vec::new());
+        CheckError::WithPage {
+            reason: error.to_string(),
+            page,
+        }
     }
 
     pub(super) fn no_access(&self, reason: &str) -> Page {
-        self.page(403, &format!("Your account has no access: {reason}.")).link("Log out", self.oidc.logout_path.clone())
+        self.page(403, &format!("Your account has no access: {reason}."))
+            .link("Log out", self.oidc.logout_path.clone())
     }
 
     /// Returns a page that links to a new login.
@@ -227,10 +274,15 @@ impl<'a> OidcRequest<'a> {
 
 /// Returns the URL of a target on an origin. As a reference, `//example.com` would select another host.
 pub(super) fn url_on(origin: &str, target: &str) -> String {
-    let url = Url::parse(&format!("{origin}{target}")).ok().filter(|_| target.starts_with('/'));
+    let url = Url::parse(&format!("{origin}{target}"))
+        .ok()
+        .filter(|_| target.starts_with('/'));
     url.map_or_else(|| format!("{origin}/"), String::from)
 }
 
 fn remaining_ms(session: &Session, lifetime_ms: u64) -> u64 {
-    session.logged_in_at.saturating_add(lifetime_ms).saturating_sub(now_ms())
+    session
+        .logged_in_at
+        .saturating_add(lifetime_ms)
+        .saturating_sub(now_ms())
 }

@@ -62,7 +62,11 @@ impl Source {
         let (url, issuer, has_tenants) = match source {
             KeySource::KeySet { url } => (Some(url), None, false),
             KeySource::Discovery { issuer } => (None, Some(issuer), false),
-            KeySource::CustomDiscovery { issuer, url, has_tenants } => (url, Some(issuer), has_tenants),
+            KeySource::CustomDiscovery {
+                issuer,
+                url,
+                has_tenants,
+            } => (url, Some(issuer), has_tenants),
         };
         let discovery_url = issuer.filter(|issuer| parse_url(issuer).is_some() && !issuer.contains(['?', '#']));
         let discovery_url =
@@ -81,13 +85,24 @@ impl Source {
         let http = HttpClient::new(urls)?;
         let http = if let Some(pem) = ca { http.with_ca(pem)? } else { http };
         let url = http.allowed_url(url).map_err(|reason| {
-            invalid(&format!("{reason}; the identity provider must be in `request_checks.allowed_urls`"))
+            invalid(&format!(
+                "{reason}; the identity provider must be in `request_checks.allowed_urls`"
+            ))
         })?;
         let mut id = SourceId::default();
         id.copy_from_slice(digest(&SHA256, source.identity(&spec.tenant).as_bytes()).as_ref());
         let access = cache_key(&[json!([urls, ca, token]).to_string().as_bytes()]);
         let [issuer, token] = [issuer, token].map(|text| text.map(str::to_owned));
-        Ok(Self { id, access, tenant: spec.tenant.clone(), http, url, issuer, has_tenants, token })
+        Ok(Self {
+            id,
+            access,
+            tenant: spec.tenant.clone(),
+            http,
+            url,
+            issuer,
+            has_tenants,
+            token,
+        })
     }
 
     /// Returns the provider's origin, for the log. The path and the query can contain a credential.
@@ -105,25 +120,44 @@ impl Source {
             (_, Some(url)) => self.get(&url, "key set").await?,
             (_, None) => r#"{"keys":[]}"#.to_owned(),
         };
-        Ok(FetchedKeys { source: self.id, fetched_at_ms, key_set, discovery })
+        Ok(FetchedKeys {
+            source: self.id,
+            fetched_at_ms,
+            key_set,
+            discovery,
+        })
     }
 
     /// Validates the documents, wherever they were fetched.
     pub(super) fn parse(&self, fetched: &FetchedKeys) -> Result<(KeySet, Metadata), CheckError> {
         let (metadata, _) = self.locate_keys(fetched.discovery.as_deref())?;
         let keys = KeySet::parse(fetched.key_set.as_bytes());
-        Ok((keys.map_err(|reason| CheckError::Unavailable(format!("the key set {reason}")))?, metadata))
+        Ok((
+            keys.map_err(|reason| CheckError::Unavailable(format!("the key set {reason}")))?,
+            metadata,
+        ))
     }
 
     /// Returns the metadata, and the URL of the key set unless the provider signs only with its clients' secrets.
     fn locate_keys(&self, discovery: Option<&str>) -> Result<(Metadata, Option<Url>), CheckError> {
-        let Some(issuer) = &self.issuer else { return Ok((Metadata::default(), Some(self.url.clone()))) };
-        let fields = serde_json::from_str(trimmed(discovery.unwrap_or_default())).ok().filter(Value::is_object);
+        let Some(issuer) = &self.issuer else {
+            return Ok((Metadata::default(), Some(self.url.clone())));
+        };
+        let fields = serde_json::from_str(trimmed(discovery.unwrap_or_default()))
+            .ok()
+            .filter(Value::is_object);
         let fields = fields.ok_or_else(|| CheckError::Unavailable("the discovery document is invalid".to_owned()))?;
-        let metadata = Metadata { fields, needs_tls: self.url.scheme() == "https" };
+        let metadata = Metadata {
+            fields,
+            needs_tls: self.url.scheme() == "https",
+        };
         let template = metadata.issuer().split_once(TENANT_PLACEHOLDER);
         let is_template = template.is_some_and(|(start, end)| issuer.starts_with(start) && issuer.ends_with(end));
-        if if self.has_tenants { !is_template } else { metadata.issuer() != issuer } {
+        if if self.has_tenants {
+            !is_template
+        } else {
+            metadata.issuer() != issuer
+        } {
             let found = haptic_util::truncate(metadata.issuer(), 200);
             return Err(CheckError::Unavailable(match (self.has_tenants, is_template) {
                 (true, _) => format!("the provider's issuer {found:?} has no tenants; remove `oidc-tenants`"),
@@ -140,16 +174,26 @@ impl Source {
         {
             return Ok((metadata, None));
         }
-        let url = self.http.allowed_url(metadata.endpoint("jwks_uri")?.as_str()).map_err(CheckError::Unavailable)?;
+        let url = self
+            .http
+            .allowed_url(metadata.endpoint("jwks_uri")?.as_str())
+            .map_err(CheckError::Unavailable)?;
         Ok((metadata, Some(url)))
     }
 
     async fn get(&self, url: &Url, what: &str) -> Result<String, CheckError> {
         let mut headers = vec![header("accept", "application/json, application/jwk-set+json")];
-        headers.extend(self.token.as_ref().map(|token| header("authorization", format!("Bearer {token}"))));
+        headers.extend(
+            self.token
+                .as_ref()
+                .map(|token| header("authorization", format!("Bearer {token}"))),
+        );
         let response = self.http.send("GET", url.as_str(), &headers, Vec::new()).await?;
         if response.status != 200 {
-            return Err(CheckError::Unavailable(format!("the request for the {what} got HTTP {}", response.status)));
+            return Err(CheckError::Unavailable(format!(
+                "the request for the {what} got HTTP {}",
+                response.status
+            )));
         }
         Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
@@ -171,14 +215,22 @@ impl Metadata {
     }
 
     pub(crate) fn list(&self, name: &str) -> Vec<&str> {
-        self.fields[name].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+        self.fields[name]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect()
     }
 
     /// Parses one of the document's URLs, which must use TLS if the document does.
     pub(crate) fn endpoint(&self, name: &str) -> Result<Url, CheckError> {
         let url = self.fields[name].as_str().and_then(parse_url);
-        url.filter(|url| url.scheme() == "https" || !self.needs_tls).ok_or_else(|| {
-            CheckError::Unavailable(format!("`{name}` in the discovery document is missing, invalid or not https"))
-        })
+        url.filter(|url| url.scheme() == "https" || !self.needs_tls)
+            .ok_or_else(|| {
+                CheckError::Unavailable(format!(
+                    "`{name}` in the discovery document is missing, invalid or not https"
+                ))
+            })
     }
 }

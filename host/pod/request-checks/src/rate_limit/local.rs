@@ -55,13 +55,21 @@ struct Table {
 impl LocalLimit {
     pub(super) fn new(rates: &[Rate], budget: &Budget) -> Self {
         let tables = rates.iter().map(|_| Table::new(budget.clone())).collect();
-        Self { rates: rates.to_vec(), tables, started: Instant::now() }
+        Self {
+            rates: rates.to_vec(),
+            tables,
+            started: Instant::now(),
+        }
     }
 
     /// Counts a request, or returns the microseconds until one is admitted.
     pub(super) fn admit(&mut self, client: u128, now: Instant) -> Result<(), u64> {
         let time = self.microseconds(now);
-        let mut backlogs: Vec<_> = self.tables.iter().map(|table| table.get(client).saturating_sub(time)).collect();
+        let mut backlogs: Vec<_> = self
+            .tables
+            .iter()
+            .map(|table| table.get(client).saturating_sub(time))
+            .collect();
         let admitted = Rate::admit(&self.rates, &mut backlogs);
         // A rejected client is stored again, so that it stays in the table while it is active.
         self.set(client, &backlogs, now);
@@ -94,7 +102,9 @@ impl Budgets {
     pub(super) fn tenant_budget(&self, tenant: &str) -> Budget {
         let mut tenants = self.tenants.lock();
         Budget(tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let share = Arc::new(TenantShare { token: Arc::clone(&self.token) });
+            let share = Arc::new(TenantShare {
+                token: Arc::clone(&self.token),
+            });
             tenants.retain(|_, share| share.strong_count() > 0);
             tenants.insert(tenant.to_owned(), Arc::downgrade(&share));
             share
@@ -115,11 +125,21 @@ impl Budget {
 
 impl Table {
     fn new(budget: Budget) -> Self {
-        Self { current: HashMap::new(), previous: HashMap::new(), current_end: 0, previous_end: 0, budget }
+        Self {
+            current: HashMap::new(),
+            previous: HashMap::new(),
+            current_end: 0,
+            previous_end: 0,
+            budget,
+        }
     }
 
     fn get(&self, client: u128) -> u64 {
-        self.current.get(&client).or_else(|| self.previous.get(&client)).copied().unwrap_or(0)
+        self.current
+            .get(&client)
+            .or_else(|| self.previous.get(&client))
+            .copied()
+            .unwrap_or(0)
     }
 
     fn set(&mut self, client: u128, end: u64, now: u64) {

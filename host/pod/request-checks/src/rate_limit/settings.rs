@@ -94,7 +94,9 @@ impl Key {
 /// Ignores a repeated header, because the backend may read another of its values than the one that was counted.
 fn only_header<'a>(request: &'a CheckRequest, name: &'a str) -> Option<&'a [u8]> {
     let mut values = request.header_values(name);
-    values.next().filter(|value| !value.is_empty() && values.next().is_none())
+    values
+        .next()
+        .filter(|value| !value.is_empty() && values.next().is_none())
 }
 
 /// The quotes are part of the keys that released versions have in the store.
@@ -116,7 +118,10 @@ fn network(address: IpAddr) -> Vec<u8> {
 impl Rate {
     /// Adds a request to the backlogs if every rate admits it. Otherwise returns the time until they all do.
     pub(super) fn admit(rates: &[Self], backlogs: &mut [u64]) -> Result<(), u64> {
-        let waits = rates.iter().zip(&*backlogs).map(|(rate, backlog)| backlog.saturating_sub(rate.tolerance));
+        let waits = rates
+            .iter()
+            .zip(&*backlogs)
+            .map(|(rate, backlog)| backlog.saturating_sub(rate.tolerance));
         if let Some(wait @ 1..) = waits.max() {
             return Err(wait);
         }
@@ -130,7 +135,13 @@ impl Rate {
 impl TryFrom<RateSettings> for Rate {
     type Error = &'static str;
 
-    fn try_from(RateSettings { requests, period_ms, burst }: RateSettings) -> Result<Self, Self::Error> {
+    fn try_from(
+        RateSettings {
+            requests,
+            period_ms,
+            burst,
+        }: RateSettings,
+    ) -> Result<Self, Self::Error> {
         let interval = period_ms
             .saturating_mul(1000)
             .checked_div(requests)
@@ -139,6 +150,9 @@ impl TryFrom<RateSettings> for Rate {
         if !(1..=MAX_MICROSECONDS).contains(&interval.saturating_mul(burst)) {
             return Err("a burst must be at least 1, and at most the requests of 35 years");
         }
-        Ok(Self { interval, tolerance: interval * (burst - 1) })
+        Ok(Self {
+            interval,
+            tolerance: interval * (burst - 1),
+        })
     }
 }

@@ -71,7 +71,10 @@ enum Transport {
 
 /// Returns whether the key of a command belongs to another node of a cluster.
 fn is_misrouted(error: &RedisError) -> bool {
-    matches!(error.kind(), ErrorKind::Server(ServerErrorKind::CrossSlot | ServerErrorKind::Moved))
+    matches!(
+        error.kind(),
+        ErrorKind::Server(ServerErrorKind::CrossSlot | ServerErrorKind::Moved)
+    )
 }
 
 fn invalid(detail: String) -> RedisError {
@@ -98,13 +101,26 @@ impl StoreSettings {
         let mut addresses = Vec::new();
         for (position, text) in (1..).zip(split_urls(self.urls.as_deref().unwrap_or_default())) {
             let url = Url::parse(text).ok()?;
-            let primary = url.query_pairs().find(|(name, _)| name == "primary").map(|(_, name)| name.into_owned());
-            let info = text.into_connection_info().ok()?.set_tcp_settings(TcpSettings::default().set_nodelay(true));
+            let primary = url
+                .query_pairs()
+                .find(|(name, _)| name == "primary")
+                .map(|(_, name)| name.into_owned());
+            let info = text
+                .into_connection_info()
+                .ok()?
+                .set_tcp_settings(TcpSettings::default().set_nodelay(true));
             for password in &passwords {
-                let settings = password.iter().fold(info.redis_settings().clone(), RedisConnectionInfo::set_password);
+                let settings = password
+                    .iter()
+                    .fold(info.redis_settings().clone(), RedisConnectionInfo::set_password);
                 let info = info.clone().set_redis_settings(settings);
                 let tls_directory = self.tls_directory.clone();
-                addresses.push(Address { position, info, primary: primary.clone(), tls_directory });
+                addresses.push(Address {
+                    position,
+                    info,
+                    primary: primary.clone(),
+                    tls_directory,
+                });
             }
         }
         Some(addresses)
@@ -125,7 +141,11 @@ fn split_urls(list: &str) -> Vec<&str> {
             start = comma + 1;
         }
     }
-    urls.into_iter().chain([&list[start..]]).map(trimmed).filter(|url| !url.is_empty()).collect()
+    urls.into_iter()
+        .chain([&list[start..]])
+        .map(trimmed)
+        .filter(|url| !url.is_empty())
+        .collect()
 }
 
 // === impl Address ===
@@ -136,17 +156,24 @@ impl Address {
             let tls = self.certificates()?;
             match self.connect_to_server(tls.as_ref()).await {
                 Err(error) if !error.is_io_error() => self.connect_by_sentinel(tls.as_ref()).await?.ok_or(error),
-                result => {
-                    result.map(|connection| ProbedConnection { connection, address: self.clone(), sentinel: None })
-                }
+                result => result.map(|connection| ProbedConnection {
+                    connection,
+                    address: self.clone(),
+                    sentinel: None,
+                }),
             }
         };
-        timeout(ADDRESS_TIMEOUT, connecting).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        timeout(ADDRESS_TIMEOUT, connecting)
+            .await
+            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
     async fn connect_to_server(&self, tls: Option<&TlsCertificates>) -> RedisResult<Connection> {
         let mut server = open(self.info.clone(), tls).await?;
-        let mut connection = Connection { transport: Transport::Server(server.clone()), has_slots: false };
+        let mut connection = Connection {
+            transport: Transport::Server(server.clone()),
+            has_slots: false,
+        };
         match connection.probe().await {
             Err(error) if is_misrouted(&error) => connection.has_slots = true,
             result => return result.map(|()| connection),
@@ -160,7 +187,11 @@ impl Address {
                 .retries(2)
                 .min_retry_wait(10)
                 .max_retry_wait(100);
-            let builder = if let Some(tls) = tls { builder.certs(tls.clone()) } else { builder };
+            let builder = if let Some(tls) = tls {
+                builder.certs(tls.clone())
+            } else {
+                builder
+            };
             connection.transport = Transport::Cluster(builder.build()?.get_async_connection().await?);
         }
         connection.probe().await.map(|()| connection)
@@ -169,12 +200,23 @@ impl Address {
     /// Returns `None` if the server is no Sentinel.
     async fn connect_by_sentinel(&self, tls: Option<&TlsCertificates>) -> RedisResult<Option<ProbedConnection>> {
         // A Sentinel has no databases, and often no password.
-        for login in [self.info.redis_settings().clone().set_db(0), RedisConnectionInfo::default()] {
-            let Ok(mut server) = open(self.info.clone().set_redis_settings(login), tls).await else { continue };
-            let role = redis::cmd("ROLE").query_async::<(String, Vec<String>)>(&mut server).await;
-            let Some((_, names)) = role.ok().filter(|(role, _)| role == "sentinel") else { continue };
+        for login in [
+            self.info.redis_settings().clone().set_db(0),
+            RedisConnectionInfo::default(),
+        ] {
+            let Ok(mut server) = open(self.info.clone().set_redis_settings(login), tls).await else {
+                continue;
+            };
+            let role = redis::cmd("ROLE")
+                .query_async::<(String, Vec<String>)>(&mut server)
+                .await;
+            let Some((_, names)) = role.ok().filter(|(role, _)| role == "sentinel") else {
+                continue;
+            };
             let ((Some(name), _) | (None, [name])) = (&self.primary, names.as_slice()) else {
-                return Err(invalid(format!("the Sentinel monitors {names:?}; add `?primary=NAME` to the URL")));
+                return Err(invalid(format!(
+                    "the Sentinel monitors {names:?}; add `?primary=NAME` to the URL"
+                )));
             };
             let primary = find_primary(&mut server, name).await?;
             let mut address = self.info.addr().clone();
@@ -184,38 +226,67 @@ impl Address {
                 address = ConnectionAddr::Tcp(primary.0.clone(), primary.1);
             }
             let transport = Transport::Server(open(self.info.clone().set_addr(address), tls).await?);
-            let mut connection = Connection { transport, has_slots: false };
+            let mut connection = Connection {
+                transport,
+                has_slots: false,
+            };
             connection.probe().await?;
-            let sentinel = Some(Sentinel { connection: server, name: name.clone(), primary });
-            return Ok(Some(ProbedConnection { connection, sentinel, address: self.clone() }));
+            let sentinel = Some(Sentinel {
+                connection: server,
+                name: name.clone(),
+                primary,
+            });
+            return Ok(Some(ProbedConnection {
+                connection,
+                sentinel,
+                address: self.clone(),
+            }));
         }
         Ok(None)
     }
 
     /// Returns `None` for a URL without TLS.
     fn certificates(&self) -> RedisResult<Option<TlsCertificates>> {
-        let read = |name: &str| self.tls_directory.as_ref().and_then(|directory| fs::read(directory.join(name)).ok());
+        let read = |name: &str| {
+            self.tls_directory
+                .as_ref()
+                .and_then(|directory| fs::read(directory.join(name)).ok())
+        };
         let problem = |text: &str| Err(invalid(format!("HAPTIC_RATE_LIMIT_STORE_TLS_DIR {text}")));
         if !matches!(self.info.addr(), ConnectionAddr::TcpTls { .. }) {
-            return if self.tls_directory.is_some() { problem("needs a rediss:// URL") } else { Ok(None) };
+            return if self.tls_directory.is_some() {
+                problem("needs a rediss:// URL")
+            } else {
+                Ok(None)
+            };
         }
         // The provider is process-wide. An error means that the same one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let ca = read("ca.crt").filter(|pem| !pem.is_empty());
         let client_tls = match (read("tls.crt"), read("tls.key")) {
-            (Some(client_cert), Some(client_key)) => Some(ClientTlsConfig { client_cert, client_key }),
+            (Some(client_cert), Some(client_key)) => Some(ClientTlsConfig {
+                client_cert,
+                client_key,
+            }),
             (None, None) if self.tls_directory.is_none() || ca.is_some() => None,
             _ => return problem("must have `tls.crt` with `tls.key`, or `ca.crt`"),
         };
         let Some(private_cas) = ca.map_or(Some(Vec::new()), |pem| trust::parse_pem(&pem)) else {
             return problem("has a `ca.crt` that is not a list of PEM certificates");
         };
-        Ok(Some(TlsCertificates { client_tls, root_cert: Some(trust::pem_bundle(&private_cas)) }))
+        Ok(Some(TlsCertificates {
+            client_tls,
+            root_cert: Some(trust::pem_bundle(&private_cas)),
+        }))
     }
 }
 
 async fn open(info: ConnectionInfo, tls: Option<&TlsCertificates>) -> RedisResult<MultiplexedConnection> {
-    let client = if let Some(tls) = tls { Client::build_with_tls(info, tls.clone())? } else { Client::open(info)? };
+    let client = if let Some(tls) = tls {
+        Client::build_with_tls(info, tls.clone())?
+    } else {
+        Client::open(info)?
+    };
     client.get_multiplexed_async_connection_with_config(&config()).await
 }
 
@@ -236,8 +307,16 @@ impl Sentinel {
 /// This command names a replica as soon as it is promoted. `SENTINEL MASTERS` names the old primary until the failover ends.
 async fn find_primary(sentinel: &mut MultiplexedConnection, name: &str) -> RedisResult<(String, u16)> {
     let mut command = redis::cmd("SENTINEL");
-    let primary: Option<(String, u16)> = command.arg("GET-MASTER-ADDR-BY-NAME").arg(name).query_async(sentinel).await?;
-    primary.ok_or_else(|| invalid(format!("the Sentinel does not monitor {name:?}; fix `?primary=NAME` in the URL")))
+    let primary: Option<(String, u16)> = command
+        .arg("GET-MASTER-ADDR-BY-NAME")
+        .arg(name)
+        .query_async(sentinel)
+        .await?;
+    primary.ok_or_else(|| {
+        invalid(format!(
+            "the Sentinel does not monitor {name:?}; fix `?primary=NAME` in the URL"
+        ))
+    })
 }
 
 // === impl Connection ===

@@ -32,11 +32,14 @@ impl Store {
             StateOperation::Remove => ("remove", Vec::new(), Duration::ZERO),
         };
         let mut call = SCRIPT.prepare_invoke();
-        call.key(format!("haptic:state:{{{tenant}}}:values")).key(format!("haptic:state:{{{tenant}}}:expiries"));
+        call.key(format!("haptic:state:{{{tenant}}}:values"))
+            .key(format!("haptic:state:{{{tenant}}}:expiries"));
         call.arg(name).arg(key).arg(argument).arg(ttl.as_millis().to_string());
         call.arg(&[TENANT_BYTES, ENTRY_OVERHEAD_BYTES, MIN_VALUE_BYTES, SWEEP_ENTRIES])
             .arg(MAX_TTL.as_millis().to_string());
-        let result = self.call(limit, |mut connection| async move { call.invoke_async(&mut connection).await });
+        let result = self.call(limit, |mut connection| async move {
+            call.invoke_async(&mut connection).await
+        });
         let (outcome, value): (String, Option<Vec<u8>>) = result.await.ok()?;
         Some(match outcome.as_str() {
             "done" => Ok(value),

@@ -19,7 +19,10 @@ static PROVIDER: CryptoProvider = CryptoProvider {
         if key.family() != algorithm.family() {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }
-        Ok(Box::new(RingVerifier { algorithm: *algorithm, key: key.kind().clone() }))
+        Ok(Box::new(RingVerifier {
+            algorithm: *algorithm,
+            key: key.kind().clone(),
+        }))
     },
     key_utils: KeyUtils::new_unimplemented(),
 };
@@ -46,7 +49,10 @@ impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], tag: &Vec<u8>) -> Result<(), Error> {
         let result = match &self.key {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
-                let key = RsaPublicKeyComponents { n: without_leading_zeros(n), e: without_leading_zeros(e) };
+                let key = RsaPublicKeyComponents {
+                    n: without_leading_zeros(n),
+                    e: without_leading_zeros(e),
+                };
                 let rsa = |parameters: &RsaParameters| key.verify(parameters, message, tag);
                 match self.algorithm {
                     Algorithm::RS256 => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),

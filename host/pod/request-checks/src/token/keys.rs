@@ -54,14 +54,29 @@ impl KeySet {
         if keys.len() > MAX_KEYS {
             return Err("has more than 100 keys");
         }
-        Ok(Self { keys, digest: cache_key(&[json]), skipped })
+        Ok(Self {
+            keys,
+            digest: cache_key(&[json]),
+            skipped,
+        })
     }
 
     /// Returns the set with which a client verifies ID tokens that are signed with its secret.
     pub(crate) fn from_secret(secret: &str) -> Self {
-        let key = |material| Key { id: None, algorithms: hmac_algorithms(secret.len()), material };
-        let keys = DecodingKey::from_secret(secret.as_bytes()).into_iter().map(key).collect();
-        Self { keys, digest: cache_key(&[secret.as_bytes()]), skipped: Vec::new() }
+        let key = |material| Key {
+            id: None,
+            algorithms: hmac_algorithms(secret.len()),
+            material,
+        };
+        let keys = DecodingKey::from_secret(secret.as_bytes())
+            .into_iter()
+            .map(key)
+            .collect();
+        Self {
+            keys,
+            digest: cache_key(&[secret.as_bytes()]),
+            skipped: Vec::new(),
+        }
     }
 
     /// Returns the algorithms for which the set has a key.
@@ -72,7 +87,10 @@ impl KeySet {
     /// Returns the keys that may have signed a token with this header.
     pub(crate) fn candidates(&self, algorithm: Algorithm, id: Option<&str>) -> impl Iterator<Item = &DecodingKey> {
         let has_id = move |key: &Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
-        self.keys.iter().filter(move |key| key.algorithms.contains(&algorithm) && has_id(key)).map(|key| &key.material)
+        self.keys
+            .iter()
+            .filter(move |key| key.algorithms.contains(&algorithm) && has_id(key))
+            .map(|key| &key.material)
     }
 }
 
@@ -104,13 +122,19 @@ impl Key {
         if algorithms.is_empty() {
             return Err("is too short, or has an `alg` that does not fit it");
         }
-        Ok(Self { id: common.key_id, algorithms, material })
+        Ok(Self {
+            id: common.key_id,
+            algorithms,
+            material,
+        })
     }
 }
 
 fn is_for_signatures(key: &Value) -> bool {
     key["use"].as_str().is_none_or(|purpose| purpose == "sig")
-        && key["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|operation| operation == "verify"))
+        && key["key_ops"]
+            .as_array()
+            .is_none_or(|operations| operations.iter().any(|operation| operation == "verify"))
 }
 
 /// Rewrites what some providers write differently from RFC 7517, and removes the fields that are not used.
@@ -130,5 +154,9 @@ fn normalize(key: &mut Map<String, Value>) {
 /// RFC 7518 requires a secret that is as long as the digest.
 fn hmac_algorithms(secret_bytes: usize) -> Vec<Algorithm> {
     let lengths = [(Algorithm::HS256, 32), (Algorithm::HS384, 48), (Algorithm::HS512, 64)];
-    lengths.into_iter().filter(|(_, bytes)| secret_bytes >= *bytes).map(|(algorithm, _)| algorithm).collect()
+    lengths
+        .into_iter()
+        .filter(|(_, bytes)| secret_bytes >= *bytes)
+        .map(|(algorithm, _)| algorithm)
+        .collect()
 }

@@ -22,7 +22,13 @@ pub(crate) fn policy(issuer: &str, changes: &Value) -> CheckSpec {
         "issuer": issuer, "client_id": "shop", "scopes": ["email"], "redirect_path": "/callback",
         "logout_path": "/logout", "claim_headers": [["x-user", "sub"]], "forward_token": true, "session_seconds": 3600,
     });
-    spec(CheckKind::Oidc { urls: vec![issuer.to_owned()] }, merged(settings, changes), &[("client-secret", SECRET)])
+    spec(
+        CheckKind::Oidc {
+            urls: vec![issuer.to_owned()],
+        },
+        merged(settings, changes),
+        &[("client-secret", SECRET)],
+    )
 }
 
 pub(crate) fn load(spec: &CheckSpec) -> Result<Oidc, CheckError> {
@@ -48,7 +54,9 @@ pub(crate) async fn decide(oidc: &Oidc, request: &CheckRequest) -> Decision {
 }
 
 pub(crate) fn body(decision: &Decision) -> &str {
-    let Decision::Respond(response) = decision else { panic!("{decision:?}") };
+    let Decision::Respond(response) = decision else {
+        panic!("{decision:?}")
+    };
     str::from_utf8(&response.body).unwrap()
 }
 
@@ -67,8 +75,11 @@ pub(crate) async fn logged_in(settings: &Value, prepare: impl FnOnce(&mut Behavi
 /// Returns IDs that compress as badly as Entra ID's.
 pub(crate) fn group_ids(count: usize) -> Vec<String> {
     let id = |number: usize| {
-        let hex: String =
-            digest(&SHA256, &number.to_be_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex: String = digest(&SHA256, &number.to_be_bytes())
+            .as_ref()
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
         [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..32]].join("-")
     };
     (0..count).map(id).collect()
@@ -85,11 +96,25 @@ impl Browser {
     }
 
     pub(crate) async fn open_on(&mut self, host: &str, oidc: &Oidc, target: &str) -> Decision {
-        let decision = decide(oidc, &CheckRequest { authority: host.to_owned(), ..self.request(target) }).await;
+        let decision = decide(
+            oidc,
+            &CheckRequest {
+                authority: host.to_owned(),
+                ..self.request(target)
+            },
+        )
+        .await;
         for line in response_headers(&decision, "set-cookie") {
-            let prefix = if line.contains("; Domain=") { "__Secure-" } else { "__Host-" };
+            let prefix = if line.contains("; Domain=") {
+                "__Secure-"
+            } else {
+                "__Host-"
+            };
             assert!(line.len() <= 4096 && line.starts_with(prefix), "{line}");
-            assert!(line.contains("; HttpOnly; SameSite=Lax;") && line.ends_with("; Secure"), "{line}");
+            assert!(
+                line.contains("; HttpOnly; SameSite=Lax;") && line.ends_with("; Secure"),
+                "{line}"
+            );
             assert_eq!(response_headers(&decision, "cache-control"), ["no-store"]);
             let (name, value) = line.split(';').next().unwrap().split_once('=').unwrap();
             self.0.retain(|(own, _)| own != name);

@@ -23,8 +23,14 @@ use crate::{
 };
 
 fn spec(provider: &Provider, name: &str, changes: &Value) -> CheckSpec {
-    let settings = merged(json!({ "cookie_domain": "shop.example", "forward_token": false }), changes);
-    CheckSpec { owner: format!("Ingress/{name}"), ..policy(&provider.url, &settings) }
+    let settings = merged(
+        json!({ "cookie_domain": "shop.example", "forward_token": false }),
+        changes,
+    );
+    CheckSpec {
+        owner: format!("Ingress/{name}"),
+        ..policy(&provider.url, &settings)
+    }
 }
 
 fn application(provider: &Provider, name: &str, changes: &Value) -> Oidc {
@@ -32,7 +38,13 @@ fn application(provider: &Provider, name: &str, changes: &Value) -> Oidc {
 }
 
 fn parameter(decision: &Decision, name: &str) -> String {
-    Url::parse(location(decision)).unwrap().query_pairs().find(|(key, _)| key == name).unwrap().1.into_owned()
+    Url::parse(location(decision))
+        .unwrap()
+        .query_pairs()
+        .find(|(key, _)| key == name)
+        .unwrap()
+        .1
+        .into_owned()
 }
 
 #[tokio::test]
@@ -40,7 +52,9 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
     let provider = Provider::start().await;
     let mut browser = Browser::default();
     provider.behaviour().claims = json!({ "groups": ["staff"] });
-    browser.log_in(&provider, &application(&provider, "first", &json!({}))).await;
+    browser
+        .log_in(&provider, &application(&provider, "first", &json!({})))
+        .await;
     for (group, expected) in [("staff", 0), ("admins", 403)] {
         let oidc = application(&provider, group, &json!({ "required_claims": [["groups", group]] }));
         assert_eq!(status(&browser.open_on("app.shop.example", &oidc, "/").await), expected);
@@ -48,9 +62,14 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
     assert_eq!((browser.0.len(), provider.requests("/token")), (1, 1));
 
     let mut other_secret = spec(&provider, "first", &json!({}));
-    other_secret.secrets.insert("session-secret".to_owned(), SECRET.to_uppercase());
+    other_secret
+        .secrets
+        .insert("session-secret".to_owned(), SECRET.to_uppercase());
     for other in [
-        CheckSpec { tenant: "other".to_owned(), ..spec(&provider, "first", &json!({})) },
+        CheckSpec {
+            tenant: "other".to_owned(),
+            ..spec(&provider, "first", &json!({}))
+        },
         spec(&provider, "first", &json!({ "client_id": "other" })),
         other_secret,
     ] {
@@ -60,7 +79,10 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
         renamed.open(&other, "/").await;
         let name = format!("{}0", renamed.0[0].0.split("login-").next().unwrap());
         assert_ne!(name, browser.0[0].0);
-        assert_eq!(Browser(vec![(name, browser.0[0].1.clone())]).status(&other, "/").await, 303);
+        assert_eq!(
+            Browser(vec![(name, browser.0[0].1.clone())]).status(&other, "/").await,
+            303
+        );
     }
     let stronger = application(&provider, "stronger", &json!({ "login_parameters": "acr_values=mfa" }));
     assert_eq!(browser.status(&stronger, "/").await, 303);
@@ -93,16 +115,24 @@ async fn a_central_callback_logs_in_for_the_application_and_returns_to_it() {
         application(&provider, claim, &merged(central.clone(), &own))
     });
     for (oidc, scopes) in applications.iter().zip(["openid team", "openid role team"]) {
-        let begun = browser.open_on("preview.shop.example", oidc, "//other.example/?a").await;
+        let begun = browser
+            .open_on("preview.shop.example", oidc, "//other.example/?a")
+            .await;
         assert_eq!(parameter(&begun, "redirect_uri"), "https://login.shop.example/callback");
         assert_eq!(parameter(&begun, "scope"), scopes);
         let callback = provider.authorize(location(&begun)) + "&target=//other.example&origin=https://other.example";
-        let denied = browser.clone().open_on("login.shop.example", &login, &callback.replace("code=", "error=")).await;
+        let denied = browser
+            .clone()
+            .open_on("login.shop.example", &login, &callback.replace("code=", "error="))
+            .await;
         assert!(status(&denied) == 403 && body(&denied).contains("https://preview.shop.example/callback?login="));
         let finished = browser.open_on("login.shop.example", &login, &callback).await;
         assert_eq!(location(&finished), "https://preview.shop.example//other.example/?a");
     }
-    assert_eq!(backend_header(&browser.open(&applications[0], "/").await, "authorization"), Some("Bearer access-2"));
+    assert_eq!(
+        backend_header(&browser.open(&applications[0], "/").await, "authorization"),
+        Some("Bearer access-2")
+    );
     assert_eq!((browser.status(&applications[1], "/").await, browser.0.len()), (0, 1));
 
     let outside = browser.open_on("workshop.example", &login, "/").await;
@@ -119,7 +149,12 @@ async fn a_refresh_by_one_policy_keeps_what_the_others_need() {
     browser.log_in(&provider, &team).await;
     provider.behaviour().tokens = json!({});
     // This policy lacks its token, so it refreshes at once.
-    assert_eq!(browser.status(&application(&provider, "api", &json!({ "forward_token": true })), "/").await, 0);
+    assert_eq!(
+        browser
+            .status(&application(&provider, "api", &json!({ "forward_token": true })), "/")
+            .await,
+        0
+    );
     assert_eq!((browser.status(&team, "/").await, provider.requests("/token")), (0, 2));
 }
 
@@ -143,26 +178,49 @@ async fn only_the_first_request_of_a_valid_session_waits_for_a_silent_provider()
 
     let mut other = Browser(vec![released_cookie(&provider.url, 545_000)]);
     let began = Instant::now();
-    assert_eq!((browser.status(&oidc, "/").await, other.status(&oidc, "/").await), (0, 0));
+    assert_eq!(
+        (browser.status(&oidc, "/").await, other.status(&oidc, "/").await),
+        (0, 0)
+    );
     assert!(began.elapsed() < Duration::from_secs(2));
 }
 
 /// Returns a cookie in the released format, whose key depends on the policy's name. Its tokens last 10 minutes.
 fn released_cookie(issuer: &str, age_ms: u64) -> (String, String) {
     let parts = ["shop", "Ingress/old", issuer, "shop", "shop.example"];
-    let identity =
-        digest(&SHA256, &parts.map(|part| [&part.len().to_le_bytes()[..], part.as_bytes()].concat()).concat());
-    let prefix = format!("__Secure-haptic-{:08x}-", u32::from_be_bytes(identity.as_ref()[..4].try_into().unwrap()));
+    let identity = digest(
+        &SHA256,
+        &parts
+            .map(|part| [&part.len().to_le_bytes()[..], part.as_bytes()].concat())
+            .concat(),
+    );
+    let prefix = format!(
+        "__Secure-haptic-{:08x}-",
+        u32::from_be_bytes(identity.as_ref()[..4].try_into().unwrap())
+    );
     let issued_at = get_current_timestamp() * 1000 - age_ms;
     let id_token = token(issuer, 1, &json!({}));
-    let times = [issued_at, issued_at, issued_at + 600_000].map(u64::to_be_bytes).concat();
+    let times = [issued_at, issued_at, issued_at + 600_000]
+        .map(u64::to_be_bytes)
+        .concat();
     let length = u16::try_from(id_token.len()).unwrap().to_be_bytes();
-    let mut session = [&[1][..], &times, b"t", &length, id_token.as_bytes(), b"\0t\0\x07refresh\0\0"].concat();
+    let mut session = [
+        &[1][..],
+        &times,
+        b"t",
+        &length,
+        id_token.as_bytes(),
+        b"\0t\0\x07refresh\0\0",
+    ]
+    .concat();
 
     let salt = [7; 24];
     let purpose = format!("{prefix}shop.example\0session\0");
     let secret = Salt::new(HKDF_SHA256, identity.as_ref()).extract(SECRET.as_bytes());
-    let key = LessSafeKey::new(UnboundKey::from(secret.expand(&[purpose.as_bytes(), &salt], &AES_256_GCM).unwrap()));
-    key.seal_in_place_append_tag(Nonce::assume_unique_for_key([0; 12]), Aad::empty(), &mut session).unwrap();
+    let key = LessSafeKey::new(UnboundKey::from(
+        secret.expand(&[purpose.as_bytes(), &salt], &AES_256_GCM).unwrap(),
+    ));
+    key.seal_in_place_append_tag(Nonce::assume_unique_for_key([0; 12]), Aad::empty(), &mut session)
+        .unwrap();
     (prefix + "0", format!("1{}", encode([&salt[..], &session].concat())))
 }

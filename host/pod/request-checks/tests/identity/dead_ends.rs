@@ -16,7 +16,9 @@ use crate::{
 
 /// Returns the target of the link `Log in`.
 fn link(page: &Decision) -> String {
-    let (before, _) = body(page).split_once("\">Log in</a>").unwrap_or_else(|| panic!("{}", body(page)));
+    let (before, _) = body(page)
+        .split_once("\">Log in</a>")
+        .unwrap_or_else(|| panic!("{}", body(page)));
     before.rsplit('"').next().unwrap().replace("&amp;", "&")
 }
 
@@ -28,22 +30,44 @@ async fn an_old_callback_leads_to_its_page_with_a_session_and_to_a_new_login_wit
     browser.open(&oidc, &callback).await;
     for (target, expected) in [
         (&*callback, "/cart"),
-        (&second_tab.replace("code=", "error=temporarily_unavailable&other="), "/orders?all"),
+        (
+            &second_tab.replace("code=", "error=temporarily_unavailable&other="),
+            "/orders?all",
+        ),
         ("/callback?code=a&state=of-the-previous-release", "/"),
     ] {
-        assert_eq!(location(&browser.open(&oidc, target).await), format!("https://shop.example{expected}"));
+        assert_eq!(
+            location(&browser.open(&oidc, target).await),
+            format!("https://shop.example{expected}")
+        );
     }
 
     let mut other = Browser::default();
     let page = other.open(&oidc, &callback).await;
     assert_eq!(status(&page), 400);
     let callback = other.begin_login(&provider, &oidc, &link(&page)).await;
-    assert_eq!(location(&other.open(&oidc, &callback).await), "https://shop.example/cart");
+    assert_eq!(
+        location(&other.open(&oidc, &callback).await),
+        "https://shop.example/cart"
+    );
 
-    for target in ["//other.example", "https://other.example", "/logout", "/a/../callback?login=x"] {
-        let callback = other.begin_login(&provider, &oidc, &format!("/callback?login=x&target={target}")).await;
-        let expected =
-            format!("https://shop.example{}", if target.starts_with("//") { "//other.example" } else { "/" });
+    for target in [
+        "//other.example",
+        "https://other.example",
+        "/logout",
+        "/a/../callback?login=x",
+    ] {
+        let callback = other
+            .begin_login(&provider, &oidc, &format!("/callback?login=x&target={target}"))
+            .await;
+        let expected = format!(
+            "https://shop.example{}",
+            if target.starts_with("//") {
+                "//other.example"
+            } else {
+                "/"
+            }
+        );
         assert_eq!(location(&other.open(&oidc, &callback).await), expected);
     }
 }
@@ -68,7 +92,14 @@ async fn a_service_worker_and_a_form_get_a_way_to_log_in() {
     let from_worker = |accept| request("/", &[("accept", accept), ("sec-fetch-mode", "same-origin")]);
     assert_eq!(status(&decide(&oidc, &from_worker("text/html,*/*")).await), 303);
     assert_eq!(status(&decide(&oidc, &from_worker("*/*")).await), 401);
-    let page = decide(&oidc, &CheckRequest { method: "POST".to_owned(), ..browser.request("/form") }).await;
+    let page = decide(
+        &oidc,
+        &CheckRequest {
+            method: "POST".to_owned(),
+            ..browser.request("/form")
+        },
+    )
+    .await;
     assert_eq!((status(&page), browser.status(&oidc, &link(&page)).await), (401, 303));
 }
 
@@ -82,7 +113,9 @@ async fn a_browser_that_loses_its_session_is_not_redirected_forever() {
             return;
         }
         let finished = browser.open(&oidc, &provider.authorize(location(&decision))).await;
-        let last = response_headers(&finished, "set-cookie").into_iter().find(|line| line.contains("-last="));
+        let last = response_headers(&finished, "set-cookie")
+            .into_iter()
+            .find(|line| line.contains("-last="));
         let (name, value) = last.unwrap().split(';').next().unwrap().split_once('=').unwrap();
         browser.0 = vec![(name.to_owned(), value.to_owned())];
     }
@@ -94,12 +127,16 @@ async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
     let settings = json!({ "required_claims": [["groups", "staff"]], "claim_headers": [["x-mail", "email"]] });
     let full = json!({ "sub": "ada", "groups": ["staff"], "email": "ada@shop.example" });
     let log_in = async || {
-        logged_in(&settings, |provider| (provider.claims, provider.tokens) = (full.clone(), json!({ "expires_in": 1 })))
-            .await
+        logged_in(&settings, |provider| {
+            (provider.claims, provider.tokens) = (full.clone(), json!({ "expires_in": 1 }))
+        })
+        .await
     };
-    for (claims, error) in
-        [(json!({}), None), (json!({ "groups": ["staff"] }), None), (full.clone(), Some("invalid_request"))]
-    {
+    for (claims, error) in [
+        (json!({}), None),
+        (json!({ "groups": ["staff"] }), None),
+        (full.clone(), Some("invalid_request")),
+    ] {
         let (provider, oidc, mut browser) = log_in().await;
         {
             let mut behaviour = provider.behaviour();
@@ -115,7 +152,9 @@ async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
         })
         .await;
         // The session that has ended must not send a user whom the provider denies back to the page.
-        let callback = provider.authorize(location(&denied)).replace("code=", "error=access_denied&other=");
+        let callback = provider
+            .authorize(location(&denied))
+            .replace("code=", "error=access_denied&other=");
         assert_eq!(browser.status(&oidc, &callback).await, 403);
     }
 }
@@ -145,18 +184,46 @@ async fn a_long_link_survives_a_large_session() {
 #[tokio::test]
 async fn nested_logins_share_a_redirect_path_and_their_user() {
     let (provider, outer, mut browser) = logged_in(&json!({}), |_| ()).await;
-    let inner =
-        load(&CheckSpec { owner: "RoutePolicy/admin".to_owned(), ..policy(&provider.url, &json!({})) }).unwrap();
+    let inner = load(&CheckSpec {
+        owner: "RoutePolicy/admin".to_owned(),
+        ..policy(&provider.url, &json!({}))
+    })
+    .unwrap();
     let callback = browser.begin_login(&provider, &inner, "/admin").await;
     let Decision::Continue { claims, .. } = browser.open(&outer, &callback).await else {
         panic!("the outer login responded")
     };
-    let finished = decide(&inner, &CheckRequest { claims: claims.clone(), ..browser.request(&callback) }).await;
-    let cookie = response_headers(&finished, "set-cookie").into_iter().find(|line| line.contains("-0=")).unwrap();
-    let request = request("/admin", &[("accept", "text/html"), ("cookie", cookie.split(';').next().unwrap())]);
+    let finished = decide(
+        &inner,
+        &CheckRequest {
+            claims: claims.clone(),
+            ..browser.request(&callback)
+        },
+    )
+    .await;
+    let cookie = response_headers(&finished, "set-cookie")
+        .into_iter()
+        .find(|line| line.contains("-0="))
+        .unwrap();
+    let request = request(
+        "/admin",
+        &[("accept", "text/html"), ("cookie", cookie.split(';').next().unwrap())],
+    );
     let other_user = json!({ "sub": "eve" }).as_object().cloned().map(Arc::new);
     for (claims, expected) in [(claims, 0), (other_user, 303)] {
-        assert_eq!(status(&decide(&inner, &CheckRequest { claims, ..request.clone() }).await), expected);
+        assert_eq!(
+            status(
+                &decide(
+                    &inner,
+                    &CheckRequest {
+                        claims,
+                        ..request.clone()
+                    }
+                )
+                .await
+            ),
+            expected
+        );
     }
 }
 
@@ -167,7 +234,10 @@ async fn a_logout_ends_on_a_page_although_the_login_covers_it() {
         assert_eq!(Browser::default().status(&oidc, page).await, 303);
         browser.open(&oidc, "/logout").await;
         let last = browser.open(&oidc, page).await;
-        assert_eq!((status(&last), browser.clone().status(&oidc, "/cart").await), (200, 303));
+        assert_eq!(
+            (status(&last), browser.clone().status(&oidc, "/cart").await),
+            (200, 303)
+        );
         let callback = browser.begin_login(&provider, &oidc, &link(&last)).await;
         assert_eq!(location(&browser.open(&oidc, &callback).await), "https://shop.example/");
         assert_eq!((browser.status(&oidc, page).await, browser.0.len()), (0, 1));
@@ -178,7 +248,11 @@ async fn a_logout_ends_on_a_page_although_the_login_covers_it() {
 async fn a_login_without_user_info_leaves_no_session_and_links_to_a_new_one() {
     let provider = Provider::start().await;
     let mut browser = Browser::default();
-    let oidc = load(&policy(&provider.url, &json!({ "claim_headers": [["x-mail", "email"]] }))).unwrap();
+    let oidc = load(&policy(
+        &provider.url,
+        &json!({ "claim_headers": [["x-mail", "email"]] }),
+    ))
+    .unwrap();
     provider.behaviour().user_info = json!({});
     let callback = browser.begin_login(&provider, &oidc, "/").await;
     let page = browser.open(&oidc, &callback).await;
@@ -187,13 +261,18 @@ async fn a_login_without_user_info_leaves_no_session_and_links_to_a_new_one() {
     provider.behaviour().user_info = json!({ "sub": "ada", "email": "ada@shop.example" });
     let callback = browser.begin_login(&provider, &oidc, &link(&page)).await;
     browser.open(&oidc, &callback).await;
-    assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-mail"), Some("ada@shop.example"));
+    assert_eq!(
+        backend_header(&browser.open(&oidc, "/").await, "x-mail"),
+        Some("ada@shop.example")
+    );
 }
 
 #[tokio::test]
 async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
-    let (provider, _, browser) =
-        logged_in(&json!({}), |provider| provider.user_info = json!({ "sub": "ada", "team": "a" })).await;
+    let (provider, _, browser) = logged_in(&json!({}), |provider| {
+        provider.user_info = json!({ "sub": "ada", "team": "a" })
+    })
+    .await;
     for (changes, expected) in [
         (json!({ "required_claims": [["team", "a"]] }), 0),
         (json!({ "claim_headers": [["x-team", "team"]] }), 0),
@@ -201,6 +280,9 @@ async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
     ] {
         let oidc = load(&policy(&provider.url, &changes)).unwrap();
         let mut browser = browser.clone();
-        assert_eq!((browser.log_in(&provider, &oidc).await, browser.status(&oidc, "/").await), (303, expected));
+        assert_eq!(
+            (browser.log_in(&provider, &oidc).await, browser.status(&oidc, "/").await),
+            (303, expected)
+        );
     }
 }

@@ -4,10 +4,15 @@ use crate::provider::Provider;
 
 #[test]
 fn a_prefix_covers_its_origin_and_whole_segments() {
-    let prefixes = ["https://id.example/realms/shop/".to_owned(), "http://keys.example:8080".to_owned()];
-    for url in
-        ["https://ID.example:443/realms/shop", "https://id.example/realms/shop/a?b", "http://keys.example:8080/a"]
-    {
+    let prefixes = [
+        "https://id.example/realms/shop/".to_owned(),
+        "http://keys.example:8080".to_owned(),
+    ];
+    for url in [
+        "https://ID.example:443/realms/shop",
+        "https://id.example/realms/shop/a?b",
+        "http://keys.example:8080/a",
+    ] {
         assert!(is_allowed(&prefixes, url), "{url}");
     }
     for url in [
@@ -27,7 +32,13 @@ fn a_prefix_covers_its_origin_and_whole_segments() {
     ] {
         assert!(!is_allowed(&prefixes, url), "{url}");
     }
-    for prefix in ["", "id.example", "ftp://id.example", "https://id.example/?a", "https://a:b@id.example"] {
+    for prefix in [
+        "",
+        "id.example",
+        "ftp://id.example",
+        "https://id.example/?a",
+        "https://a:b@id.example",
+    ] {
         assert!(HttpClient::new(&[prefix.to_owned()]).is_err(), "{prefix}");
     }
 }
@@ -42,7 +53,15 @@ async fn the_client_stays_within_its_prefixes_and_limits() {
     assert!(send("GET", "/keys", Vec::new()).await.is_err());
     assert!(send("GET", "/large", Vec::new()).await.is_err());
     assert!(send("CONNECT", "/redirect", Vec::new()).await.is_err());
-    assert!(send("GET", "/redirect", vec![("Host".to_owned(), b"other.example".to_vec())]).await.is_err());
-    assert!(send("GET", "/redirect", vec![("a".to_owned(), b"b\r\nc: d".to_vec())]).await.is_err());
+    assert!(
+        send("GET", "/redirect", vec![("Host".to_owned(), b"other.example".to_vec())])
+            .await
+            .is_err()
+    );
+    assert!(
+        send("GET", "/redirect", vec![("a".to_owned(), b"b\r\nc: d".to_vec())])
+            .await
+            .is_err()
+    );
     assert_eq!((provider.requests("/redirect"), provider.requests("/keys")), (1, 0));
 }

@@ -18,24 +18,38 @@ use crate::{
 const ISSUER: &str = "https://id.example";
 
 pub(crate) fn settings(issuer: &str, changes: &Value) -> Value {
-    merged(json!({ "issuer": issuer, "audiences": ["api", "shop"], "algorithms": ["EdDSA"] }), changes)
+    merged(
+        json!({ "issuer": issuer, "audiences": ["api", "shop"], "algorithms": ["EdDSA"] }),
+        changes,
+    )
 }
 
 fn with_keys(keys: &[Value], changes: &Value) -> Result<Jwt, CheckError> {
     let keys = json!({ "keys": keys }).to_string();
-    let spec = spec(CheckKind::Jwt { urls: Vec::new() }, settings(ISSUER, changes), &[("jwks.json", &keys)]);
+    let spec = spec(
+        CheckKind::Jwt { urls: Vec::new() },
+        settings(ISSUER, changes),
+        &[("jwks.json", &keys)],
+    );
     Jwt::new(&spec, &mut Providers::default())
 }
 
 fn with_provider(url: &str, changes: &Value) -> Result<Jwt, CheckError> {
     Jwt::new(
-        &spec(CheckKind::Jwt { urls: vec![url.to_owned()] }, settings(url, changes), &[]),
+        &spec(
+            CheckKind::Jwt {
+                urls: vec![url.to_owned()],
+            },
+            settings(url, changes),
+            &[],
+        ),
         &mut Providers::default(),
     )
 }
 
 async fn send(jwt: &Jwt, token: &str) -> Result<Decision, CheckError> {
-    jwt.check(&request("/", &[("authorization", &format!("Bearer {token}"))])).await
+    jwt.check(&request("/", &[("authorization", &format!("Bearer {token}"))]))
+        .await
 }
 
 pub(crate) async fn token_status(jwt: &Jwt, token: &str) -> u16 {
@@ -46,7 +60,10 @@ pub(crate) async fn token_status(jwt: &Jwt, token: &str) -> u16 {
 #[ignore = "make test"]
 async fn each_algorithm_accepts_only_its_kind_of_key() {
     let signers = [
-        (Signer::rsa(), vec!["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]),
+        (
+            Signer::rsa(),
+            vec!["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"],
+        ),
         (Signer::ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING), vec!["ES256"]),
         (Signer::ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING), vec!["ES384"]),
         (Signer::ed25519(1), vec!["EdDSA"]),
@@ -55,11 +72,18 @@ async fn each_algorithm_accepts_only_its_kind_of_key() {
     let all: Vec<_> = signers.iter().flat_map(|(_, algorithms)| algorithms).collect();
     let claims = claims(ISSUER, &json!({}));
     for (signer, own) in &signers {
-        let jwt = with_keys(&[json!({ "kty": "future" }), json!(1), signer.jwk("a")], &json!({ "algorithms": all }));
+        let jwt = with_keys(
+            &[json!({ "kty": "future" }), json!(1), signer.jwk("a")],
+            &json!({ "algorithms": all }),
+        );
         let jwt = jwt.unwrap();
         for algorithm in &all {
             let token = signer.sign(&json!({ "alg": algorithm, "kid": "a" }), &claims);
-            assert_eq!(token_status(&jwt, &token).await, if own.contains(algorithm) { 0 } else { 401 }, "{algorithm}");
+            assert_eq!(
+                token_status(&jwt, &token).await,
+                if own.contains(algorithm) { 0 } else { 401 },
+                "{algorithm}"
+            );
             let changed = token.replace(&encode(claims.to_string()), &encode(format!("{claims} ")));
             assert_eq!(token_status(&jwt, &changed).await, 401, "{algorithm}");
         }
@@ -68,9 +92,19 @@ async fn each_algorithm_accepts_only_its_kind_of_key() {
     let (rsa, _) = &signers[0];
     let signed = |algorithm: &str| rsa.sign(&json!({ "alg": algorithm }), &claims);
     let default = with_keys(&[rsa.jwk("a")], &json!({ "algorithms": null })).unwrap();
-    let pinned = with_keys(&[merged(rsa.jwk("a"), &json!({ "alg": "RS256" }))], &json!({ "algorithms": all })).unwrap();
+    let pinned = with_keys(
+        &[merged(rsa.jwk("a"), &json!({ "alg": "RS256" }))],
+        &json!({ "algorithms": all }),
+    )
+    .unwrap();
     for jwt in [default, pinned] {
-        assert_eq!((token_status(&jwt, &signed("RS256")).await, token_status(&jwt, &signed("PS256")).await), (0, 401));
+        assert_eq!(
+            (
+                token_status(&jwt, &signed("RS256")).await,
+                token_status(&jwt, &signed("PS256")).await
+            ),
+            (0, 401)
+        );
     }
 }
 
@@ -98,7 +132,13 @@ async fn invalid_tokens_get_a_challenge() {
         ("iss", json!([null, "https://id.example/", [ISSUER]])),
         ("aud", json!([null, "other", [], ["other"], 1])),
     ] {
-        tokens.extend(values.as_array().unwrap().iter().map(|value| token(ISSUER, 1, &json!({ claim: value }))));
+        tokens.extend(
+            values
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|value| token(ISSUER, 1, &json!({ claim: value }))),
+        );
     }
     for (index, token) in tokens.iter().enumerate() {
         let decision = send(&jwt, token).await.unwrap();
@@ -106,8 +146,16 @@ async fn invalid_tokens_get_a_challenge() {
         assert!(response_headers(&decision, "www-authenticate")[0].contains(r#"error="invalid_token""#));
     }
 
-    let token = format!("bEARER  {}", token(ISSUER, 1, &json!({ "aud": ["other", "api"], "nbf": now + 10 })));
-    for (values, expected) in [(vec![], 401), (vec!["Basic YTpi"], 401), (vec![&token], 0), (vec![&token, "x"], 400)] {
+    let token = format!(
+        "bEARER  {}",
+        token(ISSUER, 1, &json!({ "aud": ["other", "api"], "nbf": now + 10 }))
+    );
+    for (values, expected) in [
+        (vec![], 401),
+        (vec!["Basic YTpi"], 401),
+        (vec![&token], 0),
+        (vec![&token, "x"], 400),
+    ] {
         let headers: Vec<_> = values.into_iter().map(|value| ("authorization", value)).collect();
         let decision = jwt.check(&request("/", &headers)).await.unwrap();
         assert_eq!(status(&decision), expected);
@@ -121,8 +169,14 @@ async fn a_cached_token_expires_and_counts_for_no_other_check() {
     let jwt = with_keys(&keys, &json!({})).unwrap();
     let valid = token(ISSUER, 1, &json!({}));
     assert_eq!(send(&jwt, &valid).await, send(&jwt, &valid).await);
-    assert_eq!(token_status(&with_keys(&keys, &json!({ "audiences": ["other"] })).unwrap(), &valid).await, 401);
-    assert_eq!(token_status(&with_keys(&[Signer::ed25519(2).jwk("1")], &json!({})).unwrap(), &valid).await, 401);
+    assert_eq!(
+        token_status(&with_keys(&keys, &json!({ "audiences": ["other"] })).unwrap(), &valid).await,
+        401
+    );
+    assert_eq!(
+        token_status(&with_keys(&[Signer::ed25519(2).jwk("1")], &json!({})).unwrap(), &valid).await,
+        401
+    );
 
     let expiring = eventually(async || {
         let token = token(ISSUER, 1, &json!({ "exp": get_current_timestamp() - 30 }));
@@ -168,7 +222,9 @@ async fn claims_are_required_and_become_headers() {
         ("absent", None),
     ];
     let headers = expected.map(|(claim, _)| [format!("X-{claim}"), claim.to_owned()]);
-    let decision = send(&with_keys(&keys, &json!({ "claim_headers": headers })).unwrap(), &token).await.unwrap();
+    let decision = send(&with_keys(&keys, &json!({ "claim_headers": headers })).unwrap(), &token)
+        .await
+        .unwrap();
     for (claim, value) in expected {
         assert_eq!(backend_header(&decision, &format!("x-{claim}")), value);
     }
@@ -216,7 +272,10 @@ async fn unknown_keys_share_one_fetch_per_second_and_hide_no_new_key() {
     }
     let fetches = provider.requests("/keys");
     assert!(fetches as u64 <= began.elapsed().as_secs() + 1, "{fetches}");
-    assert_eq!(token_status(&jwt, &token("https://other.example", 9, &json!({}))).await, 401);
+    assert_eq!(
+        token_status(&jwt, &token("https://other.example", 9, &json!({}))).await,
+        401
+    );
     assert_eq!(provider.requests("/keys"), fetches);
 }
 
@@ -237,7 +296,10 @@ async fn keys_outlast_an_outage_but_not_their_removal() {
     let jwt = with_provider(&provider.url, &json!({ "jwks_url": format!("{}/keys", provider.url) })).unwrap();
     let [first, second, third] = [1, 2, 3].map(|key| token(&provider.url, key, &json!({})));
     provider.behaviour().keys = vec![1, 2];
-    assert_eq!((token_status(&jwt, &first).await, token_status(&jwt, &second).await), (0, 0));
+    assert_eq!(
+        (token_status(&jwt, &first).await, token_status(&jwt, &second).await),
+        (0, 0)
+    );
 
     provider.behaviour().keys = vec![2];
     advance(Duration::from_mins(6)).await;
@@ -245,7 +307,10 @@ async fn keys_outlast_an_outage_but_not_their_removal() {
 
     provider.behaviour().is_down = true;
     advance(Duration::from_hours(23)).await;
-    assert_eq!((token_status(&jwt, &second).await, token_status(&jwt, &third).await), (0, 503));
+    assert_eq!(
+        (token_status(&jwt, &second).await, token_status(&jwt, &third).await),
+        (0, 503)
+    );
     advance(Duration::from_hours(2)).await;
     assert_eq!(token_status(&jwt, &second).await, 503);
     provider.behaviour().is_down = false;
@@ -257,7 +322,10 @@ async fn keys_outlast_an_outage_but_not_their_removal() {
 async fn discovery_must_name_the_issuer_and_allowed_keys() {
     let provider = Provider::start().await;
     let other = Provider::start().await;
-    for metadata in [json!({ "issuer": other.url }), json!({ "jwks_uri": format!("{}/keys", other.url) })] {
+    for metadata in [
+        json!({ "issuer": other.url }),
+        json!({ "jwks_uri": format!("{}/keys", other.url) }),
+    ] {
         provider.behaviour().metadata = metadata;
         let jwt = with_provider(&provider.url, &json!({})).unwrap();
         assert_eq!(token_status(&jwt, &token(&provider.url, 1, &json!({}))).await, 503);
@@ -269,10 +337,15 @@ async fn discovery_must_name_the_issuer_and_allowed_keys() {
 async fn one_of_several_values_is_enough() {
     let required = json!({ "required_claims": [["groups", ["staff", "admins"]], ["scope", ["a", "b"]]] });
     let jwt = with_keys(&[Signer::ed25519(1).jwk("1")], &required).unwrap();
-    for (groups, scope, expected) in
-        [(json!(["x", "admins"]), "b c", 0), (json!("staff"), "a", 0), (json!(["x"]), "a", 403)]
-    {
-        assert_eq!(token_status(&jwt, &token(ISSUER, 1, &json!({ "groups": groups, "scope": scope }))).await, expected);
+    for (groups, scope, expected) in [
+        (json!(["x", "admins"]), "b c", 0),
+        (json!("staff"), "a", 0),
+        (json!(["x"]), "a", 403),
+    ] {
+        assert_eq!(
+            token_status(&jwt, &token(ISSUER, 1, &json!({ "groups": groups, "scope": scope }))).await,
+            expected
+        );
     }
 }
 
@@ -281,14 +354,34 @@ async fn each_issuer_signs_only_for_itself() {
     let first = Provider::start().await;
     let second = Provider::start().await;
     second.behaviour().keys = vec![2];
-    let kind = CheckKind::Jwt { urls: vec![first.url.clone(), second.url.clone()] };
-    let both = spec(kind, settings(&first.url, &json!({ "other_issuers": [second.url] })), &[("token", "a")]);
+    let kind = CheckKind::Jwt {
+        urls: vec![first.url.clone(), second.url.clone()],
+    };
+    let both = spec(
+        kind,
+        settings(&first.url, &json!({ "other_issuers": [second.url] })),
+        &[("token", "a")],
+    );
     let jwt = Jwt::new(&both, &mut Providers::default()).unwrap();
-    for (issuer, key, expected) in [(&*first.url, 1, 0), (&second.url, 2, 0), (&second.url, 1, 401), (ISSUER, 1, 401)] {
-        assert_eq!(token_status(&jwt, &token(issuer, key, &json!({}))).await, expected, "{issuer} {key}");
+    for (issuer, key, expected) in [
+        (&*first.url, 1, 0),
+        (&second.url, 2, 0),
+        (&second.url, 1, 401),
+        (ISSUER, 1, 401),
+    ] {
+        assert_eq!(
+            token_status(&jwt, &token(issuer, key, &json!({}))).await,
+            expected,
+            "{issuer} {key}"
+        );
     }
-    assert_eq!((&*first.behaviour().authorization, &*second.behaviour().authorization), ("Bearer a", ""));
-    let kind = CheckKind::Jwt { urls: vec![ISSUER.to_owned()] };
+    assert_eq!(
+        (&*first.behaviour().authorization, &*second.behaviour().authorization),
+        ("Bearer a", "")
+    );
+    let kind = CheckKind::Jwt {
+        urls: vec![ISSUER.to_owned()],
+    };
     let google = spec(kind, settings(ISSUER, &json!({ "other_issuers": ["id.example"] })), &[]);
     assert!(google.key_sources().len() == 1 && Jwt::new(&google, &mut Providers::default()).is_ok());
 }
@@ -309,9 +402,16 @@ async fn the_type_and_the_client_count_only_where_the_policy_names_them() {
         (&by_client, "JWT", json!({ "aud": null, "client_id": "other" }), 401),
         (&by_client, "JWT", json!({ "aud": "other", "client_id": "app" }), 401),
     ] {
-        let token = key.sign(&json!({ "alg": "EdDSA", "typ": kind }), &claims(ISSUER, &changed_claims));
+        let token = key.sign(
+            &json!({ "alg": "EdDSA", "typ": kind }),
+            &claims(ISSUER, &changed_claims),
+        );
         let jwt = with_keys(&[key.jwk("1")], changes).unwrap();
-        assert_eq!(token_status(&jwt, &token).await, expected, "{changes} {kind} {changed_claims}");
+        assert_eq!(
+            token_status(&jwt, &token).await,
+            expected,
+            "{changes} {kind} {changed_claims}"
+        );
     }
 }
 
@@ -330,10 +430,23 @@ async fn keys_may_have_padding_and_the_standard_alphabet() {
 fn a_secret_without_a_fitting_key_names_the_cause() {
     let error = |bytes: usize| {
         let key = Signer::Hmac(vec![7; bytes]).jwk("a");
-        with_keys(&[key], &json!({ "algorithms": null })).err().unwrap().to_string()
+        with_keys(&[key], &json!({ "algorithms": null }))
+            .err()
+            .unwrap()
+            .to_string()
     };
-    assert!(["RS256", "HS256", "jwt-algorithms"].iter().all(|word| error(32).contains(word)), "{}", error(32));
-    assert!(error(8).contains("too short") && !error(32).contains("too short"), "{}", error(8));
+    assert!(
+        ["RS256", "HS256", "jwt-algorithms"]
+            .iter()
+            .all(|word| error(32).contains(word)),
+        "{}",
+        error(32)
+    );
+    assert!(
+        error(8).contains("too short") && !error(32).contains("too short"),
+        "{}",
+        error(8)
+    );
 }
 
 #[tokio::test]
@@ -347,6 +460,9 @@ async fn a_token_of_the_issuer_of_a_login_uses_its_discovery_url() {
     });
     let oidc = browser::load(&browser::policy(&provider.url, &changes)).unwrap();
     let value = format!("Bearer {}", token(&issuer, 1, &json!({})));
-    assert_eq!(status(&browser::decide(&oidc, &request("/", &[("authorization", &value)])).await), 0);
+    assert_eq!(
+        status(&browser::decide(&oidc, &request("/", &[("authorization", &value)])).await),
+        0
+    );
     assert_eq!(provider.requests("/public/.well-known/openid-configuration"), 0);
 }

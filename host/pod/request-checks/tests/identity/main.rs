@@ -27,7 +27,10 @@ fn spec(kind: CheckKind, settings: Value, secrets: &[(&str, &str)]) -> CheckSpec
         owner: "RoutePolicy/login".to_owned(),
         kind,
         settings,
-        secrets: secrets.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        secrets: secrets
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect(),
         timeout_ms: 5000,
         on_failure: FailureMode::Deny,
     }
@@ -39,7 +42,10 @@ fn request(target: &str, headers: &[(&str, &str)]) -> CheckRequest {
         scheme: "https".to_owned(),
         authority: "shop.example".to_owned(),
         target: target.to_owned(),
-        headers: headers.iter().map(|(name, value)| ((*name).to_owned(), value.as_bytes().to_vec())).collect(),
+        headers: headers
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), value.as_bytes().to_vec()))
+            .collect(),
         client: [192, 0, 2, 1].into(),
         route: String::new(),
         body: Vec::new(),
@@ -71,12 +77,18 @@ fn response_headers<'a>(decision: &'a Decision, name: &str) -> Vec<&'a str> {
         Decision::Respond(response) => response.headers.iter().map(|(name, value)| (name, value)).collect(),
         Decision::Continue { response_edits, .. } => response_edits.iter().filter_map(field).collect(),
     };
-    fields.into_iter().filter(|(key, _)| *key == name).map(|(_, value)| str::from_utf8(value).unwrap()).collect()
+    fields
+        .into_iter()
+        .filter(|(key, _)| *key == name)
+        .map(|(_, value)| str::from_utf8(value).unwrap())
+        .collect()
 }
 
 /// Returns the value that the backend gets instead of the client's. Panics if the header is not edited.
 fn backend_header<'a>(decision: &'a Decision, name: &str) -> Option<&'a str> {
-    let Decision::Continue { request_edits, .. } = decision else { panic!("{decision:?}") };
+    let Decision::Continue { request_edits, .. } = decision else {
+        panic!("{decision:?}")
+    };
     let edit = request_edits
         .iter()
         .find(|edit| matches!(edit, HeaderEdit::Set(edit, _) | HeaderEdit::Remove(edit) if edit == name));

@@ -25,10 +25,18 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
     assert_eq!(headers, ["cart=7", "ada", "Bearer access-1"]);
 
     let mut other_secret = same();
-    other_secret.secrets.insert("session-secret".to_owned(), SECRET.to_uppercase());
+    other_secret
+        .secrets
+        .insert("session-secret".to_owned(), SECRET.to_uppercase());
     for other in [
-        CheckSpec { tenant: "other".to_owned(), ..same() },
-        CheckSpec { owner: "Ingress/login".to_owned(), ..same() },
+        CheckSpec {
+            tenant: "other".to_owned(),
+            ..same()
+        },
+        CheckSpec {
+            owner: "Ingress/login".to_owned(),
+            ..same()
+        },
         policy(&provider.url, &json!({ "client_id": "other" })),
         other_secret,
     ] {
@@ -36,23 +44,50 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
         let other = load(&other).unwrap();
         let mut renamed = Browser::default();
         renamed.open(&other, "/").await;
-        renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
+        renamed.0 = vec![(
+            format!("{}0", renamed.0[0].0.split("login-").next().unwrap()),
+            browser.0[0].1.clone(),
+        )];
         assert_eq!(renamed.status(&other, "/").await, 303);
     }
-    let other_host = CheckRequest { authority: "blog.example".to_owned(), ..browser.request("/") };
+    let other_host = CheckRequest {
+        authority: "blog.example".to_owned(),
+        ..browser.request("/")
+    };
     assert_eq!(status(&oidc.check(&other_host).await.unwrap()), 303);
     let (name, value) = browser.0[0].clone();
-    let changed = format!("{}{}{}", &value[..60], if &value[60..61] == "A" { "B" } else { "A" }, &value[61..]);
-    for value in [&changed, &value[..value.len() - 4], &value.replacen('1', "0", 1), "", "1", "9a", "é"] {
-        assert_eq!(Browser(vec![(name.clone(), value.to_owned())]).status(&oidc, "/").await, 303);
+    let changed = format!(
+        "{}{}{}",
+        &value[..60],
+        if &value[60..61] == "A" { "B" } else { "A" },
+        &value[61..]
+    );
+    for value in [
+        &changed,
+        &value[..value.len() - 4],
+        &value.replacen('1', "0", 1),
+        "",
+        "1",
+        "9a",
+        "é",
+    ] {
+        assert_eq!(
+            Browser(vec![(name.clone(), value.to_owned())]).status(&oidc, "/").await,
+            303
+        );
     }
 
     for (claim, reason) in [("aud", "`aud` does not have"), ("sub", "`sub` does not have")] {
         let stricter = policy(&provider.url, &json!({ "required_claims": [[claim, "admins"]] }));
         let decision = browser.open(&load(&stricter).unwrap(), "/").await;
-        let Decision::Respond(response) = decision else { panic!("the request passed without `{claim}`") };
+        let Decision::Respond(response) = decision else {
+            panic!("the request passed without `{claim}`")
+        };
         let body = String::from_utf8_lossy(&response.body);
-        assert!(response.status == 403 && body.contains(reason) && !body.contains("admins"), "{body}");
+        assert!(
+            response.status == 403 && body.contains(reason) && !body.contains("admins"),
+            "{body}"
+        );
     }
     let shorter = load(&policy(&provider.url, &json!({ "session_seconds": 1 }))).unwrap();
     eventually(async || (browser.status(&shorter, "/").await == 303).then_some(())).await;
@@ -64,13 +99,22 @@ async fn only_navigations_are_redirected_and_they_return_to_their_own_host() {
     for request in [
         request("/", &[("accept", "*/*")]),
         request("/", &[("accept", "text/html"), ("sec-fetch-mode", "cors")]),
-        CheckRequest { method: "POST".to_owned(), ..browser.request("/") },
+        CheckRequest {
+            method: "POST".to_owned(),
+            ..browser.request("/")
+        },
     ] {
         let decision = oidc.check(&request).await.unwrap();
-        assert_eq!((status(&decision), response_headers(&decision, "set-cookie").len()), (401, 0));
+        assert_eq!(
+            (status(&decision), response_headers(&decision, "set-cookie").len()),
+            (401, 0)
+        );
     }
     for authority in ["", "shop.example@other.example", "other.example/a", "shop.example:port"] {
-        let request = CheckRequest { authority: authority.to_owned(), ..browser.request("/") };
+        let request = CheckRequest {
+            authority: authority.to_owned(),
+            ..browser.request("/")
+        };
         assert_eq!(status(&oidc.check(&request).await.unwrap()), 400);
     }
 
@@ -87,14 +131,22 @@ async fn only_navigations_are_redirected_and_they_return_to_their_own_host() {
         tabs.push((browser.begin_login(&provider, &oidc, target).await, expected));
     }
     for (callback, expected) in tabs {
-        assert_eq!(location(&browser.open(&oidc, &callback).await), format!("https://shop.example{expected}"));
+        assert_eq!(
+            location(&browser.open(&oidc, &callback).await),
+            format!("https://shop.example{expected}")
+        );
     }
 
     let mut browser = Browser::default();
     for _ in 0..50 {
         browser.open(&oidc, "/").await;
     }
-    assert!(browser.request("/").header_values("cookie").all(|value| value.len() < 8200));
+    assert!(
+        browser
+            .request("/")
+            .header_values("cookie")
+            .all(|value| value.len() < 8200)
+    );
 }
 
 #[tokio::test]
@@ -136,13 +188,21 @@ async fn a_callback_needs_this_browsers_login_and_a_valid_id_token() {
 async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
     let groups = group_ids(400);
     let settings = json!({ "claim_headers": [["x-groups", "groups"]] });
-    let (provider, oidc, mut browser) =
-        logged_in(&settings, |provider| provider.claims = json!({ "groups": groups[..200] })).await;
-    assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-groups"), Some(&*groups[..200].join(",")));
+    let (provider, oidc, mut browser) = logged_in(&settings, |provider| {
+        provider.claims = json!({ "groups": groups[..200] })
+    })
+    .await;
+    assert_eq!(
+        backend_header(&browser.open(&oidc, "/").await, "x-groups"),
+        Some(&*groups[..200].join(","))
+    );
     assert!(body(&browser.clone().open(&oidc, "/logout").await).contains("id_token_hint"));
 
     provider.behaviour().claims = json!({});
-    assert_eq!((browser.0.len(), browser.status(&oidc, "/callback?login=x").await), (2, 303));
+    assert_eq!(
+        (browser.0.len(), browser.status(&oidc, "/callback?login=x").await),
+        (2, 303)
+    );
     let callback = browser.begin_login(&provider, &oidc, "/callback?login=x").await;
     browser.open(&oidc, &callback).await;
     assert_eq!(browser.0.iter().filter(|(name, _)| !name.contains("login-")).count(), 1);
@@ -151,14 +211,31 @@ async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
     provider.behaviour().claims = many.clone();
     let callback = browser.begin_login(&provider, &oidc, "/callback?login=x").await;
     let decision = browser.open(&oidc, &callback).await;
-    assert!(status(&decision) == 503 && body(&decision).contains("use a shared store"), "{}", body(&decision));
+    assert!(
+        status(&decision) == 503 && body(&decision).contains("use a shared store"),
+        "{}",
+        body(&decision)
+    );
 
     let requiring = |index: usize| json!({ "required_claims": [["groups", ["other", groups[index]]]] });
     let (provider, oidc, mut browser) = logged_in(&requiring(399), |provider| provider.claims = many).await;
-    let Decision::Continue { claims: Some(claims), .. } = browser.open(&oidc, "/").await else { panic!("denied") };
-    assert_eq!((&claims["groups"], &claims["email"]), (&json!([groups[399]]), &json!("ada@shop.example")));
+    let Decision::Continue {
+        claims: Some(claims), ..
+    } = browser.open(&oidc, "/").await
+    else {
+        panic!("denied")
+    };
+    assert_eq!(
+        (&claims["groups"], &claims["email"]),
+        (&json!([groups[399]]), &json!("ada@shop.example"))
+    );
     assert!(browser.0.len() == 1 && browser.0[0].1.len() < 1000);
-    assert_eq!(browser.status(&load(&policy(&provider.url, &requiring(0))).unwrap(), "/").await, 303);
+    assert_eq!(
+        browser
+            .status(&load(&policy(&provider.url, &requiring(0))).unwrap(), "/")
+            .await,
+        303
+    );
 }
 
 #[tokio::test]
@@ -197,12 +274,19 @@ async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
     let statuses = tokio::join!(
         status_after(json!({ "expires_in": 1, "refresh_token": null }), |_| ()),
         status_after(json!({ "expires_in": 1 }), |provider| provider.refresh_token = None),
-        status_after(json!({ "expires_in": 1 }), |provider| (provider.refresh_token, provider.error) =
+        status_after(json!({ "expires_in": 1 }), |provider| (
+            provider.refresh_token,
+            provider.error
+        ) =
             (None, Some("invalid_request"))),
-        status_after(json!({ "expires_in": 1 }), |provider| (provider.refresh_token, provider.error) =
+        status_after(json!({ "expires_in": 1 }), |provider| (
+            provider.refresh_token,
+            provider.error
+        ) =
             (None, Some("invalid_client"))),
         status_after(json!({ "expires_in": 1 }), |provider| provider.is_down = true),
-        status_after(json!({ "expires_in": 1 }), |provider| provider.claims = json!({ "sub": "eve" })),
+        status_after(json!({ "expires_in": 1 }), |provider| provider.claims =
+            json!({ "sub": "eve" })),
     );
     assert_eq!(statuses, (303, 303, 303, 303, 503, 303));
 }
@@ -211,8 +295,14 @@ async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
 async fn a_login_reads_and_removes_the_sessions_that_the_engine_has_withheld() {
     let (_provider, oidc, browser) = logged_in(&json!({}), |_| ()).await;
     let sessions = format!("__Host-haptic-00000000-0=other; {}={}", browser.0[0].0, browser.0[0].1);
-    let decision = oidc.check(&request("/", &[("cookie", "cart=7"), ("x-haptic-sessions", &sessions)])).await.unwrap();
-    assert_eq!(["cookie", "x-haptic-sessions"].map(|name| backend_header(&decision, name)), [Some("cart=7"), None]);
+    let decision = oidc
+        .check(&request("/", &[("cookie", "cart=7"), ("x-haptic-sessions", &sessions)]))
+        .await
+        .unwrap();
+    assert_eq!(
+        ["cookie", "x-haptic-sessions"].map(|name| backend_header(&decision, name)),
+        [Some("cart=7"), None]
+    );
 }
 
 #[tokio::test]
@@ -220,7 +310,9 @@ async fn a_logout_revokes_the_refresh_token_and_works_without_the_provider() {
     let (provider, oidc, mut browser) = start().await;
     browser.log_in(&provider, &oidc).await;
     let mut cross_site = browser.request("/logout");
-    cross_site.headers.push(("sec-fetch-site".to_owned(), b"cross-site".to_vec()));
+    cross_site
+        .headers
+        .push(("sec-fetch-site".to_owned(), b"cross-site".to_vec()));
     assert_eq!(status(&oidc.check(&cross_site).await.unwrap()), 403);
 
     let mut copy = browser.clone();

@@ -58,11 +58,17 @@ pub(crate) struct Behaviour {
 
 /// Returns a valid token for the audience `shop`, with changed claims.
 pub(crate) fn token(issuer: &str, key: u8, changes: &Value) -> String {
-    Signer::ed25519(key).sign(&json!({ "alg": "EdDSA", "kid": key.to_string() }), &claims(issuer, changes))
+    Signer::ed25519(key).sign(
+        &json!({ "alg": "EdDSA", "kid": key.to_string() }),
+        &claims(issuer, changes),
+    )
 }
 
 pub(crate) fn claims(issuer: &str, changes: &Value) -> Value {
-    merged(json!({ "iss": issuer, "aud": "shop", "sub": "ada", "exp": get_current_timestamp() + 600 }), changes)
+    merged(
+        json!({ "iss": issuer, "aud": "shop", "sub": "ada", "exp": get_current_timestamp() + 600 }),
+        changes,
+    )
 }
 
 impl Provider {
@@ -72,7 +78,14 @@ impl Provider {
         let metadata = json!({});
         let claims = json!({});
         let tokens = json!({});
-        let behaviour = Behaviour { url: url.clone(), keys: vec![1], metadata, claims, tokens, ..Behaviour::default() };
+        let behaviour = Behaviour {
+            url: url.clone(),
+            keys: vec![1],
+            metadata,
+            claims,
+            tokens,
+            ..Behaviour::default()
+        };
         let state = Arc::new(Mutex::new(behaviour));
         let serve = async |State(state): State<Arc<Mutex<Behaviour>>>, uri: Uri, headers: HeaderMap, body: String| {
             let is_silent = state.lock().is_silent;
@@ -96,7 +109,11 @@ impl Provider {
     }
 
     pub(crate) fn requests(&self, path: &str) -> usize {
-        self.behaviour().paths.iter().filter(|requested| *requested == path).count()
+        self.behaviour()
+            .paths
+            .iter()
+            .filter(|requested| *requested == path)
+            .count()
     }
 
     /// Logs the user in, and returns the target of the callback.
@@ -135,7 +152,11 @@ impl Behaviour {
             },
             "/keys" if self.keys.is_empty() => "{}".into_response(),
             "/keys" => {
-                let keys: Vec<_> = self.keys.iter().map(|key| Signer::ed25519(*key).jwk(&key.to_string())).collect();
+                let keys: Vec<_> = self
+                    .keys
+                    .iter()
+                    .map(|key| Signer::ed25519(*key).jwk(&key.to_string()))
+                    .collect();
                 Json(json!({ "keys": keys })).into_response()
             }
             "/token" => self.grant(&form).map_or_else(
@@ -162,7 +183,10 @@ impl Behaviour {
         let mut nonce = None;
         if let Some(code) = form.get("code") {
             let login = self.logins.remove(code)?;
-            assert_eq!(login["code_challenge"], encode(digest(&SHA256, form["code_verifier"].as_bytes())));
+            assert_eq!(
+                login["code_challenge"],
+                encode(digest(&SHA256, form["code_verifier"].as_bytes()))
+            );
             assert_eq!(login["redirect_uri"], form["redirect_uri"]);
             nonce = Some(login["nonce"].clone());
         } else if self.refresh_token.take()? != form["refresh_token"] {

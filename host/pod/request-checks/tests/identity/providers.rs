@@ -16,7 +16,13 @@ use crate::{
 const HOUR_MS: u64 = 3_600_000;
 
 fn policy(issuer: &str) -> CheckSpec {
-    spec(CheckKind::Jwt { urls: vec![issuer.to_owned()] }, settings(issuer, &json!({})), &[])
+    spec(
+        CheckKind::Jwt {
+            urls: vec![issuer.to_owned()],
+        },
+        settings(issuer, &json!({})),
+        &[],
+    )
 }
 
 async fn next_keys(providers: &mut Providers) -> FetchedKeys {
@@ -35,7 +41,13 @@ async fn checks_of_a_namespace_share_keys_that_stay_fresh_without_requests() {
     let provider = Provider::start().await;
     let mut providers = Providers::default();
     provider.behaviour().is_down = true;
-    let specs = [policy(&provider.url), CheckSpec { owner: "Ingress/other".to_owned(), ..policy(&provider.url) }];
+    let specs = [
+        policy(&provider.url),
+        CheckSpec {
+            owner: "Ingress/other".to_owned(),
+            ..policy(&provider.url)
+        },
+    ];
     let checks = specs.map(|spec| Jwt::new(&spec, &mut providers).unwrap());
     eventually(async || providers.poll().missing.pop()?.error).await;
 
@@ -60,19 +72,52 @@ async fn offered_keys_keep_their_age_their_tenant_and_the_allowed_urls() {
     let token = token(&provider.url, 1, &json!({}));
     let _first = Jwt::new(&policy, &mut providers).unwrap();
     let keys = next_keys(&mut providers).await;
-    let fetched_at = |fetched_at_ms| FetchedKeys { fetched_at_ms, ..keys.clone() };
+    let fetched_at = |fetched_at_ms| FetchedKeys {
+        fetched_at_ms,
+        ..keys.clone()
+    };
     let old = fetched_at(keys.fetched_at_ms - 23 * HOUR_MS);
 
     provider.behaviour().keys = vec![2];
-    assert_eq!(token_status(&with_offer(&policy, &old), &token).await, 401, "the provider has removed the key");
+    assert_eq!(
+        token_status(&with_offer(&policy, &old), &token).await,
+        401,
+        "the provider has removed the key"
+    );
 
     provider.behaviour().is_down = true;
-    let only_discovery = CheckKind::Jwt { urls: vec![format!("{}/.well-known", provider.url)] };
+    let only_discovery = CheckKind::Jwt {
+        urls: vec![format!("{}/.well-known", provider.url)],
+    };
     for (case, check) in [
-        ("another tenant", with_offer(&CheckSpec { tenant: "other".to_owned(), ..policy.clone() }, &keys)),
-        ("no longer allowed", with_offer(&CheckSpec { kind: only_discovery, ..policy.clone() }, &keys)),
-        ("expired", with_offer(&policy, &fetched_at(keys.fetched_at_ms - 25 * HOUR_MS))),
-        ("from the future", with_offer(&policy, &fetched_at(keys.fetched_at_ms + HOUR_MS))),
+        (
+            "another tenant",
+            with_offer(
+                &CheckSpec {
+                    tenant: "other".to_owned(),
+                    ..policy.clone()
+                },
+                &keys,
+            ),
+        ),
+        (
+            "no longer allowed",
+            with_offer(
+                &CheckSpec {
+                    kind: only_discovery,
+                    ..policy.clone()
+                },
+                &keys,
+            ),
+        ),
+        (
+            "expired",
+            with_offer(&policy, &fetched_at(keys.fetched_at_ms - 25 * HOUR_MS)),
+        ),
+        (
+            "from the future",
+            with_offer(&policy, &fetched_at(keys.fetched_at_ms + HOUR_MS)),
+        ),
     ] {
         assert_eq!(token_status(&check, &token).await, 503, "{case}");
     }

@@ -24,8 +24,15 @@ pub(crate) fn encode(bytes: impl AsRef<[u8]>) -> String {
 
 impl Signer {
     pub(crate) fn rsa() -> Self {
-        let der = Command::new("openssl").args(["genpkey", "-algorithm", "RSA", "-outform", "DER"]).output().unwrap();
-        Self::Rsa(RsaKeyPair::from_der(&der.stdout).or_else(|_| RsaKeyPair::from_pkcs8(&der.stdout)).unwrap())
+        let der = Command::new("openssl")
+            .args(["genpkey", "-algorithm", "RSA", "-outform", "DER"])
+            .output()
+            .unwrap();
+        Self::Rsa(
+            RsaKeyPair::from_der(&der.stdout)
+                .or_else(|_| RsaKeyPair::from_pkcs8(&der.stdout))
+                .unwrap(),
+        )
     }
 
     pub(crate) fn ecdsa(curve: &'static EcdsaSigningAlgorithm) -> Self {

@@ -40,7 +40,10 @@ async fn a_pod_follows_its_sentinels_while_the_old_primary_accepts_writes() {
     eventually(async || old.receives_writes_from(&store).await).await;
 
     first.process.take().unwrap().kill().await.unwrap();
-    assert!(old.receives_writes_from(&store).await.is_some(), "the primary stays in use without a Sentinel");
+    assert!(
+        old.receives_writes_from(&store).await.is_some(),
+        "the primary stays in use without a Sentinel"
+    );
     second.start(&monitor(&new), &["--sentinel"]).await;
     eventually(async || new.receives_writes_from(&store).await).await;
 
@@ -52,8 +55,14 @@ async fn a_pod_follows_its_sentinels_while_the_old_primary_accepts_writes() {
 
 fn store_at(servers: &[&Server]) -> Store {
     let urls: Vec<_> = servers.iter().map(|server| server.url()).collect();
-    Store::new(&StoreSettings { urls: Some(urls.join(",")), ..StoreSettings::default() }, &mut Registry::default())
-        .unwrap()
+    Store::new(
+        &StoreSettings {
+            urls: Some(urls.join(",")),
+            ..StoreSettings::default()
+        },
+        &mut Registry::default(),
+    )
+    .unwrap()
 }
 
 impl Server {
@@ -61,7 +70,11 @@ impl Server {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("store-{port}"));
         fs::create_dir_all(&directory).unwrap();
-        Self { port, directory, process: None }
+        Self {
+            port,
+            directory,
+            process: None,
+        }
     }
 
     fn url(&self) -> String {
@@ -69,8 +82,11 @@ impl Server {
     }
 
     async fn start(&mut self, settings: &str, arguments: &[&str]) {
-        fs::write(self.directory.join("server.conf"), format!("bind 127.0.0.1\nport {}\n{settings}\n", self.port))
-            .unwrap();
+        fs::write(
+            self.directory.join("server.conf"),
+            format!("bind 127.0.0.1\nport {}\n{settings}\n", self.port),
+        )
+        .unwrap();
         let spawn = |program| {
             let mut command = Command::new(program);
             command.current_dir(&self.directory).arg("server.conf").args(arguments);
@@ -83,7 +99,11 @@ impl Server {
 
     /// Sends one command for each line, all at once.
     async fn run<T: FromRedisValue>(&self, lines: &str) -> Option<T> {
-        let mut connection = Client::open(self.url()).unwrap().get_multiplexed_async_connection().await.ok()?;
+        let mut connection = Client::open(self.url())
+            .unwrap()
+            .get_multiplexed_async_connection()
+            .await
+            .ok()?;
         let mut pipeline = redis::pipe();
         for mut words in lines.lines().map(|line| line.split(' ')) {
             pipeline.cmd(words.next()?).arg(words.collect::<Vec<_>>());
@@ -93,7 +113,10 @@ impl Server {
 
     async fn receives_writes_from(&self, store: &Store) -> Option<()> {
         self.run::<()>("FLUSHALL").await?;
-        let write = StateOperation::Set { value: b"b".to_vec(), ttl: Duration::from_mins(1) };
+        let write = StateOperation::Set {
+            value: b"b".to_vec(),
+            ttl: Duration::from_mins(1),
+        };
         store.execute("shop", "a", &write, Duration::from_secs(5)).await?.ok()?;
         let (exists,): (bool,) = self.run("EXISTS haptic:state:{shop}:values").await?;
         exists.then_some(())

@@ -21,19 +21,50 @@ use crate::{
 
 /// Starts a store, and returns the check of a pod that is connected to it.
 async fn start(provider: &Provider, tenant: &str) -> (Child, Oidc) {
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port().to_string();
+    let port = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port()
+        .to_string();
     let spawn = |program| {
-        let arguments = ["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", "hunter2"];
-        Command::new(program).args(arguments).stdout(Stdio::null()).kill_on_drop(true).spawn()
+        let arguments = [
+            "--bind",
+            "127.0.0.1",
+            "--port",
+            &port,
+            "--save",
+            "",
+            "--requirepass",
+            "hunter2",
+        ];
+        Command::new(program)
+            .args(arguments)
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()
     };
-    let server =
-        spawn("valkey-server").or_else(|_| spawn("redis-server")).expect("install valkey-server or redis-server");
+    let server = spawn("valkey-server")
+        .or_else(|_| spawn("redis-server"))
+        .expect("install valkey-server or redis-server");
     let urls = Some(format!("redis://127.0.0.1:{port}"));
     let mut registry = Registry::default();
-    let settings = StoreSettings { urls, password: Some("hunter2\n".to_owned()), tls_directory: None };
+    let settings = StoreSettings {
+        urls,
+        password: Some("hunter2\n".to_owned()),
+        tls_directory: None,
+    };
     let changes = json!({ "claim_headers": [["x-groups", "groups"]] });
-    let spec = CheckSpec { tenant: tenant.to_owned(), ..policy(&provider.url, &changes) };
-    let oidc = Oidc::new(&spec, &mut Providers::default(), Store::new(&settings, &mut registry).unwrap()).unwrap();
+    let spec = CheckSpec {
+        tenant: tenant.to_owned(),
+        ..policy(&provider.url, &changes)
+    };
+    let oidc = Oidc::new(
+        &spec,
+        &mut Providers::default(),
+        Store::new(&settings, &mut registry).unwrap(),
+    )
+    .unwrap();
     eventually(async || {
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
@@ -76,12 +107,21 @@ async fn sessions_and_logins_continue_while_the_store_is_down() {
     browser.log_in(&provider, &oidc).await;
     server.kill().await.unwrap();
     assert_eq!(browser.status(&oidc, "/").await, 0);
-    assert_eq!((later.log_in(&provider, &oidc).await, later.status(&oidc, "/").await), (303, 0));
+    assert_eq!(
+        (later.log_in(&provider, &oidc).await, later.status(&oidc, "/").await),
+        (303, 0)
+    );
     assert!(later.0[0].1.len() > 300);
 
     // Another pod has never seen the first session.
     drop(oidc);
-    let spec = CheckSpec { tenant: "outage".to_owned(), ..policy(&provider.url, &json!({})) };
+    let spec = CheckSpec {
+        tenant: "outage".to_owned(),
+        ..policy(&provider.url, &json!({}))
+    };
     let other = Oidc::new(&spec, &mut Providers::default(), Store::default()).unwrap();
-    assert_eq!((browser.status(&other, "/").await, later.status(&other, "/").await), (303, 0));
+    assert_eq!(
+        (browser.status(&other, "/").await, later.status(&other, "/").await),
+        (303, 0)
+    );
 }

@@ -64,7 +64,10 @@ fn first_rule<'r>(
 
 impl AccessVerdict {
     pub(super) fn deny(status: u16) -> Self {
-        Self::Deny(Denial { status, ..Denial::default() })
+        Self::Deny(Denial {
+            status,
+            ..Denial::default()
+        })
     }
 }
 
@@ -79,10 +82,16 @@ impl PolicyEvaluation<'_> {
         }
         if policy.auth.is_some() || policy.certificate.is_some() || consumer_header.is_some() {
             // A proxy behind this one would drop the identity headers that a client lists here.
-            self.headers.set("connection", if self.headers.has("upgrade") { b"upgrade" } else { b"" });
+            self.headers
+                .set("connection", if self.headers.has("upgrade") { b"upgrade" } else { b"" });
         }
         let mut denied: Option<Denial> = None;
-        for check in [Self::check_addresses, Self::check_password, Self::check_api_key, Self::check_external_auth] {
+        for check in [
+            Self::check_addresses,
+            Self::check_password,
+            Self::check_api_key,
+            Self::check_external_auth,
+        ] {
             match check(self)? {
                 AccessVerdict::Allow if policy.satisfy_any => {
                     denied = None;
@@ -103,7 +112,8 @@ impl PolicyEvaluation<'_> {
             return Err(self.deny(denial));
         }
         if policy.auth.is_some() {
-            self.identity.reserve_copied(self.copied_names(), self.rules.auth_response.clone());
+            self.identity
+                .reserve_copied(self.copied_names(), self.rules.auth_response.clone());
         }
         Ok(())
     }
@@ -120,35 +130,69 @@ impl PolicyEvaluation<'_> {
     fn check_addresses(&mut self) -> PolicyResult<AccessVerdict> {
         let engine = self.engine;
         let client = self.client;
-        let snippet_rules = self.rules.blocks.iter().map(|block| &block.access).rfind(|list| !list.is_empty());
-        let snippet_rules = snippet_rules.into_iter().flatten().map(|[access, list]| (access == "allow", list));
+        let snippet_rules = self
+            .rules
+            .blocks
+            .iter()
+            .map(|block| &block.access)
+            .rfind(|list| !list.is_empty());
+        let snippet_rules = snippet_rules
+            .into_iter()
+            .flatten()
+            .map(|[access, list]| (access == "allow", list));
         let by_snippet = first_rule(engine, self.environment, client, snippet_rules)?;
         if by_snippet == Some(false) && self.rules.is_in_location {
             return Err(self.reply(403));
         }
-        let own = self.level.policy.addresses.iter().map(|(access, list)| (*access == AddressAction::Allow, list));
+        let own = self
+            .level
+            .policy
+            .addresses
+            .iter()
+            .map(|(access, list)| (*access == AddressAction::Allow, list));
         let result = if by_snippet == Some(false) {
             by_snippet
         } else {
             first_rule(engine, self.environment, client, own)?.or(by_snippet)
         };
-        let Some(is_allowed) = result else { return Ok(AccessVerdict::NotApplicable) };
-        self.environment
-            .note(format_args!("an address list {} the client", if is_allowed { "allows" } else { "denies" }));
-        Ok(if is_allowed { AccessVerdict::Allow } else { AccessVerdict::deny(403) })
+        let Some(is_allowed) = result else {
+            return Ok(AccessVerdict::NotApplicable);
+        };
+        self.environment.note(format_args!(
+            "an address list {} the client",
+            if is_allowed { "allows" } else { "denies" }
+        ));
+        Ok(if is_allowed {
+            AccessVerdict::Allow
+        } else {
+            AccessVerdict::deny(403)
+        })
     }
 
     fn check_password(&mut self) -> PolicyResult<AccessVerdict> {
         let Some(BasicAuth { secret, realm, .. }) = &self.level.policy.basic else {
             return Ok(AccessVerdict::NotApplicable);
         };
-        if let Some(BasicCredentials { user, password, hash, slow_hash }) = self.find_basic_credentials(secret)? {
+        if let Some(BasicCredentials {
+            user,
+            password,
+            hash,
+            slow_hash,
+        }) = self.find_basic_credentials(secret)?
+        {
             let hash = match hash.strip_prefix("{CRYPT}") {
-                Some(user) => StoredHash::Slow { user, hash: slow_hash.as_deref() },
+                Some(user) => StoredHash::Slow {
+                    user,
+                    hash: slow_hash.as_deref(),
+                },
                 None => StoredHash::Quick(&hash),
             };
             let tenant = secret.split('/').next().unwrap_or_default();
-            match self.environment.verify_password(PasswordAttempt { tenant, hash, password: &password })? {
+            match self.environment.verify_password(PasswordAttempt {
+                tenant,
+                hash,
+                password: &password,
+            })? {
                 PasswordVerdict::Valid => {
                     self.environment.note(format_args!("the password is valid"));
                     self.identity.user = user;
@@ -170,21 +214,30 @@ impl PolicyEvaluation<'_> {
 
     fn find_basic_credentials(&mut self, secret: &str) -> PolicyResult<Option<BasicCredentials>> {
         let header = self.authorization();
-        let encoded = header.split_once_str(" ").filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"basic"));
-        let decoded = encoded.and_then(|(_, text)| BASE64.decode(text.trim_ascii_start()).ok()).unwrap_or_default();
+        let encoded = header
+            .split_once_str(" ")
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"basic"));
+        let decoded = encoded
+            .and_then(|(_, text)| BASE64.decode(text.trim_ascii_start()).ok())
+            .unwrap_or_default();
         let is_usable = |(user, password): &(&[u8], &[u8])| {
             !user.is_empty() && password.len() <= MAX_PASSWORD_BYTES && !password.contains(&0)
         };
-        let Some((user, password)) = decoded.split_once_str(":").filter(is_usable) else { return Ok(None) };
+        let Some((user, password)) = decoded.split_once_str(":").filter(is_usable) else {
+            return Ok(None);
+        };
         let name = paths::encode(user, |byte| !byte.is_ascii_alphanumeric() && !b"._~-".contains(&byte));
-        let Some(entry) = self.environment.lookup(MapName::Credentials, &[secret.as_bytes(), b"|", &name].concat())?
+        let Some(entry) = self
+            .environment
+            .lookup(MapName::Credentials, &[secret.as_bytes(), b"|", &name].concat())?
         else {
             return Ok(None);
         };
         let hash = text::decode(&entry).ok_or(EngineError::InvalidTarget)?;
         let slow_key = hash.strip_prefix("{CRYPT}").map(|digest| format!("crypt|{digest}"));
-        let slow_hash =
-            slow_key.map(|key| self.environment.lookup(MapName::Credentials, key.as_bytes())).transpose()?;
+        let slow_hash = slow_key
+            .map(|key| self.environment.lookup(MapName::Credentials, key.as_bytes()))
+            .transpose()?;
         Ok(Some(BasicCredentials {
             user: user.to_vec(),
             password: password.to_vec(),
@@ -194,14 +247,19 @@ impl PolicyEvaluation<'_> {
     }
 
     fn check_api_key(&mut self) -> PolicyResult<AccessVerdict> {
-        let Some(wanted) = &self.level.policy.api_key else { return Ok(AccessVerdict::NotApplicable) };
+        let Some(wanted) = &self.level.policy.api_key else {
+            return Ok(AccessVerdict::NotApplicable);
+        };
         let key = self.take_key(wanted);
         let Some(consumer) = self.find_consumer(wanted, &key)? else {
             self.environment.note(format_args!("the request has no valid API key"));
             return Ok(AccessVerdict::deny(401));
         };
         self.environment.note(format_args!("the API key is valid"));
-        wanted.consumer.iter().for_each(|name| self.headers.set(name, &paths::decode(consumer.as_bytes())));
+        wanted
+            .consumer
+            .iter()
+            .for_each(|name| self.headers.set(name, &paths::decode(consumer.as_bytes())));
         Ok(AccessVerdict::Allow)
     }
 
@@ -210,8 +268,10 @@ impl PolicyEvaluation<'_> {
         let is_bearer = |scheme: &[u8]| {
             scheme.eq_ignore_ascii_case(b"bearer ") && wanted.header.eq_ignore_ascii_case("authorization")
         };
-        let token =
-            value.split_at_checked(7).filter(|(scheme, _)| is_bearer(scheme)).map(|(_, token)| token.trim_ascii());
+        let token = value
+            .split_at_checked(7)
+            .filter(|(scheme, _)| is_bearer(scheme))
+            .map(|(_, token)| token.trim_ascii());
         for key in [value].into_iter().chain(token).filter(|key| !key.is_empty()) {
             let entry = format!("{}|{}", wanted.secret, text::hex(&Sha256::digest(key)));
             if let Some(consumer) = self.environment.lookup(MapName::Credentials, entry.as_bytes())? {
@@ -249,13 +309,20 @@ impl PolicyEvaluation<'_> {
             session.verified_cas.as_ref().is_some_and(is_wanted)
         };
         if wanted.required && !self.identity.has_verified_certificate {
-            self.environment.note(format_args!("the client has no verified certificate"));
-            return Err(match wanted.error_page.as_deref().map(|url| self.expand(url)).transpose()? {
-                Some(url) => self.redirect(302, &url),
-                None => self.reply_with(400, Vec::new(), Some(b"a client certificate is required\n".to_vec())),
-            });
+            self.environment
+                .note(format_args!("the client has no verified certificate"));
+            return Err(
+                match wanted.error_page.as_deref().map(|url| self.expand(url)).transpose()? {
+                    Some(url) => self.redirect(302, &url),
+                    None => self.reply_with(400, Vec::new(), Some(b"a client certificate is required\n".to_vec())),
+                },
+            );
         }
-        let subject = if self.identity.has_verified_certificate { &session.subject[..] } else { &[] };
+        let subject = if self.identity.has_verified_certificate {
+            &session.subject[..]
+        } else {
+            &[]
+        };
         match &wanted.subject {
             Some(pattern) if self.find(pattern, subject)?.is_none() => Err(self.reply(403)),
             _ => Ok(()),

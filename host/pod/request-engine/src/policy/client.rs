@@ -20,15 +20,26 @@ impl PolicyEvaluation<'_> {
             // With globally trusted proxies, the replaced headers already contain the client's address. Without them,
             // use the value that the peer sent.
             let prefers_sent = |name: &&str| is_replaced(name) && !self.engine.settings.has_trusted_proxies;
-            let sent = header.filter(prefers_sent).and_then(|name| self.request.forwarding.sent(name));
-            return Ok(sent.or(header.and_then(|name| self.headers.last(name))).and_then(last_address));
+            let sent = header
+                .filter(prefers_sent)
+                .and_then(|name| self.request.forwarding.sent(name));
+            return Ok(sent
+                .or(header.and_then(|name| self.headers.last(name)))
+                .and_then(last_address));
         };
         let name = header.unwrap_or(ADDRESS_HEADERS[0]);
-        let text = if is_replaced(name) { self.request.forwarding.sent(name) } else { self.headers.last(name) };
-        let earlier =
-            name.eq_ignore_ascii_case(ADDRESS_HEADERS[0]).then_some(self.request.forwarding.earlier_addresses);
+        let text = if is_replaced(name) {
+            self.request.forwarding.sent(name)
+        } else {
+            self.headers.last(name)
+        };
+        let earlier = name
+            .eq_ignore_ascii_case(ADDRESS_HEADERS[0])
+            .then_some(self.request.forwarding.earlier_addresses);
         let lines = text.into_iter().chain(earlier);
-        let mut entries = lines.flat_map(|line| line.rsplit(|byte| *byte == b',')).map(last_address);
+        let mut entries = lines
+            .flat_map(|line| line.rsplit(|byte| *byte == b','))
+            .map(last_address);
         // Each proxy appends its peer. Skip the entries that the global settings or an outer policy have already
         // consumed.
         let has_passed = self.request.forwarding.is_from_trusted_proxy
@@ -48,7 +59,8 @@ impl PolicyEvaluation<'_> {
 
     pub(super) fn set_client(&mut self, address: IpAddr) {
         self.client = Some(address);
-        self.environment.note(format_args!("a header names the client {address}"));
+        self.environment
+            .note(format_args!("a header names the client {address}"));
         for name in ADDRESS_HEADERS {
             self.headers.set(name, address.to_string().as_bytes());
         }
@@ -56,17 +68,26 @@ impl PolicyEvaluation<'_> {
 
     /// Takes the scheme from `X-Forwarded-Proto`, if the current level trusts the peer.
     pub(super) fn take_forwarded_scheme(&mut self) -> PolicyResult {
-        let Some(proxies) = &self.level.policy.trusted_proxies else { return Ok(()) };
+        let Some(proxies) = &self.level.policy.trusted_proxies else {
+            return Ok(());
+        };
         let sent = self.request.forwarding.sent("x-forwarded-proto").unwrap_or_default();
         let last = sent.rsplit(|byte| *byte == b',').next().unwrap_or_default();
-        let Some(is_https) = names_https(last.trim_ascii()) else { return Ok(()) };
+        let Some(is_https) = names_https(last.trim_ascii()) else {
+            return Ok(());
+        };
         if !self.engine.includes(proxies, self.client)? {
             return Ok(());
         }
         self.is_https = is_https;
         self.headers.set("x-forwarded-proto", self.scheme());
-        if self.headers.last("host").is_some_and(|host| super::filters::without_port(host) == host) {
-            self.headers.set("x-forwarded-port", if self.is_https { b"443" } else { b"80" });
+        if self
+            .headers
+            .last("host")
+            .is_some_and(|host| super::filters::without_port(host) == host)
+        {
+            self.headers
+                .set("x-forwarded-port", if self.is_https { b"443" } else { b"80" });
         }
         Ok(())
     }

@@ -36,7 +36,9 @@ impl PolicyEvaluation<'_> {
     pub(super) fn edit_request(&mut self) -> PolicyResult {
         let policy = &self.level.policy;
         let edits = self.rules.blocks.clone().into_iter().flat_map(|block| &block.request);
-        let edits: Vec<_> = edits.map(|[name, text]| Ok((name, self.expand(text)?))).collect::<PolicyResult<_>>()?;
+        let edits: Vec<_> = edits
+            .map(|[name, text]| Ok((name, self.expand(text)?)))
+            .collect::<PolicyResult<_>>()?;
         if policy.basic.as_ref().is_some_and(|basic| !basic.forward) {
             self.headers.remove("authorization");
         }
@@ -52,10 +54,15 @@ impl PolicyEvaluation<'_> {
 
     fn policy_target(&mut self) -> PolicyResult<Vec<u8>> {
         let policy = &self.level.policy;
-        let mut target =
-            if self.rules.is_rewritten { paths::escape_path(self.rules.path()) } else { self.raw_path().to_vec() };
+        let mut target = if self.rules.is_rewritten {
+            paths::escape_path(self.rules.path())
+        } else {
+            self.raw_path().to_vec()
+        };
         for [pattern, text] in &policy.replace_path {
-            let Some(groups) = self.find(pattern, &target)? else { continue };
+            let Some(groups) = self.find(pattern, &target)? else {
+                continue;
+            };
             target = paths::escape(&self.expand_with(text, Some(&groups), <[u8]>::to_vec)?, "#");
             if policy.replace_once {
                 break;
@@ -84,11 +91,16 @@ impl PolicyEvaluation<'_> {
         let mut edits = Vec::new();
         for kinds in [&["hide"][..], &["add", "always"], &["set"]] {
             let is_of_kind = |[kind, ..]: &&[String; 3]| kinds.contains(&kind.as_str());
-            let innermost =
-                blocks.iter().rposition(|block: &&Block| block.response.iter().any(|edit| is_of_kind(&edit)));
+            let innermost = blocks
+                .iter()
+                .rposition(|block: &&Block| block.response.iter().any(|edit| is_of_kind(&edit)));
             let Some(innermost) = innermost else { continue };
             let first = if kinds == ["set"] { 0 } else { innermost };
-            for [kind, name, text] in blocks[first..].iter().flat_map(|block| &block.response).filter(is_of_kind) {
+            for [kind, name, text] in blocks[first..]
+                .iter()
+                .flat_map(|block| &block.response)
+                .filter(is_of_kind)
+            {
                 let name = name.to_ascii_lowercase().into_bytes();
                 let value = escape_value(&self.expand(text)?);
                 match kind.as_str() {
@@ -96,12 +108,25 @@ impl PolicyEvaluation<'_> {
                     "hide" => edits.push(ResponseEdit::Hide(name.clone())),
                     _ => {}
                 }
-                let add = if kind == "add" { ResponseEdit::AddOnSuccess } else { ResponseEdit::Add };
+                let add = if kind == "add" {
+                    ResponseEdit::AddOnSuccess
+                } else {
+                    ResponseEdit::Add
+                };
                 edits.extend((!value.is_empty()).then(|| add(name, value)));
             }
         }
-        let add = if self.response.always_sets_cookies { ResponseEdit::Add } else { ResponseEdit::AddOnSuccess };
-        edits.extend(self.response.cookies.iter().map(|cookie| add(b"set-cookie".to_vec(), cookie.clone())));
+        let add = if self.response.always_sets_cookies {
+            ResponseEdit::Add
+        } else {
+            ResponseEdit::AddOnSuccess
+        };
+        edits.extend(
+            self.response
+                .cookies
+                .iter()
+                .map(|cookie| add(b"set-cookie".to_vec(), cookie.clone())),
+        );
         self.response.policy = Some(edits);
         Ok(())
     }
@@ -115,12 +140,19 @@ impl PolicyEvaluation<'_> {
         if affinity_cookie.is_some() || self.level.policy.replace.is_some() {
             let target = Rc::clone(self.target);
             let tenant = self.tenant().to_owned();
-            self.response.backend = Some(Box::new(BackendEdits { target, tenant, affinity_cookie, variables }));
+            self.response.backend = Some(Box::new(BackendEdits {
+                target,
+                tenant,
+                affinity_cookie,
+                variables,
+            }));
         }
     }
 
     pub(super) fn prepare_error_service(&mut self) -> PolicyResult {
-        let Some(errors) = &self.level.policy.errors else { return Ok(()) };
+        let Some(errors) = &self.level.policy.errors else {
+            return Ok(());
+        };
         let mut headers = self.forwardable_headers();
         headers.remove("accept-encoding");
         for (name, text) in [
@@ -136,19 +168,42 @@ impl PolicyEvaluation<'_> {
         ] {
             headers.set(name, &self.expand(text)?);
         }
-        let request = Subrequest { reads_body: true, ..self.subrequest(&errors.destination, headers)? };
-        self.response.error_service = Some(Box::new(ErrorService { statuses: errors.statuses.clone(), request }));
+        let request = Subrequest {
+            reads_body: true,
+            ..self.subrequest(&errors.destination, headers)?
+        };
+        self.response.error_service = Some(Box::new(ErrorService {
+            statuses: errors.statuses.clone(),
+            request,
+        }));
         Ok(())
     }
 
     /// Puts the edits in their order. The response passes the objects in reverse, so the outermost edit wins.
     pub(super) fn response_plan(&mut self) -> ResponsePlan {
-        let ResponsePlanParts { cors: mut edits, policy, checks, check_caching, outer, backend, error_service, .. } =
-            take(&mut self.response);
-        let Filters { response_remove, response_add, .. } = self.filters;
+        let ResponsePlanParts {
+            cors: mut edits,
+            policy,
+            checks,
+            check_caching,
+            outer,
+            backend,
+            error_service,
+            ..
+        } = take(&mut self.response);
+        let Filters {
+            response_remove,
+            response_add,
+            ..
+        } = self.filters;
         edits.push(ResponseEdit::Origin);
         edits.extend(policy.into_iter().flatten());
-        edits.extend(response_remove.iter().flat_map(|names| &names.0).map(ResponseEdit::remove));
+        edits.extend(
+            response_remove
+                .iter()
+                .flat_map(|names| &names.0)
+                .map(ResponseEdit::remove),
+        );
         edits.extend(
             response_add
                 .iter()
@@ -156,7 +211,11 @@ impl PolicyEvaluation<'_> {
                 .map(|[name, value]| ResponseEdit::add(name, value.as_str())),
         );
         edits.extend(checks);
-        edits.extend(self.target.levels[self.target.outer_count..].iter().flat_map(placeholder_edits));
+        edits.extend(
+            self.target.levels[self.target.outer_count..]
+                .iter()
+                .flat_map(placeholder_edits),
+        );
         for (mut level, policy_level) in outer.into_iter().zip(&self.target.levels).rev() {
             level.extend(placeholder_edits(policy_level));
             let edits_caching = level.iter().any(|edit| edit.concerns("cache-control"));
@@ -164,12 +223,18 @@ impl PolicyEvaluation<'_> {
             edits.extend(level);
             edits.extend(edits_caching.then_some(ResponseEdit::EndOuter));
         }
-        edits.extend(
-            check_caching
-                .into_iter()
-                .flat_map(|value| [ResponseEdit::remove("cache-control"), ResponseEdit::add("cache-control", value)]),
-        );
+        edits.extend(check_caching.into_iter().flat_map(|value| {
+            [
+                ResponseEdit::remove("cache-control"),
+                ResponseEdit::add("cache-control", value),
+            ]
+        }));
         edits.extend(take(&mut self.sessions).into_edits());
-        ResponsePlan { edits, backend, error_service, checks: self.response_checks() }
+        ResponsePlan {
+            edits,
+            backend,
+            error_service,
+            checks: self.response_checks(),
+        }
     }
 }

@@ -22,28 +22,48 @@ use crate::{
 const MAX_DEPTH: usize = 3;
 
 fn fields_named(response: &Subresponse, name: &str) -> Vec<Field> {
-    response.headers.iter().filter(|(own, _)| own == name.as_bytes()).cloned().collect()
+    response
+        .headers
+        .iter()
+        .filter(|(own, _)| own == name.as_bytes())
+        .cloned()
+        .collect()
 }
 
 impl<'a> PolicyEvaluation<'a> {
     pub(super) fn check_external_auth(&mut self) -> PolicyResult<AccessVerdict> {
-        let Some(auth) = &self.level.policy.auth else { return Ok(AccessVerdict::NotApplicable) };
-        let is_under =
-            |start: &String| [self.rules.path(), self.request.target].iter().all(|path| path.starts_with_str(start));
+        let Some(auth) = &self.level.policy.auth else {
+            return Ok(AccessVerdict::NotApplicable);
+        };
+        let is_under = |start: &String| {
+            [self.rules.path(), self.request.target]
+                .iter()
+                .all(|path| path.starts_with_str(start))
+        };
         if auth.exempt.as_ref().is_some_and(is_under) {
             return Ok(AccessVerdict::NotApplicable);
         }
         let response = self.with_exchanged_headers(|evaluation| evaluation.call_auth_service(auth))?;
-        let Some(response) = response else { return Ok(AccessVerdict::deny(500)) };
+        let Some(response) = response else {
+            return Ok(AccessVerdict::deny(500));
+        };
         let status = response.status;
-        self.environment.note(format_args!("the authentication service responds with {status}"));
+        self.environment
+            .note(format_args!("the authentication service responds with {status}"));
         // A proxy before the service may have turned its own denial into a gRPC error, which has the status 200.
-        let is_grpc_error = response.headers.iter().any(|(name, code)| name == b"grpc-status" && code != b"0");
+        let is_grpc_error = response
+            .headers
+            .iter()
+            .any(|(name, code)| name == b"grpc-status" && code != b"0");
         if is_grpc_error || auth.only.is_some() && (201..300).contains(&status) {
             return Ok(AccessVerdict::deny(403));
         }
         self.rules.auth_response = Some(Rc::clone(&response));
-        self.response.cookies.extend(fields_named(&response, "set-cookie").into_iter().map(|(_, value)| value));
+        self.response.cookies.extend(
+            fields_named(&response, "set-cookie")
+                .into_iter()
+                .map(|(_, value)| value),
+        );
         self.response.always_sets_cookies |= auth.always_set_cookie;
         for [name, text] in self.rules.blocks.clone().into_iter().flat_map(|block| &block.auth_set) {
             let value = self.expand(text)?;
@@ -59,17 +79,38 @@ impl<'a> PolicyEvaluation<'a> {
                 self.response.cookies.clear();
                 let is_relayed =
                     |name: &[u8]| !is_hop_header(name) && (response.body.is_some() || !name.starts_with(b"content-"));
-                let headers = response.headers.iter().filter(|(name, _)| is_relayed(name)).cloned().collect();
-                Denial { status, headers, body: response.body.clone() }
+                let headers = response
+                    .headers
+                    .iter()
+                    .filter(|(name, _)| is_relayed(name))
+                    .cloned()
+                    .collect();
+                Denial {
+                    status,
+                    headers,
+                    body: response.body.clone(),
+                }
             }
-            300..400 if auth.redirects && !location.is_empty() => Denial { status, headers: location, body: None },
-            _ if status == 401 || auth.fail_any => {
-                Denial { status: 401, headers: fields_named(&response, "www-authenticate"), body: None }
-            }
-            403 => Denial { status, ..Denial::default() },
+            300..400 if auth.redirects && !location.is_empty() => Denial {
+                status,
+                headers: location,
+                body: None,
+            },
+            _ if status == 401 || auth.fail_any => Denial {
+                status: 401,
+                headers: fields_named(&response, "www-authenticate"),
+                body: None,
+            },
+            403 => Denial {
+                status,
+                ..Denial::default()
+            },
             _ => {
                 self.failure = Some(EngineError::AuthStatus(status));
-                Denial { status: 500, ..Denial::default() }
+                Denial {
+                    status: 500,
+                    ..Denial::default()
+                }
             }
         }))
     }
@@ -77,7 +118,10 @@ impl<'a> PolicyEvaluation<'a> {
     fn call_auth_service(&mut self, auth: &'a ExternalAuth) -> PolicyResult<Option<Rc<Subresponse>>> {
         let (blocks, status) = self.run_auth_rules(auth.block.as_ref())?;
         if let Some(status) = status {
-            return Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })));
+            return Ok(Some(Rc::new(Subresponse {
+                status,
+                ..Subresponse::default()
+            })));
         }
         // Each call adds this pod's mark.
         let marks = self.headers.last("x-haptic-depth").unwrap_or_default().to_vec();
@@ -87,7 +131,11 @@ impl<'a> PolicyEvaluation<'a> {
             return Ok(None);
         }
         let mut headers = self.forwardable_headers();
-        if let Some((password, _)) = self.identity.hidden_password.as_ref().filter(|(_, level)| *level == self.entered)
+        if let Some((password, _)) = self
+            .identity
+            .hidden_password
+            .as_ref()
+            .filter(|(_, level)| *level == self.entered)
         {
             headers.set("authorization", password);
         }
@@ -98,7 +146,11 @@ impl<'a> PolicyEvaluation<'a> {
                 auth.method.as_deref().unwrap_or("GET")
             }
         };
-        for [name, text] in auth.request.iter().chain(blocks.into_iter().flat_map(|block| &block.request)) {
+        for [name, text] in auth
+            .request
+            .iter()
+            .chain(blocks.into_iter().flat_map(|block| &block.request))
+        {
             headers.set(name, &self.expand(text)?);
         }
         headers.set("x-haptic-depth", &[&marks, mark.as_bytes()].concat());
@@ -125,7 +177,11 @@ impl<'a> PolicyEvaluation<'a> {
         if size(request) > capacity {
             request.headers.retain(|(name, _)| name != b"x-auth-request-redirect");
         }
-        if size(request) > capacity { Err(self.reply(414)) } else { Ok(()) }
+        if size(request) > capacity {
+            Err(self.reply(414))
+        } else {
+            Ok(())
+        }
     }
 
     /// Prepares Gateway API's external authorization, which gets the request's own method and path. Returns the method.
@@ -133,8 +189,13 @@ impl<'a> PolicyEvaluation<'a> {
         let is_method =
             |method: &&str| text::is_word(method, 1..=usize::MAX, "_-") && !method.contains(char::is_numeric);
         // The service could resolve such a path to one outside of its prefix.
-        let method =
-            self.request.method.to_str().ok().filter(is_method).filter(|_| !paths::has_parent_segment(self.raw_path()));
+        let method = self
+            .request
+            .method
+            .to_str()
+            .ok()
+            .filter(is_method)
+            .filter(|_| !paths::has_parent_segment(self.raw_path()));
         headers.remove_where(|name| !names.iter().any(|kept| kept.as_bytes() == name));
         method.ok_or_else(|| self.reply(400))
     }
@@ -174,7 +235,10 @@ impl<'a> PolicyEvaluation<'a> {
         if !headers.has("host") {
             headers.add("host", escape_value(&self.expand(&destination.host)?));
         }
-        headers.set("x-haptic-copy", self.request.headers.last("x-haptic-copy").unwrap_or_default());
+        headers.set(
+            "x-haptic-copy",
+            self.request.headers.last("x-haptic-copy").unwrap_or_default(),
+        );
         let remote = match &destination.name {
             None => None,
             Some(name) => {
@@ -182,11 +246,22 @@ impl<'a> PolicyEvaluation<'a> {
                     .ok()
                     .filter(|host| text::is_word(host, 1..=usize::MAX, "._:-"));
                 let name = name.ok_or(EngineError::InvalidRemoteName)?;
-                Some(Remote { name, port: destination.port, address: destination.address.clone() })
+                Some(Remote {
+                    name,
+                    port: destination.port,
+                    address: destination.address.clone(),
+                })
             }
         };
         let backend = destination.backend.clone();
         let method = "GET".to_owned();
-        Ok(Subrequest { backend, remote, method, target, headers: headers.to_fields(), reads_body: false })
+        Ok(Subrequest {
+            backend,
+            remote,
+            method,
+            target,
+            headers: headers.to_fields(),
+            reads_body: false,
+        })
     }
 }

@@ -10,8 +10,12 @@ use crate::{
     headers::{is_hop_header, is_same_name},
 };
 
-const CERTIFICATE_HEADERS: [&str; 4] =
-    ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert"];
+const CERTIFICATE_HEADERS: [&str; 4] = [
+    "ssl-client-verify",
+    "ssl-client-subject-dn",
+    "ssl-client-issuer-dn",
+    "ssl-client-cert",
+];
 /// The headers that a client's credentials and an authentication service's result may share.
 const CREDENTIAL_HEADERS: [&[u8]; 3] = [b"authorization", b"proxy-authorization", b"cookie"];
 
@@ -40,7 +44,10 @@ enum HeaderReservation<'a> {
 /// Returns whether a list of names covers a header. A name may end with `*`. A lone `*` stands for the headers that the
 /// service has returned, except those that describe its response.
 fn is_copied(names: &[String], name: &[u8], is_returned: impl Fn() -> bool) -> bool {
-    let has_start = |start: &str| name.get(..start.len()).is_some_and(|own| is_same_name(own, start.as_bytes()));
+    let has_start = |start: &str| {
+        name.get(..start.len())
+            .is_some_and(|own| is_same_name(own, start.as_bytes()))
+    };
     let is_any = |list: &[&str]| list.iter().any(|listed| is_same_name(name, listed.as_bytes()));
     let covers = |text: &String| match text.strip_suffix('*') {
         Some("") => is_returned() && !has_start("content-") && !is_any(&["date", "server", "set-cookie"]),
@@ -69,7 +76,10 @@ impl<'a> IdentityState<'a> {
         self.reservations[..count].iter().any(|reservation| match reservation {
             HeaderReservation::Name(own) => is_same_name(own, name) && !is_hop_header(name),
             HeaderReservation::Copied(names, response) => is_copied(names, name, || {
-                response.iter().flat_map(|response| &response.headers).any(|(returned, _)| is_same_name(returned, name))
+                response
+                    .iter()
+                    .flat_map(|response| &response.headers)
+                    .any(|(returned, _)| is_same_name(returned, name))
             }),
         })
     }
@@ -87,8 +97,11 @@ impl<'a> PolicyEvaluation<'a> {
         let policy = &self.level.policy;
         if policy.basic.is_some() && self.entered < self.target.levels.len() && self.identity.hidden_password.is_none()
         {
-            let is_basic =
-                |header: &&[u8]| header.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "));
+            let is_basic = |header: &&[u8]| {
+                header
+                    .get(..6)
+                    .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
+            };
             if let Some(header) = self.headers.last("authorization").filter(is_basic) {
                 self.identity.hidden_password = Some((header.to_vec(), self.entered));
                 self.headers.remove("authorization");
@@ -115,7 +128,13 @@ impl<'a> PolicyEvaluation<'a> {
         if names.is_empty() {
             return Vec::new();
         }
-        let requested = self.level.policy.auth.as_ref().and_then(|auth| auth.only.as_deref()).unwrap_or_default();
+        let requested = self
+            .level
+            .policy
+            .auth
+            .as_ref()
+            .and_then(|auth| auth.only.as_deref())
+            .unwrap_or_default();
         let is_read = |name: &[u8]| {
             CREDENTIAL_HEADERS.contains(&name)
                 || requested.iter().any(|own| own.as_bytes() == name)
@@ -138,7 +157,9 @@ impl<'a> PolicyEvaluation<'a> {
         // Reads of these headers by the `auth-snippet` do not count as reads of a forged identity.
         let read_since = self.rules.read_headers.split_off(read_before);
         let is_exchanged = |read: &[u8]| exchanged.iter().any(|(name, _)| is_same_name(name, read));
-        self.rules.read_headers.extend(read_since.into_iter().filter(|(name, _)| !is_exchanged(name)));
+        self.rules
+            .read_headers
+            .extend(read_since.into_iter().filter(|(name, _)| !is_exchanged(name)));
         for (name, _) in &exchanged {
             self.headers.remove(name);
         }
@@ -147,7 +168,12 @@ impl<'a> PolicyEvaluation<'a> {
 
     /// Returns the names that the level copies from its authentication service.
     pub(super) fn copied_names(&self) -> &'a [String] {
-        self.level.policy.auth.as_ref().and_then(|auth| auth.copy.as_deref()).unwrap_or_default()
+        self.level
+            .policy
+            .auth
+            .as_ref()
+            .and_then(|auth| auth.copy.as_deref())
+            .unwrap_or_default()
     }
 
     /// Removes the client's own identity header, and keeps later authentication services from setting it.
@@ -169,15 +195,24 @@ impl<'a> PolicyEvaluation<'a> {
 
     pub(super) fn authorization(&self) -> Cow<'_, [u8]> {
         let hidden = self.identity.hidden_password.as_ref().map(|(header, _)| &header[..]);
-        let exchanged = self.identity.exchanged.iter().rfind(|(name, _)| name == b"authorization");
+        let exchanged = self
+            .identity
+            .exchanged
+            .iter()
+            .rfind(|(name, _)| name == b"authorization");
         let exchanged = exchanged.map(|(_, header)| &header[..]);
-        hidden.or(exchanged).or(self.headers.last("authorization")).unwrap_or_default().into()
+        hidden
+            .or(exchanged)
+            .or(self.headers.last("authorization"))
+            .unwrap_or_default()
+            .into()
     }
 
     /// Removes the client's own headers with the names that a service may set.
     pub(super) fn remove_forged_headers(&mut self, names: &[String]) {
         if !names.is_empty() {
-            self.headers.remove_where(|name| is_copied(names, name, || false) && !self.identity.is_reserved(name));
+            self.headers
+                .remove_where(|name| is_copied(names, name, || false) && !self.identity.is_reserved(name));
         }
     }
 
@@ -187,11 +222,20 @@ impl<'a> PolicyEvaluation<'a> {
             if !is_copied(names, name, || true) || self.identity.is_reserved(name) {
                 continue;
             }
-            let values = response.headers.iter().filter(|(other, _)| other == name).map(|(_, value)| value);
+            let values = response
+                .headers
+                .iter()
+                .filter(|(other, _)| other == name)
+                .map(|(_, value)| value);
             let value = bstr::join(", ", values);
             // With a lone `*`, the identity headers are known only now. Reject the request if a rule has already read a
             // different, forged value.
-            if self.rules.read_headers.iter().any(|(read, used)| is_same_name(read, name) && *used != value) {
+            if self
+                .rules
+                .read_headers
+                .iter()
+                .any(|(read, used)| is_same_name(read, name) && *used != value)
+            {
                 return Err(self.reply(400));
             }
             self.headers.set(name, &value);
@@ -203,7 +247,9 @@ impl<'a> PolicyEvaluation<'a> {
     pub(super) fn copy_default_headers(&mut self, names: &'a [String]) -> PolicyResult {
         self.remove_forged_headers(names);
         let response = self.identity.default_response.clone();
-        response.iter().try_for_each(|response| self.copy_headers(names, response))?;
+        response
+            .iter()
+            .try_for_each(|response| self.copy_headers(names, response))?;
         self.identity.reserve_copied(names, response);
         Ok(())
     }

@@ -26,17 +26,31 @@ impl PolicyEvaluation<'_> {
                 client = self.client_for(policy, client)?.or(client);
             }
             let Some(limits) = &policy.limits else { continue };
-            if limits.exempt.as_ref().map(|list| self.engine.includes(list, client)).transpose()? == Some(true) {
+            if limits
+                .exempt
+                .as_ref()
+                .map(|list| self.engine.includes(list, client))
+                .transpose()?
+                == Some(true)
+            {
                 continue;
             }
             self.limits.limiting.push(level);
             if limits.connections > 0 && self.limits.connections.is_none() {
-                let key =
-                    format!("{}|{}", self.request.route, client.map(|address| address.to_string()).unwrap_or_default());
+                let key = format!(
+                    "{}|{}",
+                    self.request.route,
+                    client.map(|address| address.to_string()).unwrap_or_default()
+                );
                 self.limits.connections = Some(self.environment.count_connection(&key)?);
             }
             if let Some(rates) = limits.rates.as_deref().filter(|_| self.limits.exceeded.is_none())
-                && !self.environment.admit(RateLimit { route: self.request.route, level, client, rates })?
+                && !self.environment.admit(RateLimit {
+                    route: self.request.route,
+                    level,
+                    client,
+                    rates,
+                })?
             {
                 self.limits.exceeded = Some(level);
             }
@@ -45,7 +59,13 @@ impl PolicyEvaluation<'_> {
     }
 
     pub(super) fn enforce_limits(&mut self, level: usize) -> PolicyResult {
-        let Some(limits) = self.level.policy.limits.as_ref().filter(|_| self.limits.limiting.contains(&level)) else {
+        let Some(limits) = self
+            .level
+            .policy
+            .limits
+            .as_ref()
+            .filter(|_| self.limits.limiting.contains(&level))
+        else {
             return Ok(());
         };
         let exceeds_rate = self.limits.exceeded == Some(level);
@@ -54,7 +74,8 @@ impl PolicyEvaluation<'_> {
         if exceeds_rate || exceeds_connections {
             return Err(self.reply(to_status(limits.status)?));
         }
-        self.environment.note(format_args!("the request counts towards a limit"));
+        self.environment
+            .note(format_args!("the request counts towards a limit"));
         Ok(())
     }
 
@@ -69,7 +90,8 @@ impl PolicyEvaluation<'_> {
     pub(super) fn limit_body(&mut self) -> PolicyResult {
         let Some(limit) = self.filters.body else { return Ok(()) };
         if self.body_bytes() > limit {
-            self.environment.note(format_args!("the body is larger than {limit} bytes"));
+            self.environment
+                .note(format_args!("the body is larger than {limit} bytes"));
             return Err(Reply::error_page(413).into());
         }
         self.forward.body_limit = (!self.request.body.is_complete && self.content_length().is_none()).then_some(limit);

@@ -24,17 +24,29 @@ impl PolicyEvaluation<'_> {
     }
 
     pub(super) fn send_mirrors(&mut self, destination: Option<&Subrequest>) -> PolicyResult {
-        let Some(mirrors) = &self.filters.mirror else { return Ok(()) };
-        let omits_body = self.level.policy.mirror.as_ref().is_some_and(|mirror| mirror.body.as_deref() == Some(""));
-        let Some(body_bytes) = omits_body.then_some(0).or_else(|| self.mirrored_bytes()) else { return Ok(()) };
+        let Some(mirrors) = &self.filters.mirror else {
+            return Ok(());
+        };
+        let omits_body = self
+            .level
+            .policy
+            .mirror
+            .as_ref()
+            .is_some_and(|mirror| mirror.body.as_deref() == Some(""));
+        let Some(body_bytes) = omits_body.then_some(0).or_else(|| self.mirrored_bytes()) else {
+            return Ok(());
+        };
         let mut headers = self.headers.clone();
         headers.remove_where(|name| HOP_HEADERS.contains(&name));
         // The headers that detect loops are those from before the route's edits.
         let original = |name| self.request.headers.last(name).unwrap_or_default();
         headers.set("x-haptic-depth", original("x-haptic-depth"));
         let target = self.forward.target.as_deref().unwrap_or(self.request.target).to_vec();
-        let mut copy =
-            Subrequest { target, method: self.request.method.to_str_lossy().into(), ..Subrequest::default() };
+        let mut copy = Subrequest {
+            target,
+            method: self.request.method.to_str_lossy().into(),
+            ..Subrequest::default()
+        };
         if let Some(destination) = destination {
             // The destination may lead back here. Only the route's own mark prevents a copy.
             let mark = self.environment.mark(&format!("copy|{}", self.request.route))?;
@@ -54,8 +66,12 @@ impl PolicyEvaluation<'_> {
         for mirror in mirrors {
             let (share, backend) = mirror.split_once(':').ok_or(EngineError::InvalidTarget)?;
             if self.environment.draw(MILLION) < share.parse().map_err(|_| EngineError::InvalidTarget)? {
-                self.environment.note(format_args!("a copy goes to the backend {backend}"));
-                let request = Subrequest { backend: backend.to_owned(), ..copy.clone() };
+                self.environment
+                    .note(format_args!("a copy goes to the backend {backend}"));
+                let request = Subrequest {
+                    backend: backend.to_owned(),
+                    ..copy.clone()
+                };
                 self.forward.mirrors.push(Mirror { request, body_bytes });
             }
         }

@@ -36,8 +36,9 @@ impl<'a> PolicyEvaluation<'a> {
             }
         }
         for name in ["x-forwarded-host", "host"] {
-            if let Some(host) =
-                self.forwarded_host().filter(|_| self.headers.last(name) == self.request.headers.last("host"))
+            if let Some(host) = self
+                .forwarded_host()
+                .filter(|_| self.headers.last(name) == self.request.headers.last("host"))
             {
                 self.headers.set(name, host);
             }
@@ -71,8 +72,11 @@ impl<'a> PolicyEvaluation<'a> {
         let forwarding = self.request.forwarding;
         let is_relayed =
             self.engine.settings.relays_forwarded_host && forwarding.is_from_trusted_proxy && self.target.is_nginx();
-        let first =
-            forwarding.sent("x-forwarded-host").filter(|_| is_relayed)?.split(|byte| b", ".contains(byte)).next()?;
+        let first = forwarding
+            .sent("x-forwarded-host")
+            .filter(|_| is_relayed)?
+            .split(|byte| b", ".contains(byte))
+            .next()?;
         text::is_word(first.to_str().ok()?, 1..=MAX_FORWARDED_HOST_BYTES, "_.:[]-").then_some(first)
     }
 

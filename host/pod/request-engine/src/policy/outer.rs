@@ -38,7 +38,13 @@ impl PolicyEvaluation<'_> {
             self.run_checks()?;
             self.leave_outer(index)?;
         }
-        self.run_firewalls(&outer.iter().flat_map(|level| &level.firewalls).map(String::as_str).collect::<Vec<_>>())?;
+        self.run_firewalls(
+            &outer
+                .iter()
+                .flat_map(|level| &level.firewalls)
+                .map(String::as_str)
+                .collect::<Vec<_>>(),
+        )?;
         self.filters = &self.target.model.filters;
         self.response.hsts = None;
         self.start_object(self.target.levels.len() - 1)
@@ -48,7 +54,10 @@ impl PolicyEvaluation<'_> {
     fn start_object(&mut self, index: usize) -> PolicyResult {
         self.response.cors.clear();
         self.rules.leave();
-        self.target.levels[index].default_copy.as_deref().map_or(Ok(()), |names| self.copy_default_headers(names))
+        self.target.levels[index]
+            .default_copy
+            .as_deref()
+            .map_or(Ok(()), |names| self.copy_default_headers(names))
     }
 
     fn enter_outer(&mut self, index: usize) -> PolicyResult {
@@ -99,7 +108,10 @@ impl PolicyEvaluation<'_> {
             self.identity.default_response = self.rules.auth_response.clone();
         }
         self.kept.reservations = self.identity.reservation_count();
-        let kept = self.headers.iter().filter(|(name, _)| is_kept(name, &self.kept, &self.identity));
+        let kept = self
+            .headers
+            .iter()
+            .filter(|(name, _)| is_kept(name, &self.kept, &self.identity));
         self.kept.fields = kept.map(|(name, value)| (name.to_vec(), value.to_vec())).collect();
         Ok(())
     }
@@ -110,7 +122,9 @@ impl PolicyEvaluation<'_> {
         let mut edits = Vec::new();
         for list in lists {
             for (position, [name, text]) in list.iter().enumerate() {
-                let is_repeated = list[..position].iter().any(|[earlier, _]| earlier.eq_ignore_ascii_case(name));
+                let is_repeated = list[..position]
+                    .iter()
+                    .any(|[earlier, _]| earlier.eq_ignore_ascii_case(name));
                 edits.push((name, self.expand(text)?, is_repeated));
             }
         }
@@ -128,8 +142,12 @@ impl PolicyEvaluation<'_> {
     }
 
     fn restore_kept_headers(&mut self) {
-        self.headers.remove_where(|name| is_kept(name, &self.kept, &self.identity));
-        self.kept.fields.iter().for_each(|(name, value)| self.headers.add(name, &**value));
+        self.headers
+            .remove_where(|name| is_kept(name, &self.kept, &self.identity));
+        self.kept
+            .fields
+            .iter()
+            .for_each(|(name, value)| self.headers.add(name, &**value));
     }
 
     /// Reverts the route's edits of the headers that the outer levels have reserved.

@@ -64,7 +64,12 @@ impl PolicyEvaluation<'_> {
         }
         let (path, query) = paths::split_target(target);
         let query = self.target_edit.query.as_deref().unwrap_or(query);
-        [self.target_edit.path.as_deref().unwrap_or(path), if query.is_empty() { b"" } else { b"?" }, query].concat()
+        [
+            self.target_edit.path.as_deref().unwrap_or(path),
+            if query.is_empty() { b"" } else { b"?" },
+            query,
+        ]
+        .concat()
     }
 
     pub(super) fn apply_target_edit(&mut self) -> PolicyResult {
@@ -76,7 +81,9 @@ impl PolicyEvaluation<'_> {
             return Err(self.reply(414));
         }
         if self.bypasses_access_control(&target)? {
-            self.environment.note(format_args!("the target that a plugin has set has other access control"));
+            self.environment.note(format_args!(
+                "the target that a plugin has set has other access control"
+            ));
             return Err(self.reply(403));
         }
         self.forward.target = Some(target);
@@ -92,9 +99,16 @@ impl PolicyEvaluation<'_> {
         if self.target.levels.iter().any(PolicyLevel::has_blocks) {
             return Ok(true);
         }
-        let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
+        let text = TargetText {
+            backend: request.backend,
+            route: request.route,
+            parameters: request.parameters,
+        };
         let mut router = Router::for_request(self.engine, self.environment, request).with_query(query);
-        for interpretation in [path.to_vec()].into_iter().chain(paths::other_interpretations(path, path)) {
+        for interpretation in [path.to_vec()]
+            .into_iter()
+            .chain(paths::other_interpretations(path, path))
+        {
             if router.has_other_protection(request, &interpretation)?
                 || router.is_closed(request.listener, text, &interpretation, 3)?
             {
@@ -106,11 +120,17 @@ impl PolicyEvaluation<'_> {
 
     /// Returns the response phases of the objects that the request has reached, the innermost first.
     pub(super) fn response_checks(&self) -> Option<Box<ResponseChecks>> {
-        let all = self.target.levels[..self.reached].iter().flat_map(|level| &level.checks);
+        let all = self.target.levels[..self.reached]
+            .iter()
+            .flat_map(|level| &level.checks);
         let checks = all.filter(|check| check.sees_responses).rev();
         checks.clone().next()?;
         Some(Box::new(ResponseChecks {
-            ids: checks.clone().map(|check| check.id.as_str()).collect::<Vec<_>>().join(","),
+            ids: checks
+                .clone()
+                .map(|check| check.id.as_str())
+                .collect::<Vec<_>>()
+                .join(","),
             are_optional: checks.clone().all(|check| check.is_optional),
             client: self.client,
             method: self.request.method.to_vec(),

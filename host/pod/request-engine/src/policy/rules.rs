@@ -71,12 +71,22 @@ fn escape_for_query(group: &[u8]) -> Vec<u8> {
 impl<'a> RuleState<'a> {
     pub(super) fn new(target: &'a [u8], policy: &'a Policy) -> Self {
         let (raw_path, query) = paths::split_target(target);
-        let variables = policy.variables.iter().map(|[name, value]| (name.as_str(), value.clone().into())).collect();
-        Self { raw_path, query: query.into(), variables, ..Self::default() }
+        let variables = policy
+            .variables
+            .iter()
+            .map(|[name, value]| (name.as_str(), value.clone().into()))
+            .collect();
+        Self {
+            raw_path,
+            query: query.into(),
+            variables,
+            ..Self::default()
+        }
     }
 
     pub(super) fn path(&self) -> &[u8] {
-        self.path.get_or_init(|| paths::normalize(&paths::decode(self.raw_path)))
+        self.path
+            .get_or_init(|| paths::normalize(&paths::decode(self.raw_path)))
     }
 
     pub(super) fn enter(&mut self, level: &'a PolicyLevel) {
@@ -154,7 +164,9 @@ impl<'a> PolicyEvaluation<'a> {
         let Policy { pattern, path, .. } = &self.level.policy;
         match pattern {
             Some(pattern) => Ok(self.find_in_path(pattern)?.is_some()),
-            None => Ok(path.as_ref().is_some_and(|path| self.rules.path().starts_with(path.as_bytes()))),
+            None => Ok(path
+                .as_ref()
+                .is_some_and(|path| self.rules.path().starts_with(path.as_bytes()))),
         }
     }
 
@@ -168,13 +180,21 @@ impl<'a> PolicyEvaluation<'a> {
                     RuleFlow::Continue
                 }
                 Some(Rule::Break) => RuleFlow::Break,
-                Some(Rule::Rewrite { regex, replacement, flag }) => self.rewrite(regex, replacement, flag)?,
+                Some(Rule::Rewrite {
+                    regex,
+                    replacement,
+                    flag,
+                }) => self.rewrite(regex, replacement, flag)?,
                 Some(Rule::Return { status, text }) => {
                     self.rules.is_returning = true;
                     let text = self.expand_with(
                         text,
                         None,
-                        if is_redirect(*status) { escape_for_url } else { <[u8]>::to_vec },
+                        if is_redirect(*status) {
+                            escape_for_url
+                        } else {
+                            <[u8]>::to_vec
+                        },
                     );
                     self.rules.is_returning = false;
                     RuleFlow::Return(*status, text?)
@@ -201,7 +221,9 @@ impl<'a> PolicyEvaluation<'a> {
 
     /// Runs the rules of an `auth-snippet`. Returns the blocks that apply, and the status that replaces the subrequest.
     pub(super) fn run_auth_rules(&mut self, block: Option<&'a Block>) -> PolicyResult<(Vec<&'a Block>, Option<u16>)> {
-        let Some(block) = block else { return Ok((Vec::new(), None)) };
+        let Some(block) = block else {
+            return Ok((Vec::new(), None));
+        };
         let rules = &mut self.rules;
         let saved = (
             std::mem::replace(&mut rules.blocks, vec![block]),
@@ -211,21 +233,46 @@ impl<'a> PolicyEvaluation<'a> {
         );
         let flow = self.run_list(&block.rules);
         let blocks = std::mem::take(&mut self.rules.blocks);
-        (self.rules.blocks, self.rules.path, self.rules.query, self.rules.is_rewritten) = saved;
-        Ok((blocks, if let RuleFlow::Return(status, _) = flow? { Some(status) } else { None }))
+        (
+            self.rules.blocks,
+            self.rules.path,
+            self.rules.query,
+            self.rules.is_rewritten,
+        ) = saved;
+        Ok((
+            blocks,
+            if let RuleFlow::Return(status, _) = flow? {
+                Some(status)
+            } else {
+                None
+            },
+        ))
     }
 
     fn matches(&mut self, pattern: &str, subject: &[u8]) -> PolicyResult<bool> {
-        Ok(self.find(pattern, subject)?.map(|groups| self.rules.groups = groups).is_some())
+        Ok(self
+            .find(pattern, subject)?
+            .map(|groups| self.rules.groups = groups)
+            .is_some())
     }
 
     fn matches_path(&mut self, pattern: &str) -> PolicyResult<bool> {
-        Ok(self.find_in_path(pattern)?.map(|groups| self.rules.groups = groups).is_some())
+        Ok(self
+            .find_in_path(pattern)?
+            .map(|groups| self.rules.groups = groups)
+            .is_some())
     }
 
     fn find_in_path(&mut self, pattern: &str) -> PolicyResult<Option<Groups>> {
         let tenant = self.tenant();
-        Ok(find_groups(self.environment, tenant, Search { pattern, subject: self.rules.path() })?)
+        Ok(find_groups(
+            self.environment,
+            tenant,
+            Search {
+                pattern,
+                subject: self.rules.path(),
+            },
+        )?)
     }
 
     fn holds(&mut self, [text, operator, operand]: &[String; 3]) -> PolicyResult<bool> {
@@ -249,13 +296,16 @@ impl<'a> PolicyEvaluation<'a> {
             query.extend((!query.is_empty()).then_some(b'&'));
             query.extend(&*self.rules.query);
         }
-        let is_url = ["http://", "https://", "$scheme"].iter().any(|start| path.starts_with(start));
+        let is_url = ["http://", "https://", "$scheme"]
+            .iter()
+            .any(|start| path.starts_with(start));
         if is_url || ["redirect", "permanent"].contains(&flag) {
             let separator = if query.is_empty() { "" } else { "?" }.as_bytes();
             let location = [&self.expand_with(path, None, escape_for_url)?, separator, &query].concat();
             return Ok(RuleFlow::Return(if flag == "permanent" { 301 } else { 302 }, location));
         }
-        self.environment.note(format_args!("a rewrite with the pattern {pattern} changes the path"));
+        self.environment
+            .note(format_args!("a rewrite with the pattern {pattern} changes the path"));
         self.rules.path = self.expand(path)?.into();
         self.rules.query = query.into();
         self.rules.is_rewritten = true;
@@ -275,7 +325,12 @@ impl<'a> PolicyEvaluation<'a> {
             444 => PolicyExit::Close,
             _ if text.is_empty() || [204, 304].contains(&status) => self.reply(status),
             _ => {
-                let kind = self.rules.blocks.iter().rev().find_map(|block| block.content_type.as_deref());
+                let kind = self
+                    .rules
+                    .blocks
+                    .iter()
+                    .rev()
+                    .find_map(|block| block.content_type.as_deref());
                 self.reply_with(
                     status,
                     vec![(b"content-type".to_vec(), kind.unwrap_or("text/html").into())],
@@ -292,7 +347,11 @@ impl<'a> PolicyEvaluation<'a> {
         if self.level.has_blocks() && paths::has_parent_segment(self.raw_path()) {
             return Err(self.reply(400));
         }
-        if self.rules.is_not_found { Err(self.reply(404)) } else { Ok(()) }
+        if self.rules.is_not_found {
+            Err(self.reply(404))
+        } else {
+            Ok(())
+        }
     }
 
     /// A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
@@ -321,7 +380,10 @@ impl<'a> PolicyEvaluation<'a> {
         let wanted = &other.policy;
         let block = &own.policy.location;
         let wanted_block = &wanted.location;
-        other.checks.iter().all(|check| own.checks.iter().any(|own_check| own_check.id == check.id))
+        other
+            .checks
+            .iter()
+            .all(|check| own.checks.iter().any(|own_check| own_check.id == check.id))
             && covers(&own.policy.guards, &wanted.guards)
             && covers(&block.access, &wanted_block.access)
             && covers(&block.locations, &wanted_block.locations)

@@ -43,11 +43,14 @@ impl SessionCookies {
 
     /// Stores a login's `Set-Cookie` headers for [`Self::into_edits`], and returns the other fields.
     pub(super) fn keep_issued(&mut self, fields: &[Field]) -> Vec<Field> {
-        let (cookies, others): (Vec<_>, _) =
-            fields.iter().cloned().partition(|(name, value)| name == b"set-cookie" && is_login_cookie(value));
+        let (cookies, others): (Vec<_>, _) = fields
+            .iter()
+            .cloned()
+            .partition(|(name, value)| name == b"set-cookie" && is_login_cookie(value));
         for (_, cookie) in cookies {
             // Nested logins that share a session both send it after a refresh.
-            self.issued.retain(|earlier| cookie_name(earlier) != cookie_name(&cookie));
+            self.issued
+                .retain(|earlier| cookie_name(earlier) != cookie_name(&cookie));
             self.issued.push(cookie);
         }
         others
@@ -58,16 +61,28 @@ impl SessionCookies {
         if self.issued.is_empty() {
             return Vec::new();
         }
-        let cookies = self.issued.into_iter().map(|cookie| ResponseEdit::add("set-cookie", cookie));
-        cookies.chain([ResponseEdit::remove("cache-control"), ResponseEdit::add("cache-control", "no-store")]).collect()
+        let cookies = self
+            .issued
+            .into_iter()
+            .map(|cookie| ResponseEdit::add("set-cookie", cookie));
+        cookies
+            .chain([
+                ResponseEdit::remove("cache-control"),
+                ResponseEdit::add("cache-control", "no-store"),
+            ])
+            .collect()
     }
 }
 
 /// Removes the cookies of logins from a request, and returns them.
 fn take_cookies(headers: &mut Headers<'_>) -> Vec<Vec<u8>> {
-    let pairs = headers.values("cookie").flat_map(|value| value.split_str(";")).map(<[u8]>::trim_ascii);
-    let (login_cookies, others): (Vec<_>, Vec<_>) =
-        pairs.filter(|pair| !pair.is_empty()).partition(|pair| is_login_cookie(pair));
+    let pairs = headers
+        .values("cookie")
+        .flat_map(|value| value.split_str(";"))
+        .map(<[u8]>::trim_ascii);
+    let (login_cookies, others): (Vec<_>, Vec<_>) = pairs
+        .filter(|pair| !pair.is_empty())
+        .partition(|pair| is_login_cookie(pair));
     if login_cookies.is_empty() {
         return Vec::new();
     }
@@ -79,8 +94,13 @@ fn take_cookies(headers: &mut Headers<'_>) -> Vec<Vec<u8>> {
 
 /// Returns whether a cookie's name starts with `haptic-ID-`, after a prefix that restricts it in browsers.
 fn is_login_cookie(cookie: &[u8]) -> bool {
-    let name = cookie.strip_prefix(b"__Host-").or_else(|| cookie.strip_prefix(b"__Secure-")).unwrap_or(cookie);
-    let parts = name.strip_prefix(b"haptic-").and_then(|rest| rest.split_at_checked(ID_DIGITS));
+    let name = cookie
+        .strip_prefix(b"__Host-")
+        .or_else(|| cookie.strip_prefix(b"__Secure-"))
+        .unwrap_or(cookie);
+    let parts = name
+        .strip_prefix(b"haptic-")
+        .and_then(|rest| rest.split_at_checked(ID_DIGITS));
     parts.is_some_and(|(id, rest)| id.iter().all(u8::is_ascii_hexdigit) && rest.starts_with(b"-"))
 }
 

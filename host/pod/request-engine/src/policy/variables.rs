@@ -17,14 +17,20 @@ use crate::{
 const MAX_EXPANDED_BYTES: usize = 512 * 1024;
 
 pub(crate) fn check_expansion(bytes: usize) -> Result<(), EngineError> {
-    if bytes < MAX_EXPANDED_BYTES { Ok(()) } else { Err(EngineError::ExpansionTooLarge) }
+    if bytes < MAX_EXPANDED_BYTES {
+        Ok(())
+    } else {
+        Err(EngineError::ExpansionTooLarge)
+    }
 }
 
 /// Returns the value of the first `NAME=VALUE` with this name in any case.
 fn find_pair<'t>(mut pairs: impl Iterator<Item = &'t [u8]>, name: &str) -> Option<&'t [u8]> {
     pairs.find_map(|pair| {
         let (own, value) = pair.split_once_str("=")?;
-        own.trim_ascii().eq_ignore_ascii_case(name.as_bytes()).then(|| value.trim_ascii_start())
+        own.trim_ascii()
+            .eq_ignore_ascii_case(name.as_bytes())
+            .then(|| value.trim_ascii_start())
     })
 }
 
@@ -51,9 +57,11 @@ impl PolicyEvaluation<'_> {
                     expanded.extend(text.bytes());
                     continue;
                 }
-                TemplatePart::Group(index) => {
-                    groups.unwrap_or(&self.rules.groups).get(index).map(|group| escape(group)).unwrap_or_default()
-                }
+                TemplatePart::Group(index) => groups
+                    .unwrap_or(&self.rules.groups)
+                    .get(index)
+                    .map(|group| escape(group))
+                    .unwrap_or_default(),
                 TemplatePart::Variable(name) => {
                     // Even a variable without a value may have scanned a long header.
                     self.environment.charge(self.tenant())?;
@@ -70,7 +78,11 @@ impl PolicyEvaluation<'_> {
     pub(super) fn variable(&mut self, name: &str) -> PolicyResult<Vec<u8>> {
         let request = self.request;
         let header = |name| self.headers.last(name).unwrap_or_default();
-        let target = if self.rules.is_returning { self.sent_target() } else { request.target };
+        let target = if self.rules.is_returning {
+            self.sent_target()
+        } else {
+            request.target
+        };
         let text = match name {
             "host" => request.host,
             "server_name" => {
@@ -106,8 +118,9 @@ impl PolicyEvaluation<'_> {
     fn family_variable(&mut self, name: &str) -> PolicyResult<Vec<u8>> {
         let header = name.strip_prefix("http_").map(|rest| rest.replace('_', "-"));
         // The proxy replaces these headers, but nginx's variables have the client's own.
-        if let Some((header, sent)) =
-            header.as_ref().and_then(|header| Some((header, self.request.forwarding.get(header)?)))
+        if let Some((header, sent)) = header
+            .as_ref()
+            .and_then(|header| Some((header, self.request.forwarding.get(header)?)))
         {
             return Ok(if self.target.is_nginx() {
                 sent.to_vec()
@@ -132,7 +145,12 @@ impl PolicyEvaluation<'_> {
         } else if let Some(argument) = name.strip_prefix("arg_") {
             find_pair(self.rules.query.split_str("&"), argument).map(<[u8]>::to_vec)
         } else if let Some(header) = name.strip_prefix("upstream_http_").map(|rest| rest.replace('_', "-")) {
-            Some(bstr::join(", ", returned().filter(|(own, _)| own == header.as_bytes()).map(|(_, value)| value)))
+            Some(bstr::join(
+                ", ",
+                returned()
+                    .filter(|(own, _)| own == header.as_bytes())
+                    .map(|(_, value)| value),
+            ))
         } else if let Some(cookie) = name.strip_prefix("upstream_cookie_") {
             let cookies = returned().filter(|(own, _)| own == b"set-cookie");
             find_pair(cookies.filter_map(|(_, value)| value.split_str(";").next()), cookie).map(<[u8]>::to_vec)
@@ -144,7 +162,12 @@ impl PolicyEvaluation<'_> {
 
     /// Returns a header, or else one that spells its name with `_`. Records what rules read.
     fn read_header(&mut self, name: &[u8]) -> Option<Vec<u8>> {
-        let spelling = || self.headers.iter().find(|(own, _)| is_same_name(own, name)).map(|(own, _)| own);
+        let spelling = || {
+            self.headers
+                .iter()
+                .find(|(own, _)| is_same_name(own, name))
+                .map(|(own, _)| own)
+        };
         let value = self.headers.joined(name).or_else(|| self.headers.joined(spelling()?))?;
         if self.rules.is_running {
             self.rules.read_headers.push((name.to_vec(), value.clone()));
@@ -153,7 +176,11 @@ impl PolicyEvaluation<'_> {
     }
 
     pub(super) fn cookie(&self, name: &str) -> Option<Vec<u8>> {
-        find_pair(self.headers.values("cookie").flat_map(|header| header.split_str(";")), name).map(<[u8]>::to_vec)
+        find_pair(
+            self.headers.values("cookie").flat_map(|header| header.split_str(";")),
+            name,
+        )
+        .map(<[u8]>::to_vec)
     }
 
     fn tls_variable(&self, name: &str, session: &TlsSession) -> Option<Vec<u8>> {
@@ -176,7 +203,12 @@ impl PolicyEvaluation<'_> {
             "client_escaped_cert" => {
                 let lines = bstr::join("\n", BASE64_STANDARD.encode(certificate).as_bytes().chunks(64));
                 escape_except(
-                    &[b"-----BEGIN CERTIFICATE-----\n", &lines[..], b"\n-----END CERTIFICATE-----\n"].concat(),
+                    &[
+                        b"-----BEGIN CERTIFICATE-----\n",
+                        &lines[..],
+                        b"\n-----END CERTIFICATE-----\n",
+                    ]
+                    .concat(),
                     b"._~-",
                 )
             }

@@ -75,7 +75,11 @@ pub(super) struct TableLookup<'a> {
 
 impl RouteCaches {
     pub(crate) fn new() -> Self {
-        Self { pages: Cache::new(CACHE_BYTES), texts: Cache::new(CACHE_BYTES), restrictions: Cache::new(CACHE_BYTES) }
+        Self {
+            pages: Cache::new(CACHE_BYTES),
+            texts: Cache::new(CACHE_BYTES),
+            restrictions: Cache::new(CACHE_BYTES),
+        }
     }
 
     pub(crate) fn age(&self) {
@@ -87,12 +91,21 @@ impl RouteCaches {
 
 impl<'a> TableLookup<'a> {
     pub(super) fn new(path: &'a [u8], routed: Option<&'a str>) -> Self {
-        Self { path, routed, read_bytes: 0, values: HashMap::default() }
+        Self {
+            path,
+            routed,
+            read_bytes: 0,
+            values: HashMap::default(),
+        }
     }
 
     fn count(&mut self, bytes: usize) -> Result<(), EngineError> {
         self.read_bytes += bytes;
-        if self.read_bytes > MAX_READ_BYTES { Err(EngineError::RoutesTooLarge) } else { Ok(()) }
+        if self.read_bytes > MAX_READ_BYTES {
+            Err(EngineError::RoutesTooLarge)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -121,7 +134,11 @@ impl Router<'_> {
     ) -> Result<Rc<CandidatePage>, Interrupt> {
         let page = self.engine.routes.pages.get_sized(line, || {
             let mut own = TableLookup::new(&[], None);
-            let text = if line.starts_with('@') { self.expand(&mut own, line)? } else { line.to_owned() };
+            let text = if line.starts_with('@') {
+                self.expand(&mut own, line)?
+            } else {
+                line.to_owned()
+            };
             let mut candidates = Vec::new();
             let mut shares = HashMap::<String, usize>::default();
             for part in text.split('^').filter(|part| !["", "?"].contains(part)) {
@@ -131,25 +148,51 @@ impl Router<'_> {
                 }
                 candidates.push(candidate);
             }
-            let tenant = shares.into_iter().max_by_key(|(_, share)| *share).map(|(name, _)| name).unwrap_or_default();
+            let tenant = shares
+                .into_iter()
+                .max_by_key(|(_, share)| *share)
+                .map(|(name, _)| name)
+                .unwrap_or_default();
             let bytes = line.len() + own.read_bytes;
-            Ok::<_, Interrupt>((CandidatePage { candidates, tenant, bytes }, bytes * 2))
+            Ok::<_, Interrupt>((
+                CandidatePage {
+                    candidates,
+                    tenant,
+                    bytes,
+                },
+                bytes * 2,
+            ))
         })?;
         lookup.count(page.bytes)?;
         Ok(page)
     }
 
     fn parse_candidate(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<Candidate, Interrupt> {
-        let Some(rest) = text.strip_prefix('?') else { return Ok(Candidate::Target(text.into())) };
+        let Some(rest) = text.strip_prefix('?') else {
+            return Ok(Candidate::Target(text.into()));
+        };
         if rest.starts_with('@') {
             return Ok(Candidate::Page(rest.to_owned()));
         }
-        let (tests, targets) = rest.trim_start_matches('?').split_once('>').ok_or(EngineError::InvalidTarget)?;
+        let (tests, targets) = rest
+            .trim_start_matches('?')
+            .split_once('>')
+            .ok_or(EngineError::InvalidTarget)?;
         let mut tests = tests.split('&');
-        let key_length = tests.next().and_then(|length| length.parse().ok()).ok_or(EngineError::InvalidTarget)?;
-        let tests = tests.map(|test| self.parse_test(lookup, test)).collect::<Result<_, _>>()?;
+        let key_length = tests
+            .next()
+            .and_then(|length| length.parse().ok())
+            .ok_or(EngineError::InvalidTarget)?;
+        let tests = tests
+            .map(|test| self.parse_test(lookup, test))
+            .collect::<Result<_, _>>()?;
         let first = TargetText::split(targets.split('!').next().unwrap_or_default());
-        let targets = if targets.starts_with(['@', '|']) { first.backend } else { targets }.to_owned();
+        let targets = if targets.starts_with(['@', '|']) {
+            first.backend
+        } else {
+            targets
+        }
+        .to_owned();
         Ok(Candidate::Conditional(ConditionalCandidate {
             key_length,
             tests,
@@ -178,7 +221,12 @@ impl Router<'_> {
             _ => return Err(EngineError::InvalidTarget.into()),
         };
         let source = format!("{kind}:{name}:{}", digest.len()).into();
-        Ok(MatchTest { subject, name: paths::decode(self.expand(lookup, name)?.as_bytes()), source, expected })
+        Ok(MatchTest {
+            subject,
+            name: paths::decode(self.expand(lookup, name)?.as_bytes()),
+            source,
+            expected,
+        })
     }
 
     /// Replaces each key of a fragment with its text.
@@ -186,10 +234,13 @@ impl Router<'_> {
         let mut pieces = text.split('@');
         let mut expanded = pieces.next().unwrap_or_default().to_owned();
         for piece in pieces {
-            let (digest, rest) = piece.split_at_checked(Fragments::DIGITS).ok_or(EngineError::InvalidTarget)?;
+            let (digest, rest) = piece
+                .split_at_checked(Fragments::DIGITS)
+                .ok_or(EngineError::InvalidTarget)?;
             let fragment = self.engine.routes.texts.get_sized(digest, || {
-                let text =
-                    self.lookup(MapName::Routes, &[b"@", digest.as_bytes()])?.ok_or(EngineError::MissingFragment)?;
+                let text = self
+                    .lookup(MapName::Routes, &[b"@", digest.as_bytes()])?
+                    .ok_or(EngineError::MissingFragment)?;
                 Ok::<_, Interrupt>(((*text).to_owned(), text.len()))
             })?;
             lookup.count(fragment.len())?;
@@ -220,7 +271,11 @@ impl Router<'_> {
                 ExpectedValue::Pattern(pattern) => pattern,
                 ExpectedValue::StoredPattern(_) => stored.as_ref().ok_or(EngineError::InvalidPattern)?,
             };
-            if self.environment.search(&candidate.tenant, Search { pattern, subject })?.is_none() {
+            if self
+                .environment
+                .search(&candidate.tenant, Search { pattern, subject })?
+                .is_none()
+            {
                 return Ok(false);
             }
         }
@@ -234,13 +289,26 @@ impl Router<'_> {
             Subject::Header => self.headers.values(&test.name).next()?.to_vec(),
             Subject::Query => {
                 // The first value of a name wins.
-                let pairs = self.query.rsplit_str("&").map(|pair| pair.split_once_str("=").unwrap_or((pair, &[])));
+                let pairs = self
+                    .query
+                    .rsplit_str("&")
+                    .map(|pair| pair.split_once_str("=").unwrap_or((pair, &[])));
                 let decoded = || pairs.map(|(name, value)| (paths::decode(name), value)).collect();
-                paths::decode(&self.parameters.get_or_insert_with(decoded).get(&test.name)?.replace("+", " "))
+                paths::decode(
+                    &self
+                        .parameters
+                        .get_or_insert_with(decoded)
+                        .get(&test.name)?
+                        .replace("+", " "),
+                )
             }
         };
         let is_digest = matches!(test.expected, ExpectedValue::Digest(_));
-        Some(if is_digest { text::hex(&Sha256::digest(value)[..16]).into_bytes() } else { value })
+        Some(if is_digest {
+            text::hex(&Sha256::digest(value)[..16]).into_bytes()
+        } else {
+            value
+        })
     }
 
     /// Selects a target at random, by weight. For another interpretation of a path the choice is deterministic, because
@@ -250,31 +318,45 @@ impl Router<'_> {
         lookup: &mut TableLookup<'_>,
         candidate: &ConditionalCandidate,
     ) -> Result<Rc<str>, Interrupt> {
-        let stored = candidate.targets.starts_with('@').then(|| self.expand(lookup, &candidate.targets)).transpose()?;
+        let stored = candidate
+            .targets
+            .starts_with('@')
+            .then(|| self.expand(lookup, &candidate.targets))
+            .transpose()?;
         let targets = stored.as_ref().unwrap_or(&candidate.targets).split('!').map(|text| {
             let (weight, target) = text.split_once('*')?;
             Some((weight.parse::<u32>().ok().filter(|weight| *weight > 0)?, target))
         });
         let targets: Vec<_> = targets.collect::<Option<_>>().ok_or(EngineError::InvalidTarget)?;
         let Some(routed) = lookup.routed else {
-            let mut rest = self.environment.draw(targets.iter().map(|(weight, _)| u64::from(*weight)).sum());
-            let drawn = targets
-                .iter()
-                .find(|(weight, _)| rest.checked_sub((*weight).into()).map(|remainder| rest = remainder).is_none());
+            let mut rest = self
+                .environment
+                .draw(targets.iter().map(|(weight, _)| u64::from(*weight)).sum());
+            let drawn = targets.iter().find(|(weight, _)| {
+                rest.checked_sub((*weight).into())
+                    .map(|remainder| rest = remainder)
+                    .is_none()
+            });
             if targets.len() > 1 {
-                self.environment.note(format_args!("one of {} backends is drawn by weight", targets.len()));
+                self.environment
+                    .note(format_args!("one of {} backends is drawn by weight", targets.len()));
             }
             return Ok(self.expand(lookup, drawn.unwrap_or(&targets[0]).1)?.into());
         };
         let targets = targets.iter().map(|(_, target)| *target);
-        let same =
-            targets.clone().filter(|target| TargetText::split(target).backend == TargetText::split(routed).backend);
+        let same = targets
+            .clone()
+            .filter(|target| TargetText::split(target).backend == TargetText::split(routed).backend);
         for target in same.clone() {
             if self.expand(lookup, target)? == routed {
                 return Ok(routed.into());
             }
         }
-        let guarded = same.chain(targets.clone()).find(|target| TargetText::split(target).is_guarded());
-        Ok(self.expand(lookup, guarded.or(targets.clone().next()).unwrap_or_default())?.into())
+        let guarded = same
+            .chain(targets.clone())
+            .find(|target| TargetText::split(target).is_guarded());
+        Ok(self
+            .expand(lookup, guarded.or(targets.clone().next()).unwrap_or_default())?
+            .into())
     }
 }

@@ -71,7 +71,13 @@ impl Router<'_> {
 
     /// Returns the target of a path that a backend or a rewrite may reach.
     pub(crate) fn find_ingress_target(&mut self, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
-        let (FoundRoute { target: Some(target), .. }, hosts) = self.search_hosts(path, paths::decode, None)? else {
+        let (
+            FoundRoute {
+                target: Some(target), ..
+            },
+            hosts,
+        ) = self.search_hosts(path, paths::decode, None)?
+        else {
             return Ok(None);
         };
         let is_closed = self.is_closed(None, TargetText::split(&target), path, hosts)?;
@@ -96,14 +102,25 @@ impl Router<'_> {
         let is_preset = found.is_some() && found != plain.as_ref().and_then(|plain| plain.target.split('^').next());
         for (number, host) in (1..).zip(&hosts[..if is_preset { 1 } else { tried }]) {
             let own = plain.as_ref().filter(|_| number == tried);
-            let competitor = own.map(|route| CompetingRoute { route, host, path, stem: OnceCell::new() });
+            let competitor = own.map(|route| CompetingRoute {
+                route,
+                host,
+                path,
+                stem: OnceCell::new(),
+            });
             if own.is_none_or(|own| own.kind != PlainKind::Exact)
                 && let Some(route) = self.find_pattern(host, path, subject, competitor.as_ref())?
             {
                 return Ok((route, tried));
             }
         }
-        Ok((FoundRoute { target: plain.map(|plain| plain.target), ..FoundRoute::default() }, tried))
+        Ok((
+            FoundRoute {
+                target: plain.map(|plain| plain.target),
+                ..FoundRoute::default()
+            },
+            tried,
+        ))
     }
 
     fn find_plain(&mut self, host: &[u8], path: &[u8]) -> Result<Option<PlainRoute>, Interrupt> {
@@ -118,8 +135,13 @@ impl Router<'_> {
                 return Ok(Some(PlainRoute { target, kind }));
             }
         }
-        let default = self.environment.lookup(MapName::HostDefault, if host.is_empty() { b"*" } else { host })?;
-        Ok(default.map(|target| PlainRoute { target, kind: PlainKind::HostDefault }))
+        let default = self
+            .environment
+            .lookup(MapName::HostDefault, if host.is_empty() { b"*" } else { host })?;
+        Ok(default.map(|target| PlainRoute {
+            target,
+            kind: PlainKind::HostDefault,
+        }))
     }
 
     /// Returns the length of a plain route's path without a final slash, or `None` for the host's default route.
@@ -133,7 +155,9 @@ impl Router<'_> {
                 let key_length = self
                     .environment
                     .prefix_length(&[competitor.host, competitor.path].concat(), &competitor.route.target)?;
-                let length = key_length.saturating_sub(competitor.host.len()).min(competitor.path.len());
+                let length = key_length
+                    .saturating_sub(competitor.host.len())
+                    .min(competitor.path.len());
                 Some(stem_length(&competitor.path[..length]))
             }
             PlainKind::HostDefault => None,
@@ -196,16 +220,33 @@ impl Router<'_> {
         for namespace in namespaces {
             for candidate in self.candidates(host, &lower_path, &lines, namespace)? {
                 let key = [host, b"~", candidate.key.as_bytes()];
-                let Some(target) = self.lookup(MapName::PathRegexTargets, &key)? else { continue };
+                let Some(target) = self.lookup(MapName::PathRegexTargets, &key)? else {
+                    continue;
+                };
                 if let Some(competitor) = competitor
                     && !self.wins(&candidate, &target, namespace, competitor)?
                 {
                     continue;
                 }
                 let pattern = text::decode(&candidate.key).ok_or(EngineError::InvalidPattern)?;
-                if self.environment.search(namespace, Search { pattern: &pattern, subject })?.is_some() {
-                    self.environment.note(format_args!("the path matches the pattern {pattern}"));
-                    return Ok(Some(FoundRoute { target: Some(target), listener: None, pattern: Some(pattern) }));
+                if self
+                    .environment
+                    .search(
+                        namespace,
+                        Search {
+                            pattern: &pattern,
+                            subject,
+                        },
+                    )?
+                    .is_some()
+                {
+                    self.environment
+                        .note(format_args!("the path matches the pattern {pattern}"));
+                    return Ok(Some(FoundRoute {
+                        target: Some(target),
+                        listener: None,
+                        pattern: Some(pattern),
+                    }));
                 }
             }
             self.environment.charge(namespace)?;
@@ -241,8 +282,11 @@ impl Router<'_> {
             for (_, object) in line.owners().filter(|(owner, _)| *owner == namespace) {
                 let key = [host, prefix, b"~", namespace.as_bytes(), b":", object.as_bytes()];
                 let patterns = self.lookup(MapName::PathRegexTargets, &key)?.unwrap_or_default();
-                candidates
-                    .extend(patterns.split('^').filter_map(|text| PatternCandidate::parse(text, stem_length(prefix))));
+                candidates.extend(
+                    patterns
+                        .split('^')
+                        .filter_map(|text| PatternCandidate::parse(text, stem_length(prefix))),
+                );
             }
         }
         candidates.sort_by_key(|candidate| Reverse(candidate.rank));
@@ -253,7 +297,9 @@ impl Router<'_> {
 impl PatternLine {
     /// Returns the namespace and the digest of each object.
     fn owners(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.owners.split('^').filter_map(|owner| owner.split_once(':')?.1.split_once(':'))
+        self.owners
+            .split('^')
+            .filter_map(|owner| owner.split_once(':')?.1.split_once(':'))
     }
 }
 
@@ -261,6 +307,11 @@ impl PatternCandidate {
     fn parse(text: &str, stem: usize) -> Option<Self> {
         let (rank, rest) = text.split_once(':')?;
         let (claims, key) = rest.split_once(':')?;
-        Some(Self { rank: rank.parse().ok()?, claims_prefix: claims == "+", key: key.to_owned(), stem })
+        Some(Self {
+            rank: rank.parse().ok()?,
+            claims_prefix: claims == "+",
+            key: key.to_owned(),
+            stem,
+        })
     }
 }

@@ -60,9 +60,15 @@ impl Router<'_> {
         let target = match found.filter(|found| !found.starts_with('?') && *found != DEFAULT_BACKEND) {
             _ if is_misdirected.is_some_and(|other| other != listener) => MISDIRECTED_BACKEND.into(),
             Some(found) => found.into(),
-            None => self.search_tables(&listener, path, None)?.unwrap_or(DEFAULT_BACKEND.into()),
+            None => self
+                .search_tables(&listener, path, None)?
+                .unwrap_or(DEFAULT_BACKEND.into()),
         };
-        Ok(FoundRoute { target: Some(target), listener: Some(listener), pattern: None })
+        Ok(FoundRoute {
+            target: Some(target),
+            listener: Some(listener),
+            pattern: None,
+        })
     }
 
     pub(super) fn find_listener(&mut self, socket: &str, host: &[u8]) -> Result<Rc<str>, Interrupt> {
@@ -78,7 +84,9 @@ impl Router<'_> {
 
     /// Returns the target of a line in the maps of the Ingresses.
     pub(super) fn choose_in_line(&mut self, line: &str, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
-        Ok(self.choose(&mut TableLookup::new(path, None), line, CandidateFilter::All)?.target)
+        Ok(self
+            .choose(&mut TableLookup::new(path, None), line, CandidateFilter::All)?
+            .target)
     }
 
     /// Searches a listener's route tables. `routed` is the request's target if `path` is another interpretation of its
@@ -108,7 +116,11 @@ impl Router<'_> {
             while !path.is_empty()
                 && let Some(line) = self.lookup(MapName::Routes, &[&host, path])?
             {
-                let LineMatch { target, key_length, pointers } = self.choose(lookup, &line, CandidateFilter::All)?;
+                let LineMatch {
+                    target,
+                    key_length,
+                    pointers,
+                } = self.choose(lookup, &line, CandidateFilter::All)?;
                 if let Some(target) = target {
                     return self.follow_pointers(lookup, &host, &pointers, target).map(Some);
                 }
@@ -192,7 +204,9 @@ impl Router<'_> {
         let pattern_target = TargetText::split(&pattern);
         let prefix_target = TargetText::split(&prefix);
         let restrictions = |text| {
-            Target::decode(text).map(|(target, _)| Restrictions::from_target(&target)).ok_or(EngineError::InvalidTarget)
+            Target::decode(text)
+                .map(|(target, _)| Restrictions::from_target(&target))
+                .ok_or(EngineError::InvalidTarget)
         };
         let winner = if !prefix_target.is_guarded() || pattern_target.is_closed() {
             Winner::Pattern
@@ -203,7 +217,9 @@ impl Router<'_> {
                 [&*pattern, &*prefix].map(|text| self.engine.routes.restrictions.get(text, || restrictions(text)));
             own?.against_prefix(&*other?)
         };
-        self.environment.note(format_args!("both a pattern and a prefix match, and the stricter one applies"));
+        self.environment.note(format_args!(
+            "both a pattern and a prefix match, and the stricter one applies"
+        ));
         Ok(match winner {
             Winner::Pattern => pattern,
             Winner::Prefix => prefix,

@@ -23,7 +23,9 @@ impl Router<'_> {
     /// Returns whether any route of the host or the listener has access control.
     pub(super) fn has_guards(&mut self, listener: Option<&str>) -> Result<bool, Interrupt> {
         let [host, wildcard, _] = self.ingress_hosts();
-        let scopes = [b"*".to_vec(), host, wildcard].into_iter().chain(listener.map(|name| format!("{name}|").into()));
+        let scopes = [b"*".to_vec(), host, wildcard]
+            .into_iter()
+            .chain(listener.map(|name| format!("{name}|").into()));
         self.has_any(MapName::DecodedHosts, scopes)
     }
 
@@ -62,7 +64,10 @@ impl Router<'_> {
         let mut targets = Vec::from_iter(self.find_interpretation_target(request.listener, path, routed)?);
         // On a half-moved host, the Gateway's tables lack the paths of the remaining Ingresses.
         if request.listener.is_some() && self.environment.is_moved_path()? {
-            targets.extend(self.find_ingress_target(path)?.filter(|target| !TargetText::split(target).is_moved()));
+            targets.extend(
+                self.find_ingress_target(path)?
+                    .filter(|target| !TargetText::split(target).is_moved()),
+            );
         }
         Ok(targets)
     }
@@ -74,7 +79,11 @@ impl Router<'_> {
             return Ok(vec![CLOSED_BACKEND.into()]);
         }
         let found = self.find_other_targets(request, path, &routed)?;
-        let Some(text) = found.first().map(|target| TargetText::split(target)).filter(|text| text.is_moved()) else {
+        let Some(text) = found
+            .first()
+            .map(|target| TargetText::split(target))
+            .filter(|text| text.is_moved())
+        else {
             return Ok(found);
         };
         // On a half-moved host, only the Gateway's tables have the policy. The entry's name starts with the Gateway.
@@ -106,7 +115,9 @@ impl Router<'_> {
             if protection == Some(TargetProtection::Closed) {
                 break;
             }
-            let Some(other) = self.find_interpretation_target(listener, &interpretation, &target)? else { continue };
+            let Some(other) = self.find_interpretation_target(listener, &interpretation, &target)? else {
+                continue;
+            };
             let Some(other_protection) = TargetProtection::decode(self.engine, TargetText::split(&other))? else {
                 continue;
             };
@@ -114,7 +125,9 @@ impl Router<'_> {
                 continue;
             }
             let shown = bstr::BStr::new(&interpretation);
-            self.environment.note(format_args!("a backend may read the path as {shown}, which has access control"));
+            self.environment.note(format_args!(
+                "a backend may read the path as {shown}, which has access control"
+            ));
             if protection.is_some() && other_protection != TargetProtection::Closed {
                 return Ok(AMBIGUOUS_BACKEND.into());
             }

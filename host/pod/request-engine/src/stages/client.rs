@@ -28,7 +28,11 @@ impl StageRun<'_, '_> {
             Protocol::Multiplexed => true,
             Protocol::Foreign => false,
         };
-        if is_valid_url && is_valid_message { Ok(()) } else { Err(StageExit::with_page(400)) }
+        if is_valid_url && is_valid_message {
+            Ok(())
+        } else {
+            Err(StageExit::with_page(400))
+        }
     }
 
     /// Each trusted proxy appends its peer to the header, so the client is the last entry that is not trusted. The search
@@ -37,21 +41,34 @@ impl StageRun<'_, '_> {
         let headers = &self.request.headers;
         let variables = &mut self.request.variables;
         let mut is_trusted = |address: &str| {
-            self.environment.lookup(MapName::TrustedProxies, address.as_bytes()).map(|entry| entry.is_some())
+            self.environment
+                .lookup(MapName::TrustedProxies, address.as_bytes())
+                .map(|entry| entry.is_some())
         };
         variables.is_from_trusted_proxy = self.engine.settings.has_trusted_proxies && is_trusted(&variables.client)?;
 
         // An earlier rule may know the scheme from the PROXY protocol.
         if variables.scheme.is_empty() {
-            let forwarded = variables.is_from_trusted_proxy.then(|| headers.last_item("x-forwarded-proto")).flatten();
-            let is_https = forwarded.and_then(names_https).unwrap_or(self.request.connection.is_tls);
+            let forwarded = variables
+                .is_from_trusted_proxy
+                .then(|| headers.last_item("x-forwarded-proto"))
+                .flatten();
+            let is_https = forwarded
+                .and_then(names_https)
+                .unwrap_or(self.request.connection.is_tls);
             variables.scheme = if is_https { "https" } else { "http" }.into();
         }
         if !variables.is_from_trusted_proxy {
             return Ok(());
         }
-        let entries = headers.items(&self.settings.client_address_header).rev().take(MAX_PROXIES);
-        for (passed, address) in entries.map_while(|entry| parse_address(str::from_utf8(entry).ok()?)).enumerate() {
+        let entries = headers
+            .items(&self.settings.client_address_header)
+            .rev()
+            .take(MAX_PROXIES);
+        for (passed, address) in entries
+            .map_while(|entry| parse_address(str::from_utf8(entry).ok()?))
+            .enumerate()
+        {
             if passed > 0 && !is_trusted(&variables.client)? {
                 break;
             }
@@ -65,10 +82,17 @@ impl StageRun<'_, '_> {
         if health_path.is_empty() || self.request.path() != health_path {
             return Ok(());
         }
-        self.environment.note(format_args!("the path is that of the health check"));
-        let reply =
-            if self.environment.is_draining()? { Reply::text(503, "draining\n") } else { Reply::text(200, "ok\n") };
-        Err(StageExit::Decided(Box::new(Decision { is_silent: true, ..Decision::new(Action::Reply(reply)) })))
+        self.environment
+            .note(format_args!("the path is that of the health check"));
+        let reply = if self.environment.is_draining()? {
+            Reply::text(503, "draining\n")
+        } else {
+            Reply::text(200, "ok\n")
+        };
+        Err(StageExit::Decided(Box::new(Decision {
+            is_silent: true,
+            ..Decision::new(Action::Reply(reply))
+        })))
     }
 
     /// Keeps an incoming ID, so that a request can be traced across proxies, unless it could not be logged as it is.
@@ -86,13 +110,17 @@ impl StageRun<'_, '_> {
             request.headers.remove("x-request-id");
         }
         request.variables.request_id = self.environment.create_request_id();
-        request.headers.add_known("x-request-id", request.variables.request_id.clone());
+        request
+            .headers
+            .add_known("x-request-id", request.variables.request_id.clone());
     }
 }
 
 pub(super) fn consists_of(text: &[u8], allowed: &[bool; 256]) -> bool {
     // Without an early exit, the loop has fewer branches.
-    text.iter().fold(!text.is_empty(), |is_allowed, byte| is_allowed & allowed[usize::from(*byte)])
+    text.iter().fold(!text.is_empty(), |is_allowed, byte| {
+        is_allowed & allowed[usize::from(*byte)]
+    })
 }
 
 pub(super) const fn alphanumeric_or(others: &[u8]) -> [bool; 256] {

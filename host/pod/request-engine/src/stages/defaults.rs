@@ -17,7 +17,12 @@ const MAX_PORT_DIGITS: usize = 5;
 const NAME_BYTES: [bool; 256] = alphanumeric_or(b"-");
 const NAME_BYTES_WITH_UNDERSCORE: [bool; 256] = alphanumeric_or(b"-_");
 /// The forwarding headers that only the decision passes on.
-const RELAYED_HEADERS: [&str; 4] = ["x-forwarded-host", "x-forwarded-method", "x-forwarded-uri", "x-forwarded-prefix"];
+const RELAYED_HEADERS: [&str; 4] = [
+    "x-forwarded-host",
+    "x-forwarded-method",
+    "x-forwarded-uri",
+    "x-forwarded-prefix",
+];
 
 /// The further processing that HAProxy's rules must apply to a routed request.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -41,10 +46,15 @@ impl Engine {
             filters.plain.is_none() && filters.deadline.or(filters.attempt).or(filters.retries).is_some()
         });
         let is_retried = matches!(request.method, b"POST" | b"PATCH")
-            && environment.lookup(MapName::RetriedBackends, request.variables.backend.as_bytes())?.is_some();
+            && environment
+                .lookup(MapName::RetriedBackends, request.variables.backend.as_bytes())?
+                .is_some();
         // A deadline must not end an upgraded connection.
         let timed_hop = (is_timed || is_retried) && !request.headers.has("upgrade");
-        Ok(RouteNeeds { filters: self.needs_filters(request), timed_hop })
+        Ok(RouteNeeds {
+            filters: self.needs_filters(request),
+            timed_hop,
+        })
     }
 
     /// The filter `plain` marks a route whose filters concern only requests with a body, and with the value `https` also
@@ -53,15 +63,20 @@ impl Engine {
         let variables = &request.variables;
         let has_session = self.settings.stages.hides_sessions
             && !variables.backend.is_empty()
-            && request.headers.values("cookie").any(|cookies| cookies.contains_str("haptic-"));
+            && request
+                .headers
+                .values("cookie")
+                .any(|cookies| cookies.contains_str("haptic-"));
         if has_session || variables.filters.is_empty() {
             return has_session;
         }
-        let is_plain = self.parsed_target(request).is_some_and(|target| match target.model.filters.plain.as_deref() {
-            Some("any") => true,
-            Some("https") => variables.is_https(),
-            _ => false,
-        });
+        let is_plain = self
+            .parsed_target(request)
+            .is_some_and(|target| match target.model.filters.plain.as_deref() {
+                Some("any") => true,
+                Some("https") => variables.is_https(),
+                _ => false,
+            });
         let has_body = !request.body.is_complete || request.body.known_bytes > 0;
         !is_plain || has_body || request.headers.has("transfer-encoding") || self.needs_nginx_decision(request)
     }
@@ -94,18 +109,27 @@ impl StageRun<'_, '_> {
         if !self.settings.has_nginx_defaults {
             return Ok(());
         }
-        let Some(target) = self.engine.parsed_target(self.request).filter(|target| target.is_nginx()) else {
+        let Some(target) = self
+            .engine
+            .parsed_target(self.request)
+            .filter(|target| target.is_nginx())
+        else {
             return Ok(());
         };
         if self.request.method == b"TRACE" {
-            self.environment.note(format_args!("nginx does not allow the method TRACE"));
+            self.environment
+                .note(format_args!("nginx does not allow the method TRACE"));
             return Err(StageExit::with_page(405));
         }
         let headers = &mut self.request.headers;
         let variables = &self.request.variables;
         // Some servers read `X.User` and `X_User` as `X-User`.
         let keeps_underscores = self.settings.keeps_underscores || !target.follows_nginx("underscores");
-        let allowed = if keeps_underscores { &NAME_BYTES_WITH_UNDERSCORE } else { &NAME_BYTES };
+        let allowed = if keeps_underscores {
+            &NAME_BYTES_WITH_UNDERSCORE
+        } else {
+            &NAME_BYTES
+        };
         headers.remove_where(|name| matches!(name, b"x-scheme" | b"x-forwarded-scheme") || !consists_of(name, allowed));
         headers.add_known("x-scheme", variables.scheme.clone());
         headers.add_known("x-forwarded-scheme", variables.scheme.clone());
@@ -137,21 +161,36 @@ impl StageRun<'_, '_> {
         // A listener has its own ports, and its routes declare their redirects, as the filter `https` does.
         let has_own_redirect = || {
             !variables.listener.is_empty()
-                || self.engine.parsed_target(request).is_some_and(|target| target.model.filters.https.is_some())
+                || self
+                    .engine
+                    .parsed_target(request)
+                    .is_some_and(|target| target.model.filters.https.is_some())
         };
         if self.settings.redirects_to_https && has_own_redirect() {
             return Ok(());
         }
-        let backend = if variables.backend.is_empty() { "-" } else { &variables.backend };
+        let backend = if variables.backend.is_empty() {
+            "-"
+        } else {
+            &variables.backend
+        };
         let entry = self.environment.lookup(MapName::HttpsRedirect, backend.as_bytes())?;
         if !entry.map_or(self.settings.redirects_to_https, |wanted| &*wanted == "true") {
             return Ok(());
         }
-        self.environment.note(format_args!("the request is redirected to HTTPS"));
+        self.environment
+            .note(format_args!("the request is redirected to HTTPS"));
         let host = split_port(request.headers.last_item("host").unwrap_or_default()).0;
-        let port = self.settings.public_https_port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = self
+            .settings
+            .public_https_port
+            .map(|port| format!(":{port}"))
+            .unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), &request.target].concat();
-        Err(StageExit::with_reply(Reply::empty(308, vec![(b"location".to_vec(), location)])))
+        Err(StageExit::with_reply(Reply::empty(
+            308,
+            vec![(b"location".to_vec(), location)],
+        )))
     }
 
     /// Selects the HSTS value from the route's filter, then from `hsts.map`, and then from the global setting.

@@ -21,9 +21,14 @@ impl StageRun<'_, '_> {
     pub(super) fn replace_forwarding_headers(&mut self) {
         let headers = &mut self.request.headers;
         let variables = &mut self.request.variables;
-        let trusted_names = self.settings.trusted_proxy_headers.iter().filter(|_| variables.is_from_trusted_proxy);
-        let kept: Vec<Field> =
-            trusted_names.filter_map(|name| Some((name.as_bytes().to_vec(), headers.last(name)?.to_vec()))).collect();
+        let trusted_names = self
+            .settings
+            .trusted_proxy_headers
+            .iter()
+            .filter(|_| variables.is_from_trusted_proxy);
+        let kept: Vec<Field> = trusted_names
+            .filter_map(|name| Some((name.as_bytes().to_vec(), headers.last(name)?.to_vec())))
+            .collect();
         if headers.iter().any(|(name, _)| is_forwarding_header(name)) {
             variables.sent_forwarding = Forwarding::encode(headers);
             headers.remove_where(is_forwarding_header);

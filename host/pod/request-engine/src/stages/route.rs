@@ -33,7 +33,10 @@ impl Engine {
             headers: Headers::default(),
             host: server_name,
             path: b"/",
-            listener: Some(Listener { socket, server_name: None }),
+            listener: Some(Listener {
+                socket,
+                server_name: None,
+            }),
             found: None,
         };
         let mut found = self.find_route(environment, &query)?;
@@ -87,10 +90,14 @@ impl StageRun<'_, '_> {
         if !variables.path.iter().any(|byte| *byte == b'%' || !byte.is_ascii()) {
             return Ok(());
         }
-        let path = self.engine.routing_path(self.environment, &variables.host, &variables.path)?;
+        let path = self
+            .engine
+            .routing_path(self.environment, &variables.host, &variables.path)?;
         if path != variables.path && self.request.connection.has_ingresses {
-            self.environment
-                .note(format_args!("the host has access control, so the route is that of {}", path.as_bstr()));
+            self.environment.note(format_args!(
+                "the host has access control, so the route is that of {}",
+                path.as_bstr()
+            ));
         }
         variables.path = path;
         Ok(())
@@ -106,7 +113,10 @@ impl StageRun<'_, '_> {
             }
             Err(Interrupt::Failed(error)) => {
                 self.environment.report(error);
-                FoundRoute { target: Some(INVALID_BACKEND.into()), ..FoundRoute::default() }
+                FoundRoute {
+                    target: Some(INVALID_BACKEND.into()),
+                    ..FoundRoute::default()
+                }
             }
             Err(pending) => return Err(pending.into()),
         };
@@ -115,7 +125,11 @@ impl StageRun<'_, '_> {
         target.backend.clone_into(&mut variables.backend);
         target.route.clone_into(&mut variables.route);
         target.parameters.clone_into(&mut variables.filters);
-        found.listener.as_deref().unwrap_or_default().clone_into(&mut variables.listener);
+        found
+            .listener
+            .as_deref()
+            .unwrap_or_default()
+            .clone_into(&mut variables.listener);
         self.request.found = found;
         // Respond here instead of in the backend, because an operator's rule may still select another backend.
         match &*variables.backend {
@@ -138,14 +152,24 @@ impl StageRun<'_, '_> {
             }
         }
         if !connection.has_ingresses {
-            return Ok(FoundRoute { target: self.preset_target().map(Rc::from), ..FoundRoute::default() });
+            return Ok(FoundRoute {
+                target: self.preset_target().map(Rc::from),
+                ..FoundRoute::default()
+            });
         }
         let found = self.search_ingresses()?;
-        let Some(gateway) = found.target.as_deref().and_then(gateway_of_moved_path) else { return Ok(found) };
-        self.environment.note(format_args!("no Ingress has the path, so it goes to the routes of Gateway {gateway}"));
+        let Some(gateway) = found.target.as_deref().and_then(gateway_of_moved_path) else {
+            return Ok(found);
+        };
+        self.environment.note(format_args!(
+            "no Ingress has the path, so it goes to the routes of Gateway {gateway}"
+        ));
         self.request.variables.is_moved = true;
         self.request.variables.backend.clear();
-        Ok(FoundRoute { pattern: found.pattern, ..self.search_shared_gateway(&gateway)? })
+        Ok(FoundRoute {
+            pattern: found.pattern,
+            ..self.search_shared_gateway(&gateway)?
+        })
     }
 
     fn search_ingresses(&mut self) -> Result<FoundRoute, Interrupt> {
@@ -166,7 +190,11 @@ impl StageRun<'_, '_> {
     fn search_shared_gateway(&mut self, gateway: &str) -> Result<FoundRoute, Interrupt> {
         // No listener on these ports validates clients, but its backends may also be behind one that does.
         self.request.headers.remove_where(is_client_certificate_header);
-        let scheme = if self.request.connection.is_tls { "https" } else { "http" };
+        let scheme = if self.request.connection.is_tls {
+            "https"
+        } else {
+            "http"
+        };
         self.search_listener(&[LISTENER_SOCKET, gateway, ":", scheme].concat(), None)
     }
 
@@ -185,14 +213,22 @@ impl StageRun<'_, '_> {
             found: None,
         };
         let found = self.engine.find_route(self.environment, &query)?;
-        let Some(preset) = self.preset_target().map(str::to_owned) else { return Ok(found) };
+        let Some(preset) = self.preset_target().map(str::to_owned) else {
+            return Ok(found);
+        };
         // Only a route for exactly this host wins over the backend that an operator's rule has chosen.
         let listener = found.listener.as_deref().unwrap_or_default();
         let key = [listener.as_bytes(), b"|", &host, b"|", request.path(), b"/?"].concat();
         if self.environment.lookup(MapName::Routes, &key)?.is_some() {
             return Ok(found);
         }
-        self.engine.find_route(self.environment, &RouteQuery { found: Some(&preset), ..query })
+        self.engine.find_route(
+            self.environment,
+            &RouteQuery {
+                found: Some(&preset),
+                ..query
+            },
+        )
     }
 
     /// Returns the backend that an operator's rule has chosen before the lookup.

@@ -14,7 +14,10 @@ struct Random(u64);
 
 impl Random {
     fn draw(&mut self) -> u32 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         u32::try_from(self.0 >> 32).unwrap()
     }
 
@@ -69,8 +72,15 @@ fn a_stored_list_includes_the_same_addresses_as_a_linear_scan() {
         let networks: Vec<_> = (0..count).map(|_| random.network()).collect();
         let (mut world, reference) = store(&networks.iter().map(IpNet::to_string).collect::<Vec<_>>());
         let engine = engine();
-        let probes = networks.iter().copied().take(100).chain((0..30).map(|_| random.network()));
-        for address in probes.flat_map(|network| [network.network(), network.broadcast()]).flat_map(with_neighbours) {
+        let probes = networks
+            .iter()
+            .copied()
+            .take(100)
+            .chain((0..30).map(|_| random.network()));
+        for address in probes
+            .flat_map(|network| [network.network(), network.broadcast()])
+            .flat_map(with_neighbours)
+        {
             let expected = networks.iter().any(|network| network.contains(&address));
             let found = engine.rule_includes(&mut world, &reference, Some(address));
             assert_eq!(found, Ok(expected), "{address} with the seed {seed}");
@@ -92,7 +102,13 @@ fn the_longest_list_has_small_pages_and_an_edit_changes_few() {
     }
 
     networks.remove(20_000);
-    let keys = |world: TestEnvironment| world.entries.into_iter().map(|(_, key, _)| key).collect::<BTreeSet<_>>();
+    let keys = |world: TestEnvironment| {
+        world
+            .entries
+            .into_iter()
+            .map(|(_, key, _)| key)
+            .collect::<BTreeSet<_>>()
+    };
     let added = keys(store(&networks).0).difference(&keys(world)).count();
     assert!((1..=10).contains(&added), "{added} pages are new");
 }
@@ -101,7 +117,11 @@ fn the_longest_list_has_small_pages_and_an_edit_changes_few() {
 fn a_network_of_all_addresses_covers_only_its_family() {
     let (mut world, reference) = store(&["::/0".to_owned(), "2001:db8::1".to_owned()]);
     for (client, expected) in [("10.0.0.1", false), ("::", true), ("ffff::1", true)] {
-        assert_eq!(engine().rule_includes(&mut world, &reference, client.parse().ok()), Ok(expected), "{client}");
+        assert_eq!(
+            engine().rule_includes(&mut world, &reference, client.parse().ok()),
+            Ok(expected),
+            "{client}"
+        );
     }
 }
 

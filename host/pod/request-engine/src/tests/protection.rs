@@ -49,7 +49,9 @@ fn password() -> Value {
 
 fn service(fields: Value) -> Value {
     let mut auth = json!({ "destination": { "backend": "auth", "host": "auth", "path": "/" } });
-    auth.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    auth.as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
     auth
 }
 
@@ -77,13 +79,23 @@ fn access_control() -> impl Strategy<Value = AccessControl> {
     let fields = [
         ("addresses", option::weighted(0.6, select(lists)).boxed()),
         ("address_header", rarely(vec![json!("x-client")]).boxed()),
-        ("trusted_proxies", rarely(vec![json!("192.0.2.0/24"), json!("0.0.0.0/0")]).boxed()),
+        (
+            "trusted_proxies",
+            rarely(vec![json!("192.0.2.0/24"), json!("0.0.0.0/0")]).boxed(),
+        ),
         ("basic", rarely(vec![password()]).boxed()),
-        ("api_key", option::weighted(0.1, Just(json!({ "secret": "shop/keys", "header": "x-key" }))).boxed()),
+        (
+            "api_key",
+            option::weighted(0.1, Just(json!({ "secret": "shop/keys", "header": "x-key" }))).boxed(),
+        ),
         ("auth", rarely(services).boxed()),
         (
             "certificate",
-            option::weighted(0.1, any::<bool>().prop_map(|required| json!({ "ca": "", "required": required }))).boxed(),
+            option::weighted(
+                0.1,
+                any::<bool>().prop_map(|required| json!({ "ca": "", "required": required })),
+            )
+            .boxed(),
         ),
         ("satisfy_any", any::<bool>().prop_map(|flag| Some(json!(flag))).boxed()),
     ];
@@ -94,7 +106,12 @@ fn access_control() -> impl Strategy<Value = AccessControl> {
 
 fn checks(id: &'static str) -> impl Strategy<Value = Vec<Check>> {
     let check = (select(vec!["jwt", "oidc", "rate-limit", "plugin:audit"]), any::<bool>()).prop_map(
-        move |(name, is_optional)| Check { id: id.to_owned(), name: name.to_owned(), is_optional, ..Check::default() },
+        move |(name, is_optional)| Check {
+            id: id.to_owned(),
+            name: name.to_owned(),
+            is_optional,
+            ..Check::default()
+        },
     );
     option::weighted(0.3, check).prop_map(Vec::from_iter)
 }
@@ -110,21 +127,38 @@ fn targets() -> impl Strategy<Value = Target> {
         ..OuterPolicy::default()
     });
     let cors = option::of(select(vec!["pass", "options"]));
-    (access_control(), checks("own"), option::of(outer), rarely(snippets), cors).prop_map(
-        |(access, checks, outer, snippet, cors_mode)| {
+    (
+        access_control(),
+        checks("own"),
+        option::of(outer),
+        rarely(snippets),
+        cors,
+    )
+        .prop_map(|(access, checks, outer, snippet, cors_mode)| {
             let cors = cors_mode.map(|_| vec!["*".to_owned()]);
-            let filters = Filters { cors, cors_mode: cors_mode.map(str::to_owned), ..Filters::default() };
-            let mut target = Target { policy: access.into(), checks, filters, ..Target::new("web") };
+            let filters = Filters {
+                cors,
+                cors_mode: cors_mode.map(str::to_owned),
+                ..Filters::default()
+            };
+            let mut target = Target {
+                policy: access.into(),
+                checks,
+                filters,
+                ..Target::new("web")
+            };
             target.policy.server = serde_json::from_value(snippet.unwrap_or(json!({}))).unwrap();
             target.enclose(outer.as_slice());
             target
-        },
-    )
+        })
 }
 
 /// Sends a request while the authentication services deny it, and the request host is down.
 fn is_forwarded(target: &Target, client: &str, request: &str) -> bool {
-    let denial = || Subresponse { status: 401, ..Subresponse::default() };
+    let denial = || Subresponse {
+        status: 401,
+        ..Subresponse::default()
+    };
     let mut world = TestEnvironment {
         responses: [denial(), denial()].into(),
         client: client.parse().ok(),
@@ -167,8 +201,14 @@ fn ordinary_policies_have_their_protection() {
         (json!({}), Protection::None),
         (json!({ "basic": password() }), Protection::Login),
         (json!({ "auth": service(json!({})) }), Protection::Login),
-        (json!({ "basic": password(), "auth": service(json!({})), "satisfy_any": true }), Protection::Login),
-        (json!({ "basic": password(), "addresses": only("10.0.0.0/8") }), Protection::Login),
+        (
+            json!({ "basic": password(), "auth": service(json!({})), "satisfy_any": true }),
+            Protection::Login,
+        ),
+        (
+            json!({ "basic": password(), "addresses": only("10.0.0.0/8") }),
+            Protection::Login,
+        ),
         (
             json!({ "basic": password(), "addresses": only("10.0.0.0/8"), "satisfy_any": true }),
             networks(&["10.0.0.0/8"]),
@@ -181,13 +221,18 @@ fn ordinary_policies_have_their_protection() {
             json!({ "addresses": only("10.0.0.0/8"), "trusted_proxies": "192.0.2.1" }),
             networks(&["10.0.0.0/8", "192.0.2.1/32"]),
         ),
-        (json!({ "addresses": only("10.0.0.0/8"), "address_header": "x-client" }), Protection::None),
+        (
+            json!({ "addresses": only("10.0.0.0/8"), "address_header": "x-client" }),
+            Protection::None,
+        ),
         (json!({ "addresses": only("0.0.0.0/1,128.0.0.0/1") }), Protection::None),
         (json!({ "addresses": [["deny", "192.0.2.0/24"]] }), Protection::None),
     ] {
         let target = target_with_policy(policy.clone());
         assert_eq!(protection(&target, &BTreeMap::new()), expected, "{policy}");
-        let is_open = REQUESTS.iter().any(|request| is_forwarded(&target, "203.0.113.1", request));
+        let is_open = REQUESTS
+            .iter()
+            .any(|request| is_forwarded(&target, "203.0.113.1", request));
         assert_eq!(is_open, expected == Protection::None, "{policy}");
     }
 }
@@ -215,5 +260,8 @@ fn a_stored_list_is_expanded_if_it_has_one_page() {
     assert_eq!(store(vec!["10.0.0.0/8".to_owned()]).0, networks(&["10.0.0.0/8"]));
     let (large_list_protection, reference) = store(many().collect());
     assert_eq!(large_list_protection, networks(&[&reference]));
-    assert_eq!(store(many().chain(["0.0.0.0/0".to_owned()]).collect()).0, Protection::None);
+    assert_eq!(
+        store(many().chain(["0.0.0.0/0".to_owned()]).collect()).0,
+        Protection::None
+    );
 }

@@ -7,14 +7,28 @@ const OWN: &str = "__Host-haptic-0123abcd-0=own";
 const OTHER: &str = "__Secure-haptic-456789ef-0=other";
 
 fn login(id: &str) -> Vec<Check> {
-    vec![Check { id: id.repeat(16), name: "oidc".to_owned(), ..Check::default() }]
+    vec![Check {
+        id: id.repeat(16),
+        name: "oidc".to_owned(),
+        ..Check::default()
+    }]
 }
 
 /// Returns the result of a login that admits the request.
 fn admission(response: Vec<Field>) -> CheckResult {
-    let request = HeaderEdits { removed: vec![b"x-haptic-sessions".to_vec()], added: Vec::new() };
-    let response = HeaderEdits { removed: Vec::new(), added: response };
-    CheckResult::Continue { request, response, target: TargetEdit::default() }
+    let request = HeaderEdits {
+        removed: vec![b"x-haptic-sessions".to_vec()],
+        added: Vec::new(),
+    };
+    let response = HeaderEdits {
+        removed: Vec::new(),
+        added: response,
+    };
+    CheckResult::Continue {
+        request,
+        response,
+        target: TargetEdit::default(),
+    }
 }
 
 fn request_edits(world: &mut TestEnvironment, target: &Target) -> HeaderEdits {
@@ -27,11 +41,23 @@ fn request_edits(world: &mut TestEnvironment, target: &Target) -> HeaderEdits {
 
 #[test]
 fn each_login_gets_all_sessions_and_the_backend_none() {
-    let mut target = Target { checks: login("a"), ..Target::new("web") };
-    target.enclose(&[OuterPolicy { checks: login("b"), ..OuterPolicy::default() }]);
+    let mut target = Target {
+        checks: login("a"),
+        ..Target::new("web")
+    };
+    target.enclose(&[OuterPolicy {
+        checks: login("b"),
+        ..OuterPolicy::default()
+    }]);
     let results = [admission(Vec::new()), admission(Vec::new())];
-    let mut world = TestEnvironment { check_results: results.into(), ..TestEnvironment::default() };
-    assert_eq!(request_edits(&mut world, &target).added, [field("cookie", "cart=7; haptic-theme=dark")]);
+    let mut world = TestEnvironment {
+        check_results: results.into(),
+        ..TestEnvironment::default()
+    };
+    assert_eq!(
+        request_edits(&mut world, &target).added,
+        [field("cookie", "cart=7; haptic-theme=dark")]
+    );
     let sessions = field("x-haptic-sessions", &format!("{OWN}; {OTHER}"));
     assert!(world.check_headers.len() == 2 && world.check_headers.iter().all(|headers| headers.contains(&sessions)));
 }
@@ -53,15 +79,32 @@ fn no_edit_of_the_response_removes_the_cookies_of_a_login() {
     let cookie = field("set-cookie", OWN);
     let block = json!({ "response": [["set", "Set-Cookie", "region=eu"], ["set", "Cache-Control", "public"]] });
     let target: Target = serde_json::from_value(json!({ "backend": "web", "policy": { "server": block } })).unwrap();
-    let target = Target { checks: login("a"), ..target };
-    let redirect = CheckResult::Respond { status: 303, headers: vec![cookie.clone()], body: Vec::new() };
+    let target = Target {
+        checks: login("a"),
+        ..target
+    };
+    let redirect = CheckResult::Respond {
+        status: 303,
+        headers: vec![cookie.clone()],
+        body: Vec::new(),
+    };
     for result in [redirect, admission(vec![cookie.clone()])] {
-        let mut world = TestEnvironment { check_results: [result].into(), ..TestEnvironment::default() };
+        let mut world = TestEnvironment {
+            check_results: [result].into(),
+            ..TestEnvironment::default()
+        };
         let decision = world.decide(&target, "GET /").unwrap();
         let edits = match &decision.action {
             Action::Reply(reply) => decision.response.edits_of_reply(reply),
             _ => decision.response.fixed_edits().unwrap(),
         };
-        assert_eq!(edits.added, [field("set-cookie", "region=eu"), cookie.clone(), field("cache-control", "no-store")]);
+        assert_eq!(
+            edits.added,
+            [
+                field("set-cookie", "region=eu"),
+                cookie.clone(),
+                field("cache-control", "no-store")
+            ]
+        );
     }
 }

@@ -18,7 +18,11 @@ fn nginx_engine() -> Engine {
         hsts: "max-age=1".to_owned(),
         ..StageSettings::default()
     };
-    Engine::new(EngineSettings { has_trusted_proxies: true, stages, ..settings() })
+    Engine::new(EngineSettings {
+        has_trusted_proxies: true,
+        stages,
+        ..settings()
+    })
 }
 
 /// Returns a world with a route of nginx, and with trusted proxies in 10.0.0.0/8.
@@ -33,7 +37,10 @@ fn shop() -> TestEnvironment {
 
 fn incoming<'a>(peer: &str, url: &'a str, headers: &'a str) -> IncomingRequest<'a> {
     IncomingRequest {
-        connection: Connection { has_ingresses: true, ..Connection::default() },
+        connection: Connection {
+            has_ingresses: true,
+            ..Connection::default()
+        },
         method: b"GET",
         version: "1.1",
         url: url.as_bytes(),
@@ -41,14 +48,21 @@ fn incoming<'a>(peer: &str, url: &'a str, headers: &'a str) -> IncomingRequest<'
         headers: Headers::parse(headers.as_bytes()),
         body: BodyState::NONE,
         client_timeout_ms: 0,
-        variables: Variables { client: peer.to_owned(), ..Variables::default() },
+        variables: Variables {
+            client: peer.to_owned(),
+            ..Variables::default()
+        },
         found: FoundRoute::default(),
     }
 }
 
 /// Runs all stages, and returns the reply of one.
 fn run(world: &mut TestEnvironment, request: &mut IncomingRequest<'_>) -> Option<Reply> {
-    match nginx_engine().run_stages(world, request, Stage::Client..=Stage::Decision).unwrap()?.action {
+    match nginx_engine()
+        .run_stages(world, request, Stage::Client..=Stage::Decision)
+        .unwrap()?
+        .action
+    {
         Action::Reply(reply) => Some(reply),
         other => panic!("a stage has decided on {other:?}"),
     }
@@ -80,7 +94,10 @@ fn a_client_cannot_set_forwarding_headers_in_any_spelling() {
         "x-original-forwarded-for: 1.1.1.1",
     ];
     assert_eq!(header_lines(request), expected);
-    assert_eq!((&*request.variables.host, &*request.variables.backend), (&b"shop.test"[..], "shop_web"));
+    assert_eq!(
+        (&*request.variables.host, &*request.variables.backend),
+        (&b"shop.test"[..], "shop_web")
+    );
 }
 
 #[test]
@@ -94,7 +111,10 @@ fn the_client_is_the_last_entry_that_is_not_trusted() {
         ("1.1.1.1, unknown, 10.0.0.2", "10.0.0.2"),
         ("\"1.1.1.1, 2.2.2.2", "2.2.2.2"),
         ("", "10.0.0.1"),
-        ("1.1.1.1,10.0.0.9,10.0.0.8,10.0.0.7,10.0.0.6,10.0.0.5,10.0.0.4,10.0.0.3,10.0.0.2", "10.0.0.9"),
+        (
+            "1.1.1.1,10.0.0.9,10.0.0.8,10.0.0.7,10.0.0.6,10.0.0.5,10.0.0.4,10.0.0.3,10.0.0.2",
+            "10.0.0.9",
+        ),
     ] {
         let headers = format!("host: shop.test\nx-forwarded-for: {lines}");
         let request = &mut incoming("10.0.0.1", "/", &headers);
@@ -110,7 +130,11 @@ fn only_a_trusted_proxy_names_the_scheme_and_keeps_its_headers() {
         let request = &mut incoming(peer, "/", headers);
         run(&mut shop(), request);
         let lines = header_lines(request);
-        for line in ["x-forwarded-proto: https", "x-forwarded-user: ann", "x-forwarded-port: 8443"] {
+        for line in [
+            "x-forwarded-proto: https",
+            "x-forwarded-user: ann",
+            "x-forwarded-port: 8443",
+        ] {
             assert_eq!(lines.iter().any(|own| own == line), is_trusted, "{peer}: {line}");
         }
     }
@@ -138,7 +162,11 @@ fn a_request_id_is_kept_only_if_a_log_can_have_it() {
     ] {
         let request = &mut incoming("192.0.2.1", "/", lines);
         run(&mut shop(), request);
-        assert_eq!(request.headers.values("x-request-id").collect::<Vec<_>>(), [id.as_bytes()], "{lines}");
+        assert_eq!(
+            request.headers.values("x-request-id").collect::<Vec<_>>(),
+            [id.as_bytes()],
+            "{lines}"
+        );
         assert_eq!(request.variables.request_id, id.as_bytes());
     }
 }
@@ -159,7 +187,10 @@ fn invalid_syntax_gets_400() {
         let reply = run(&mut shop(), &mut incoming("192.0.2.1", url, headers));
         assert_eq!(reply.map(|reply| reply.status), Some(400), "{url:?} {headers:?}");
     }
-    let request = &mut IncomingRequest { version: "2.0", ..incoming("192.0.2.1", "/", "") };
+    let request = &mut IncomingRequest {
+        version: "2.0",
+        ..incoming("192.0.2.1", "/", "")
+    };
     assert_eq!(run(&mut shop(), request).map(|reply| reply.status), Some(400));
 }
 
@@ -178,7 +209,9 @@ fn a_target_needs_a_path_and_may_not_have_user_information() {
         let mut request = incoming("192.0.2.1", url, "host: shop.test");
         request.method = method.as_bytes();
         request.target = target.as_bytes().into();
-        let decision = engine.run_stages(&mut shop(), &mut request, Stage::Client..=Stage::Decision).unwrap();
+        let decision = engine
+            .run_stages(&mut shop(), &mut request, Stage::Client..=Stage::Decision)
+            .unwrap();
         let expected = status.map(|status| Action::Reply(Reply::error_page(status)));
         assert_eq!(decision.map(|decision| decision.action), expected, "{method} {url}");
     }
@@ -187,7 +220,10 @@ fn a_target_needs_a_path_and_may_not_have_user_information() {
 #[test]
 fn a_long_path_keeps_its_route_or_gets_414() {
     for max_key_bytes in [Some(1000), None] {
-        let world = &mut TestEnvironment { max_key_bytes, ..shop() };
+        let world = &mut TestEnvironment {
+            max_key_bytes,
+            ..shop()
+        };
         world.add(MapName::DecodedHosts, "shop.test", "true");
         world.add(MapName::PathPrefix, "shop.test/admin/", "shop_admin|shop/admin");
         let limit = max_key_bytes.unwrap_or(settings().buffer_bytes());
@@ -198,7 +234,10 @@ fn a_long_path_keeps_its_route_or_gets_414() {
                 let url = format!("/admin/{}", unit.repeat(count));
                 let request = &mut incoming("192.0.2.1", &url, "host: shop.test");
                 let status = run(world, request).map(|reply| reply.status);
-                assert!(status == Some(414) || request.variables.backend == "shop_admin", "{count} of {unit}");
+                assert!(
+                    status == Some(414) || request.variables.backend == "shop_admin",
+                    "{count} of {unit}"
+                );
                 statuses.push(status);
             }
             statuses.dedup();
@@ -209,7 +248,12 @@ fn a_long_path_keeps_its_route_or_gets_414() {
 
 #[test]
 fn the_sent_path_is_restored_only_if_no_rule_has_edited_the_target() {
-    for (edited, restores_target) in [("/a/b?c", true), ("/maintenance?c", false), ("/a/b", false), ("/a/b?d", false)] {
+    for (edited, restores_target) in [
+        ("/a/b?c", true),
+        ("/maintenance?c", false),
+        ("/a/b", false),
+        ("/a/b?d", false),
+    ] {
         let world = &mut shop();
         let request = &mut incoming("192.0.2.1", "/%61//b?c", "host: shop.test");
         assert_eq!(run(world, request), None);
@@ -234,8 +278,17 @@ fn the_map_of_backends_redirects_to_https_except_for_challenges() {
     let world = &mut shop();
     world.add(MapName::HttpsRedirect, "shop_web", "true");
     let reply = run(world, &mut incoming("192.0.2.1", "/a?b", "host: shop.test:8080")).unwrap();
-    assert_eq!((reply.status, reply.headers), (308, vec![field("location", "https://shop.test/a?b")]));
-    assert_eq!(run(world, &mut incoming("192.0.2.1", "/.well-known/acme-challenge/a", "host: shop.test")), None);
+    assert_eq!(
+        (reply.status, reply.headers),
+        (308, vec![field("location", "https://shop.test/a?b")])
+    );
+    assert_eq!(
+        run(
+            world,
+            &mut incoming("192.0.2.1", "/.well-known/acme-challenge/a", "host: shop.test")
+        ),
+        None
+    );
 }
 
 #[test]
@@ -251,15 +304,25 @@ fn nginx_sends_hsts_only_on_its_own_tls_connections() {
 #[test]
 fn a_plain_route_needs_its_filters_only_for_a_body_or_a_relayed_header() {
     let world = &mut shop();
-    let upload = BodyState { known_bytes: 0, is_complete: false };
+    let upload = BodyState {
+        known_bytes: 0,
+        is_complete: false,
+    };
     for (headers, body, needs_filters) in [
         ("host: shop.test", BodyState::NONE, false),
         ("host: shop.test", upload, true),
         ("host: shop.test\nx-forwarded-uri: /a", BodyState::NONE, true),
     ] {
-        let request = &mut IncomingRequest { body, ..incoming("192.0.2.1", "/", headers) };
+        let request = &mut IncomingRequest {
+            body,
+            ..incoming("192.0.2.1", "/", headers)
+        };
         run(world, request);
-        assert_eq!(nginx_engine().route_needs(world, request).unwrap().filters, needs_filters, "{headers}");
+        assert_eq!(
+            nginx_engine().route_needs(world, request).unwrap().filters,
+            needs_filters,
+            "{headers}"
+        );
     }
 }
 

@@ -34,7 +34,12 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn new(services: Services, tenant: Arc<Tenant>, runtime: Handle) -> Self {
-        Self { thread: Mutex::default(), services, tenant, runtime }
+        Self {
+            thread: Mutex::default(),
+            services,
+            tenant,
+            runtime,
+        }
     }
 
     /// Blocks without the permit to compute. Returns `None` at the deadline.
@@ -46,7 +51,9 @@ impl Caller {
             *self.thread.lock() = Some(thread);
             result
         };
-        self.runtime.block_on(async { timeout_at(deadline.into(), exchange).await }).ok()
+        self.runtime
+            .block_on(async { timeout_at(deadline.into(), exchange).await })
+            .ok()
     }
 }
 
@@ -74,8 +81,9 @@ impl PolicyState for Caller {
         if store.is_configured() {
             // The rest of the time is for the pod's own state, if the store does not respond.
             let limit = deadline.saturating_duration_since(Instant::now()) / 2;
-            if let Some(result) =
-                self.wait(deadline, store.execute(&self.tenant.name, &key, &operation, limit)).flatten()
+            if let Some(result) = self
+                .wait(deadline, store.execute(&self.tenant.name, &key, &operation, limit))
+                .flatten()
             {
                 return result;
             }

@@ -33,16 +33,32 @@ pub(super) struct Account {
 pub(super) struct Overhead(Arc<Account>);
 
 fn try_add(used: &AtomicU64, bytes: u64, limit: u64) -> bool {
-    used.fetch_update(Relaxed, Relaxed, |used| used.checked_add(bytes).filter(|sum| *sum <= limit)).is_ok()
+    used.fetch_update(Relaxed, Relaxed, |used| {
+        used.checked_add(bytes).filter(|sum| *sum <= limit)
+    })
+    .is_ok()
 }
 
 // === impl Memory ===
 
 impl Memory {
     pub(crate) fn new(limit: u64, registry: &mut Registry) -> Self {
-        let memory = Self { limit, used: Gauge::default(), instances: Gauge::default(), pools: Mutex::default() };
-        registry.register("haptic_request_plugin_instances", "Instances of request plugins", memory.instances.clone());
-        registry.register("haptic_request_plugin_memory_bytes", "Memory of those instances", memory.used.clone());
+        let memory = Self {
+            limit,
+            used: Gauge::default(),
+            instances: Gauge::default(),
+            pools: Mutex::default(),
+        };
+        registry.register(
+            "haptic_request_plugin_instances",
+            "Instances of request plugins",
+            memory.instances.clone(),
+        );
+        registry.register(
+            "haptic_request_plugin_memory_bytes",
+            "Memory of those instances",
+            memory.used.clone(),
+        );
         memory
     }
 
@@ -63,10 +79,15 @@ impl Memory {
     /// Adds `bytes` to `used`, after dropping as many idle instances of the eligible pools as that needs.
     fn add(&self, used: &AtomicU64, bytes: u64, limit: u64, is_eligible: impl Fn(&Pool) -> bool) -> bool {
         while !try_add(used, bytes, limit) {
-            let pools = self.pools().into_iter().filter(|pool| bytes <= limit && is_eligible(pool));
+            let pools = self
+                .pools()
+                .into_iter()
+                .filter(|pool| bytes <= limit && is_eligible(pool));
             let sizes = pools
                 .filter_map(|pool| Some(((pool.tenant.memory_bytes.load(Relaxed), pool.evictable_bytes()?), pool)));
-            let Some((_, largest)) = sizes.max_by_key(|(size, _)| *size) else { return false };
+            let Some((_, largest)) = sizes.max_by_key(|(size, _)| *size) else {
+                return false;
+            };
             largest.evict();
         }
         true
@@ -92,7 +113,9 @@ impl MemoryBudget for Account {
     fn reserve(&self, bytes: u64) -> bool {
         let Self { memory, tenant } = self;
         // Running instances cannot be dropped, so one tenant's must always leave room for the others.
-        if !memory.add(&tenant.memory_bytes, bytes, memory.limit / 4 * 3, |pool| Arc::ptr_eq(&pool.tenant, tenant)) {
+        if !memory.add(&tenant.memory_bytes, bytes, memory.limit / 4 * 3, |pool| {
+            Arc::ptr_eq(&pool.tenant, tenant)
+        }) {
             return false;
         }
         let fits = memory.add(memory.used.inner(), bytes, memory.limit, |_| true);

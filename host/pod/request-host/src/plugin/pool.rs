@@ -116,13 +116,20 @@ impl Pool {
 
     /// Returns the size of the instance that [`Self::evict`] would drop.
     pub(super) fn evictable_bytes(&self) -> Option<u64> {
-        let oldest = self.state.lock().idle.first().map(|(instance, _)| instance.guest.memory_bytes());
+        let oldest = self
+            .state
+            .lock()
+            .idle
+            .first()
+            .map(|(instance, _)| instance.guest.memory_bytes());
         oldest.filter(|_| self.available.available_permits() > 0)
     }
 
     /// Drops the instance that has been idle longest.
     pub(super) fn evict(self: &Arc<Self>) {
-        let Ok(permit) = self.available.try_acquire() else { return };
+        let Ok(permit) = self.available.try_acquire() else {
+            return;
+        };
         permit.forget();
         let mut state = self.state.lock();
         let _evicted = state.idle.remove(0);
@@ -142,7 +149,10 @@ impl Pool {
         let mut state = self.state.lock();
         state.leased += 1;
         let (instance, _) = state.idle.pop().expect("each permit stands for an idle instance");
-        Lease { pool: Arc::clone(self), instance: Some(instance) }
+        Lease {
+            pool: Arc::clone(self),
+            instance: Some(instance),
+        }
     }
 
     fn make_idle(&self, state: &mut PoolState, instance: Box<Instance>) {
@@ -161,7 +171,9 @@ impl Pool {
         self.runtime.spawn(async move {
             let _thread = pool.tenant.plugins.thread().await;
             let starting = Arc::clone(&pool);
-            let started = spawn_blocking(move || starting.instantiate()).await.unwrap_or(Err(Failure::Panic));
+            let started = spawn_blocking(move || starting.instantiate())
+                .await
+                .unwrap_or(Err(Failure::Panic));
             let mut state = pool.state.lock();
             state.is_growing = false;
             match started {
@@ -178,16 +190,31 @@ impl Pool {
 
     fn instantiate(&self) -> Result<Box<Instance>, Failure> {
         let overhead = self.account.reserve_overhead().ok_or(Failure::NoMemory)?;
-        let Template { module, options, services, .. } = &self.template;
-        let caller = Arc::new(Caller::new(services.clone(), Arc::clone(&self.tenant), self.runtime.clone()));
+        let Template {
+            module,
+            options,
+            services,
+            ..
+        } = &self.template;
+        let caller = Arc::new(Caller::new(
+            services.clone(),
+            Arc::clone(&self.tenant),
+            self.runtime.clone(),
+        ));
         let options = InstanceOptions {
             memory_budget: Some(self.account.clone()),
             http: caller.clone(),
             state: caller.clone(),
             ..options.clone()
         };
-        let guest = module.instantiate(options, Instant::now() + START_TIMEOUT).map_err(Failure::from_error)?;
-        Ok(Box::new(Instance { guest, caller, _overhead: overhead }))
+        let guest = module
+            .instantiate(options, Instant::now() + START_TIMEOUT)
+            .map_err(Failure::from_error)?;
+        Ok(Box::new(Instance {
+            guest,
+            caller,
+            _overhead: overhead,
+        }))
     }
 }
 
@@ -204,7 +231,10 @@ impl Lease {
     pub(super) fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<CheckOutput, Failure> {
         let mut instance = self.instance.take().expect("a lease is for one call");
         let result = instance.guest.handle(request, deadline);
-        let result = result.map(|decision| CheckOutput { decision, effects: instance.guest.take_effects() });
+        let result = result.map(|decision| CheckOutput {
+            decision,
+            effects: instance.guest.take_effects(),
+        });
         *instance.caller.thread.lock() = None;
         self.instance = Some(instance).filter(|instance| instance.guest.is_usable());
         result.map_err(|failure| match failure {

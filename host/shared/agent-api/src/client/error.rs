@@ -176,10 +176,15 @@ impl HandshakeError {
         Ok(match reason {
             rustls::Error::AlertReceived(alert) => Self::from_alert(*alert, own),
             rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { expected, presented }) => {
-                Self::WrongIdentity { expected: name_to_string(expected), presented: presented.clone() }
+                Self::WrongIdentity {
+                    expected: name_to_string(expected),
+                    presented: presented.clone(),
+                }
             }
             rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-                Self::AgentExpired { not_after: NotAfter::new(*not_after) }
+                Self::AgentExpired {
+                    not_after: NotAfter::new(*not_after),
+                }
             }
             rustls::Error::InvalidCertificate(CertificateError::InvalidPurpose) => Self::WrongPurpose,
             rustls::Error::InvalidCertificate(_) => Self::Untrusted { source: reason.clone() },
@@ -192,7 +197,9 @@ impl HandshakeError {
             AlertDescription::CertificateExpired => Self::ControllerExpired { not_after: own },
             AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => {
                 let source = rustls::Error::AlertReceived(alert);
-                Self::Protocol { source: io::Error::new(io::ErrorKind::InvalidData, source) }
+                Self::Protocol {
+                    source: io::Error::new(io::ErrorKind::InvalidData, source),
+                }
             }
             alert => Self::RejectedByAgent { alert },
         }
@@ -214,7 +221,9 @@ pub(super) fn alert_in(error: &(dyn StdError + 'static)) -> Option<AlertDescript
     while let Some(error) = next {
         // `io::Error::source` skips the error that it wraps, so unwrap it explicitly.
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        let reason = wrapped.and_then(|inner| inner.downcast_ref()).or_else(|| error.downcast_ref());
+        let reason = wrapped
+            .and_then(|inner| inner.downcast_ref())
+            .or_else(|| error.downcast_ref());
         if let Some(rustls::Error::AlertReceived(alert)) = reason {
             return Some(*alert);
         }

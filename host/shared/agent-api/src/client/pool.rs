@@ -73,7 +73,12 @@ pub(super) enum ConnectionAge {
 
 impl Pool {
     pub(super) fn new(transport: Transport, connect_timeout: Duration) -> Self {
-        Self { transport, connect_timeout, idle: Mutex::default(), permits: Semaphore::new(MAX_CONNECTIONS) }
+        Self {
+            transport,
+            connect_timeout,
+            idle: Mutex::default(),
+            permits: Semaphore::new(MAX_CONNECTIONS),
+        }
     }
 
     pub(super) fn address(&self) -> AgentAddress {
@@ -145,7 +150,9 @@ impl Pool {
                 }
             },
             Transport::Unix(socket) => {
-                let stream = UnixStream::connect(socket).await.map_err(|error| self.unreachable(error))?;
+                let stream = UnixStream::connect(socket)
+                    .await
+                    .map_err(|error| self.unreachable(error))?;
                 self.start_http(stream, 0, None).await
             }
         }
@@ -157,16 +164,22 @@ impl Pool {
         identity: &ClientIdentity,
         current: ActiveClientConfig,
     ) -> Result<PooledConnection, ClientError> {
-        let stream = TcpStream::connect(address).await.map_err(|error| self.unreachable(error))?;
+        let stream = TcpStream::connect(address)
+            .await
+            .map_err(|error| self.unreachable(error))?;
         // An apply is one write and one response, so Nagle's algorithm would only add latency.
         stream.set_nodelay(true).map_err(|error| self.unreachable(error))?;
         let connector = TlsConnector::from(current.config);
         let stream = connector.connect(identity.agent_name().server_name(), stream).await;
         let stream = stream.map_err(|error| match HandshakeError::classify(error, current.not_after) {
-            Ok(source) => ClientError::Handshake { agent: self.address(), source },
+            Ok(source) => ClientError::Handshake {
+                agent: self.address(),
+                source,
+            },
             Err(error) => self.unreachable(error),
         })?;
-        self.start_http(stream, current.generation, Some(current.not_after)).await
+        self.start_http(stream, current.generation, Some(current.not_after))
+            .await
     }
 
     async fn start_http<S>(
@@ -196,7 +209,10 @@ impl Pool {
     }
 
     fn unreachable(&self, source: io::Error) -> ClientError {
-        ClientError::Connect { agent: self.address(), source }
+        ClientError::Connect {
+            agent: self.address(),
+            source,
+        }
     }
 }
 

@@ -124,16 +124,27 @@ impl Credentials {
     /// Fails if an input is not complete PEM or lacks the expected item.
     pub fn from_pem(certificate: &[u8], key: &[u8], ca: &[u8]) -> Result<Self, CredentialsError> {
         let chain = certificates(certificate, CredentialsPart::Certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|source| CredentialsError::Pem { part: CredentialsPart::Key, source })?;
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|source| CredentialsError::Pem {
+            part: CredentialsPart::Key,
+            source,
+        })?;
         let unreadable = |part| move |source| CredentialsError::Certificate { part, source };
         let roots = certificates(ca, CredentialsPart::Ca)?;
-        let roots = roots.iter().map(|root| webpki::anchor_from_trusted_cert(root).map(|root| root.to_owned()));
-        let roots = roots.collect::<Result<_, _>>().map_err(unreadable(CredentialsPart::Ca))?;
+        let roots = roots
+            .iter()
+            .map(|root| webpki::anchor_from_trusted_cert(root).map(|root| root.to_owned()));
+        let roots = roots
+            .collect::<Result<_, _>>()
+            .map_err(unreadable(CredentialsPart::Ca))?;
         let not_after = EndEntityCert::try_from(&chain[0])
             .and_then(|leaf| peer::not_after(&leaf))
             .map_err(unreadable(CredentialsPart::Certificate))?;
-        Ok(Self { chain, key, roots, not_after })
+        Ok(Self {
+            chain,
+            key,
+            roots,
+            not_after,
+        })
     }
 
     /// Returns the expiry time of the leaf certificate.
@@ -186,7 +197,10 @@ impl Credentials {
     /// Checks that this side's certificate fits its role. Failing here gives a clearer error than a rejection by the
     /// peer.
     fn check_own_role(&self, side: Role, other: &PeerName) -> Result<(), CredentialsError> {
-        let unreadable = |source| CredentialsError::Certificate { part: CredentialsPart::Certificate, source };
+        let unreadable = |source| CredentialsError::Certificate {
+            part: CredentialsPart::Certificate,
+            source,
+        };
         let leaf = EndEntityCert::try_from(&self.chain[0]).map_err(unreadable)?;
         if peer::names(&leaf).any(|name| name.eq_ignore_ascii_case(other.as_str())) {
             return Err(CredentialsError::OtherSide { name: other.clone() });
@@ -195,7 +209,9 @@ impl Credentials {
         match peer::verify_role(&leaf, side, self.not_after) {
             Ok(()) => Ok(()),
             Err(webpki::Error::RequiredEkuNotFoundContext(_) | webpki::Error::EmptyEkuExtension) => {
-                Err(CredentialsError::Purpose { server: side == Role::Agent })
+                Err(CredentialsError::Purpose {
+                    server: side == Role::Agent,
+                })
             }
             Err(source) => Err(unreadable(source)),
         }
@@ -204,7 +220,9 @@ impl Credentials {
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials").field("not_after", &self.not_after()).finish_non_exhaustive()
+        f.debug_struct("Credentials")
+            .field("not_after", &self.not_after())
+            .finish_non_exhaustive()
     }
 }
 
@@ -250,8 +268,15 @@ impl ClientIdentity {
     /// See [`Credentials::client_config`].
     pub fn for_agents_named(agent_name: PeerName, credentials: &Credentials) -> Result<Self, CredentialsError> {
         let config = credentials.client_config(&agent_name)?;
-        let current = ActiveClientConfig { generation: 0, config, not_after: credentials.not_after() };
-        Ok(Self { agent_name, current: RwLock::new(current) })
+        let current = ActiveClientConfig {
+            generation: 0,
+            config,
+            not_after: credentials.not_after(),
+        };
+        Ok(Self {
+            agent_name,
+            current: RwLock::new(current),
+        })
     }
 
     /// Rotates the credentials. In-flight requests finish on their connections, and later ones reconnect. On error, the
@@ -264,7 +289,11 @@ impl ClientIdentity {
         let config = credentials.client_config(&self.agent_name)?;
         let mut current = self.current.write();
         let generation = current.generation + 1;
-        *current = ActiveClientConfig { generation, config, not_after: credentials.not_after() };
+        *current = ActiveClientConfig {
+            generation,
+            config,
+            not_after: credentials.not_after(),
+        };
         Ok(())
     }
 
@@ -300,7 +329,11 @@ impl fmt::Display for NotAfter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // RFC 5280 marks "no expiry" with 9999-12-31, which is beyond `jiff::Timestamp` but a valid civil time.
         let since_epoch = Duration::from_secs(self.as_secs());
-        write!(f, "{:.0}Z", jiff::civil::date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since_epoch))
+        write!(
+            f,
+            "{:.0}Z",
+            jiff::civil::date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since_epoch)
+        )
     }
 }
 
@@ -362,7 +395,10 @@ mod tests {
         let (certificate, key) = pair("haptic-controller", rcgen::ExtendedKeyUsagePurpose::ClientAuth);
         let read = Credentials::from_pem(certificate.as_bytes(), key.as_bytes(), certificate.as_bytes()).unwrap();
         assert_eq!(read.not_after().to_string(), "2031-12-31T00:00:00Z");
-        assert_eq!(format!("{read:?}"), "Credentials { not_after: NotAfter(UnixTime(1956441600)), .. }");
+        assert_eq!(
+            format!("{read:?}"),
+            "Credentials { not_after: NotAfter(UnixTime(1956441600)), .. }"
+        );
     }
 
     #[test]
@@ -390,9 +426,15 @@ mod tests {
         let valid = || credentials("haptic-controller", rcgen::ExtendedKeyUsagePurpose::ClientAuth);
         let identity = ClientIdentity::new(&valid()).unwrap();
         let agents = credentials("haptic-agent", rcgen::ExtendedKeyUsagePurpose::ServerAuth);
-        assert!(matches!(identity.swap(&agents), Err(CredentialsError::OtherSide { .. })));
+        assert!(matches!(
+            identity.swap(&agents),
+            Err(CredentialsError::OtherSide { .. })
+        ));
         let serving = credentials("haptic-controller", rcgen::ExtendedKeyUsagePurpose::ServerAuth);
-        assert!(matches!(identity.swap(&serving), Err(CredentialsError::Purpose { server: false })));
+        assert!(matches!(
+            identity.swap(&serving),
+            Err(CredentialsError::Purpose { server: false })
+        ));
         assert_eq!(identity.current().generation, 0);
         identity.swap(&valid()).unwrap();
         assert_eq!(identity.current().generation, 1);

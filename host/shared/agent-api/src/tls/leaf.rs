@@ -20,6 +20,9 @@ impl LeafSummary {
         let der = CertificateDer::from_pem_slice(pem).ok()?;
         let leaf = EndEntityCert::try_from(&der).ok()?;
         let not_after = NotAfter::new(peer::not_after(&leaf).ok()?);
-        Some(Self { names: leaf.valid_dns_names().map(str::to_ascii_lowercase).collect(), not_after })
+        Some(Self {
+            names: leaf.valid_dns_names().map(str::to_ascii_lowercase).collect(),
+            not_after,
+        })
     }
 }

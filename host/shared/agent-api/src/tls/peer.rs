@@ -87,8 +87,17 @@ impl PeerVerifier {
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Arc<Self> {
         // A trust anchor's subject lacks the enclosing DER SEQUENCE.
-        let subjects = roots.iter().map(|root| DistinguishedName::in_sequence(&root.subject)).collect();
-        Arc::new(Self { roots: roots.to_vec(), subjects, role, name: name.clone(), algorithms })
+        let subjects = roots
+            .iter()
+            .map(|root| DistinguishedName::in_sequence(&root.subject))
+            .collect();
+        Arc::new(Self {
+            roots: roots.to_vec(),
+            subjects,
+            role,
+            name: name.clone(),
+            algorithms,
+        })
     }
 
     fn verify(
@@ -117,7 +126,8 @@ impl ServerCertVerifier for PeerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.verify(end_entity, intermediates, now).map(|()| ServerCertVerified::assertion())
+        self.verify(end_entity, intermediates, now)
+            .map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -154,7 +164,8 @@ impl ClientCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        self.verify(end_entity, intermediates, now).map(|()| ClientCertVerified::assertion())
+        self.verify(end_entity, intermediates, now)
+            .map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -215,7 +226,11 @@ fn verify_name(certificate: &EndEntityCert<'_>, name: &PeerName) -> Result<(), r
         return Ok(());
     }
     let presented = names(certificate).map(str::to_owned).collect();
-    Err(CertificateError::NotValidForNameContext { expected: name.server_name(), presented }.into())
+    Err(CertificateError::NotValidForNameContext {
+        expected: name.server_name(),
+        presented,
+    }
+    .into())
 }
 
 pub(super) fn names<'a>(certificate: &EndEntityCert<'a>) -> impl Iterator<Item = &'a str> {

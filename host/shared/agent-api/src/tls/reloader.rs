@@ -109,13 +109,21 @@ impl TlsFilesError {
 impl CertificateReloader {
     /// Creates a reloader for a server without client authentication. It reads nothing yet.
     pub fn new(certificate: PathBuf, key: PathBuf) -> Self {
-        Self { certificate, key, client_auth: None, state: Mutex::default() }
+        Self {
+            certificate,
+            key,
+            client_auth: None,
+            state: Mutex::default(),
+        }
     }
 
     /// Requires mTLS: a client must present `name` in a certificate from a CA in the file `ca`.
     #[must_use]
     pub fn with_client_auth(self, ca: PathBuf, name: PeerName) -> Self {
-        Self { client_auth: Some((ca, name)), ..self }
+        Self {
+            client_auth: Some((ca, name)),
+            ..self
+        }
     }
 
     /// Returns the current configuration, or `None` until a reload has succeeded.
@@ -133,7 +141,10 @@ impl CertificateReloader {
         let contents = match self.read() {
             Ok(contents) => contents,
             Err((path, source)) => {
-                let error = TlsFilesError::Read { path: path.to_owned(), source };
+                let error = TlsFilesError::Read {
+                    path: path.to_owned(),
+                    source,
+                };
                 return self.state.lock().fail(LastRead::Unreadable(path.to_owned()), error);
             }
         };
@@ -149,7 +160,11 @@ impl CertificateReloader {
         match self.parse(&contents) {
             Ok((config, not_after)) => {
                 let last_read = Some(LastRead::Valid(digest));
-                *state = ReloaderState { current: Some((config, not_after)), last_read, reported_expiry: None };
+                *state = ReloaderState {
+                    current: Some((config, not_after)),
+                    last_read,
+                    reported_expiry: None,
+                };
                 Reload::Loaded(not_after)
             }
             Err(source) => {
@@ -179,7 +194,11 @@ impl CertificateReloader {
         };
         let certificate = read(CredentialsPart::Certificate)?;
         let key = read(CredentialsPart::Key)?;
-        let ca = if self.client_auth.is_some() { read(CredentialsPart::Ca)? } else { Vec::new() };
+        let ca = if self.client_auth.is_some() {
+            read(CredentialsPart::Ca)?
+        } else {
+            Vec::new()
+        };
         Ok([certificate, key, ca])
     }
 
@@ -253,11 +272,17 @@ mod tests {
         let first = reloader.config().unwrap();
 
         fs::write(&reloader.key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
-        let Reload::Failed { error: TlsFilesError::Content { path, source }, repeated: false } = reloader.reload()
+        let Reload::Failed {
+            error: TlsFilesError::Content { path, source },
+            repeated: false,
+        } = reloader.reload()
         else {
             panic!("a mismatched key is a new failure");
         };
-        assert!(path == reloader.key && matches!(source, CredentialsError::Pair { .. }), "{source}");
+        assert!(
+            path == reloader.key && matches!(source, CredentialsError::Pair { .. }),
+            "{source}"
+        );
         assert!(matches!(reloader.reload(), Reload::Failed { repeated: true, .. }));
         fs::remove_file(&reloader.key).unwrap();
         assert!(matches!(reloader.reload(), Reload::Failed { error, repeated: false } if error.is_unpopulated()));
@@ -269,8 +294,14 @@ mod tests {
     fn reports_each_stage_of_expiry_once_per_certificate() {
         let directory = tempfile::tempdir().unwrap();
         let reloader = issue(directory.path());
-        let Reload::Loaded(not_after) = reloader.reload() else { panic!("the files are valid") };
-        let with_seconds_left = |left| reloader.unreported_expiry(not_after.as_secs() - left).map(|(expiry, _)| expiry);
+        let Reload::Loaded(not_after) = reloader.reload() else {
+            panic!("the files are valid")
+        };
+        let with_seconds_left = |left| {
+            reloader
+                .unreported_expiry(not_after.as_secs() - left)
+                .map(|(expiry, _)| expiry)
+        };
         let expected = [None, Some(Expiry::Soon), None, Some(Expiry::Expired), None];
         assert_eq!([86_400, 86_399, 1, 0, 0].map(with_seconds_left), expected);
         issue(directory.path());
@@ -280,7 +311,10 @@ mod tests {
 
     #[test]
     fn only_missing_files_are_expected_and_only_at_first() {
-        let error = |kind: io::ErrorKind| TlsFilesError::Read { path: "tls.crt".into(), source: kind.into() };
+        let error = |kind: io::ErrorKind| TlsFilesError::Read {
+            path: "tls.crt".into(),
+            source: kind.into(),
+        };
         assert!(error(io::ErrorKind::NotFound).is_expected_at(Duration::ZERO));
         assert!(!error(io::ErrorKind::NotFound).is_expected_at(MOUNT_GRACE));
         assert!(!error(io::ErrorKind::PermissionDenied).is_expected_at(Duration::ZERO));

@@ -33,11 +33,16 @@ impl ServerPair {
     /// Fails if an input is not complete PEM or lacks the expected item.
     pub fn from_pem(certificate: &[u8], key: &[u8]) -> Result<Self, CredentialsError> {
         let chain = certificates(certificate, CredentialsPart::Certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|source| CredentialsError::Pem { part: CredentialsPart::Key, source })?;
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|source| CredentialsError::Pem {
+            part: CredentialsPart::Key,
+            source,
+        })?;
         let not_after = EndEntityCert::try_from(&chain[0])
             .and_then(|leaf| peer::not_after(&leaf))
-            .map_err(|source| CredentialsError::Certificate { part: CredentialsPart::Certificate, source })?;
+            .map_err(|source| CredentialsError::Certificate {
+                part: CredentialsPart::Certificate,
+                source,
+            })?;
         Ok(Self { chain, key, not_after })
     }
 
@@ -64,7 +69,9 @@ impl ServerPair {
 
 impl fmt::Debug for ServerPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerPair").field("not_after", &self.not_after()).finish_non_exhaustive()
+        f.debug_struct("ServerPair")
+            .field("not_after", &self.not_after())
+            .finish_non_exhaustive()
     }
 }
 
@@ -86,10 +93,16 @@ mod tests {
         let (certificate, key) = pair();
         let read = ServerPair::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
         assert_eq!(read.not_after().to_string(), "2031-12-31T00:00:00Z");
-        assert_eq!(format!("{read:?}"), "ServerPair { not_after: NotAfter(UnixTime(1956441600)), .. }");
+        assert_eq!(
+            format!("{read:?}"),
+            "ServerPair { not_after: NotAfter(UnixTime(1956441600)), .. }"
+        );
         read.server_config().unwrap();
         let other = ServerPair::from_pem(certificate.as_bytes(), pair().1.as_bytes()).unwrap();
         assert!(matches!(other.server_config(), Err(CredentialsError::Pair { .. })));
-        assert!(matches!(ServerPair::from_pem(b"", key.as_bytes()), Err(CredentialsError::Empty { .. })));
+        assert!(matches!(
+            ServerPair::from_pem(b"", key.as_bytes()),
+            Err(CredentialsError::Empty { .. })
+        ));
     }
 }

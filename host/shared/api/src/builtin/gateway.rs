@@ -17,7 +17,12 @@ pub(super) const VERSION: &str = "1.7";
 static KINDS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(|| {
     let mut documents = yaml::read(include_str!("gateway.yaml")).expect("the table is valid YAML");
     let kinds = documents.remove(0).into_value();
-    kinds.as_object().into_iter().flatten().map(|(kind, spec)| (kind.clone(), root_schema(spec))).collect()
+    kinds
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(kind, spec)| (kind.clone(), root_schema(spec)))
+        .collect()
 });
 
 fn root_schema(spec: &Value) -> Value {
@@ -31,14 +36,20 @@ fn root_schema(spec: &Value) -> Value {
 }
 
 fn schema(fields: &Value) -> Value {
-    let Some(fields) = fields.as_object() else { return json!({}) };
+    let Some(fields) = fields.as_object() else {
+        return json!({});
+    };
     json!({ "properties": fields.iter().map(|(name, inner)| (name.clone(), schema(inner))).collect::<Map<_, _>>() })
 }
 
 /// Returns the kind that differs from the unknown kind `name` by case or by one character.
 pub(super) fn misspelt_kind(name: &str) -> Option<&'static str> {
     let is_near = |kind: &&String| strsim::damerau_levenshtein(&name.to_lowercase(), &kind.to_lowercase()) <= 1;
-    KINDS.keys().find(is_near).filter(|_| !KINDS.contains_key(name)).map(String::as_str)
+    KINDS
+        .keys()
+        .find(is_near)
+        .filter(|_| !KINDS.contains_key(name))
+        .map(String::as_str)
 }
 
 pub(super) fn for_kind(name: &str) -> Option<&'static Value> {

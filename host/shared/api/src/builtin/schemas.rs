@@ -59,7 +59,9 @@ static KINDS: [Kind; 27] = [
 ];
 
 pub(super) fn for_kind(api_version: &str, name: &str) -> Option<&'static Schemas> {
-    let kind = KINDS.iter().find(|kind| kind.name == name && kind.api_version == api_version)?;
+    let kind = KINDS
+        .iter()
+        .find(|kind| kind.name == name && kind.api_version == api_version)?;
     Some(kind.schemas.get_or_init(kind.generate))
 }
 
@@ -73,14 +75,22 @@ pub(super) fn misspelt_kind(api_version: &str, name: &str) -> Option<&'static st
     let name = name.to_lowercase();
     let kinds = KINDS.iter().filter(|kind| kind.api_version == api_version);
     let distances = kinds.map(|kind| (strsim::damerau_levenshtein(&name, &kind.name.to_lowercase()), kind.name));
-    distances.min().filter(|(distance, _)| *distance <= 2).map(|(_, name)| name)
+    distances
+        .min()
+        .filter(|(distance, _)| *distance <= 2)
+        .map(|(_, name)| name)
 }
 
 // === impl Kind ===
 
 impl Kind {
     const fn from_type<T: Resource + JsonSchema>() -> Self {
-        Self { api_version: T::API_VERSION, name: T::KIND, generate: Schemas::generate::<T>, schemas: OnceLock::new() }
+        Self {
+            api_version: T::API_VERSION,
+            name: T::KIND,
+            generate: Schemas::generate::<T>,
+            schemas: OnceLock::new(),
+        }
     }
 }
 
@@ -90,7 +100,10 @@ impl Schemas {
     fn generate<T: JsonSchema>() -> Self {
         let mut generator = SchemaGenerator::default();
         let root = generator.subschema_for::<T>().to_value();
-        Self { root, definitions: generator.take_definitions(false) }
+        Self {
+            root,
+            definitions: generator.take_definitions(false),
+        }
     }
 
     pub(super) fn root(&self) -> Type<'_> {
@@ -98,8 +111,14 @@ impl Schemas {
     }
 
     pub(crate) fn resolve<'a>(&'a self, schema: &'a Value) -> Type<'a> {
-        let Some(reference) = schema["$ref"].as_str() else { return Type::inline(schema) };
+        let Some(reference) = schema["$ref"].as_str() else {
+            return Type::inline(schema);
+        };
         let last = |separator| reference.rsplit(separator).next().unwrap_or(reference);
-        Type { name: last('.'), schema: self.definitions.get(last('/')).unwrap_or(schema), allowed: &[] }
+        Type {
+            name: last('.'),
+            schema: self.definitions.get(last('/')).unwrap_or(schema),
+            allowed: &[],
+        }
     }
 }

@@ -75,38 +75,139 @@ fn accepts_manifests_that_the_api_server_accepts() {
 fn rejects_wrong_types_values_and_names_at_their_path() {
     const PATH: &str = "spec.rules[0].http.paths[0]";
     let cases = [
-        (INGRESS, "'true'", "true", "metadata.annotations.check", "unquoted Boolean"),
-        (INGRESS, "80", "'80'", &format!("{PATH}.backend.service.port.number"), "quoted"),
-        (INGRESS, "80", "4294967296", &format!("{PATH}.backend.service.port.number"), "32-bit"),
-        (INGRESS, "{number: 80}", "80", &format!("{PATH}.backend.service.port"), "an object"),
-        (INGRESS, "{number: 80}", "{}", &format!("{PATH}.backend.service.port"), "either"),
+        (
+            INGRESS,
+            "'true'",
+            "true",
+            "metadata.annotations.check",
+            "unquoted Boolean",
+        ),
+        (
+            INGRESS,
+            "80",
+            "'80'",
+            &format!("{PATH}.backend.service.port.number"),
+            "quoted",
+        ),
+        (
+            INGRESS,
+            "80",
+            "4294967296",
+            &format!("{PATH}.backend.service.port.number"),
+            "32-bit",
+        ),
+        (
+            INGRESS,
+            "{number: 80}",
+            "80",
+            &format!("{PATH}.backend.service.port"),
+            "an object",
+        ),
+        (
+            INGRESS,
+            "{number: 80}",
+            "{}",
+            &format!("{PATH}.backend.service.port"),
+            "either",
+        ),
         (INGRESS, "Prefix", "prefix", &format!("{PATH}.pathType"), "one of Exact"),
-        (INGRESS, "pathType: Prefix, ", "", &format!("{PATH}.pathType"), "required"),
-        (INGRESS, "{service:", "{serviceName: a, service:", &format!("{PATH}.backend.serviceName"), "service.name"),
+        (
+            INGRESS,
+            "pathType: Prefix, ",
+            "",
+            &format!("{PATH}.pathType"),
+            "required",
+        ),
+        (
+            INGRESS,
+            "{service:",
+            "{serviceName: a, service:",
+            &format!("{PATH}.backend.serviceName"),
+            "service.name",
+        ),
         (INGRESS, "host:", "hosts:", "spec.rules[0].hosts", "did you mean `host`"),
         (INGRESS, "host:", "domain:", "spec.rules[0].domain", "every host"),
-        (INGRESS, "status:", "annotations: {}\nstatus:", "annotations", "belongs in `metadata`"),
-        (INGRESS, "      http:", "      tls: []\n      http:", "spec.rules[0].tls", "one level up"),
+        (
+            INGRESS,
+            "status:",
+            "annotations: {}\nstatus:",
+            "annotations",
+            "belongs in `metadata`",
+        ),
+        (
+            INGRESS,
+            "      http:",
+            "      tls: []\n      http:",
+            "spec.rules[0].tls",
+            "one level up",
+        ),
         (INGRESS, "kind: Ingress", "kind: Ingres", "kind", "does not have"),
         (SLICE, "true", "'true'", "endpoints[0].conditions.ready", "quoted"),
         (SLICE, "addressType: IPv4\n", "", "addressType", "required"),
         (SLICE, "[192.0.2.1]", "192.0.2.1", "endpoints[0].addresses", "a list"),
         (SLICE, "T12:00:00Z", "", "metadata.creationTimestamp", "RFC 3339"),
         (SERVICE, "[IPv4]", "[ipv4]", "spec.ipFamilies[0]", "IPv6"),
-        (SERVICE, "name: a", "name: a, namspace: b", "metadata.namspace", "`namespace`"),
-        (DEPLOYMENT, "0.5", "[1]", "spec.template.spec.containers[0].resources.limits.cpu", "a number or a string"),
-        (ROUTE, "hostnames", "hostname", "spec.hostname", "did you mean `hostnames`"),
-        (ROUTE, "filters", "filter", "spec.rules[0].filter", "did you mean `filters`"),
-        (ROUTE, "scheme", "schema", "spec.rules[0].filters[0].requestRedirect.schema", "`scheme`"),
-        (ROUTE, "status:", "annotations: {}\nstatus:", "annotations", "belongs in `metadata`"),
-        (ROUTE, "  rules:", "  matches: []\n  rules:", "spec.matches", "belongs in `rules`"),
+        (
+            SERVICE,
+            "name: a",
+            "name: a, namspace: b",
+            "metadata.namspace",
+            "`namespace`",
+        ),
+        (
+            DEPLOYMENT,
+            "0.5",
+            "[1]",
+            "spec.template.spec.containers[0].resources.limits.cpu",
+            "a number or a string",
+        ),
+        (
+            ROUTE,
+            "hostnames",
+            "hostname",
+            "spec.hostname",
+            "did you mean `hostnames`",
+        ),
+        (
+            ROUTE,
+            "filters",
+            "filter",
+            "spec.rules[0].filter",
+            "did you mean `filters`",
+        ),
+        (
+            ROUTE,
+            "scheme",
+            "schema",
+            "spec.rules[0].filters[0].requestRedirect.schema",
+            "`scheme`",
+        ),
+        (
+            ROUTE,
+            "status:",
+            "annotations: {}\nstatus:",
+            "annotations",
+            "belongs in `metadata`",
+        ),
+        (
+            ROUTE,
+            "  rules:",
+            "  matches: []\n  rules:",
+            "spec.matches",
+            "belongs in `rules`",
+        ),
         (ROUTE, "HTTPRoute", "HttpRoute", "kind", "does not have"),
         (CUSTOM, "tier: a", "tier: 1", "metadata.labels.tier", "unquoted number"),
     ];
     for (text, from, to, path, expected) in cases {
         let found = edited(text, from, to);
-        let [violation] = found.as_slice() else { panic!("{to}: {found:?}") };
-        assert_eq!((violation.severity, display_path(&violation.path).as_str()), (Severity::Error, path));
+        let [violation] = found.as_slice() else {
+            panic!("{to}: {found:?}")
+        };
+        assert_eq!(
+            (violation.severity, display_path(&violation.path).as_str()),
+            (Severity::Error, path)
+        );
         assert!(violation.message.contains(expected), "{violation:?}");
     }
 }
@@ -119,7 +220,10 @@ fn warns_about_unknown_field_that_may_be_newer() {
         edited(ROUTE, "  rules:", "  drainPolicy: Slow\n  rules:"),
         edited(INGRESS, "loadBalancer", "loadBalancers"),
     ] {
-        assert_eq!(found.iter().map(|violation| violation.severity).collect::<Vec<_>>(), [Severity::Warning]);
+        assert_eq!(
+            found.iter().map(|violation| violation.severity).collect::<Vec<_>>(),
+            [Severity::Warning]
+        );
     }
 }
 
@@ -127,6 +231,9 @@ fn warns_about_unknown_field_that_may_be_newer() {
 fn never_prints_secret_values() {
     for value in ["hunter2!", "271828", "[hunter2]"] {
         let found = format!("{:?}", edited(SECRET, "\"aGVs\\nbG8=\"", value));
-        assert!(found.contains("data.key") && !found.contains("hunter2") && !found.contains("271828"), "{found}");
+        assert!(
+            found.contains("data.key") && !found.contains("hunter2") && !found.contains("271828"),
+            "{found}"
+        );
     }
 }

@@ -8,15 +8,35 @@ use crate::{AssertionType, Bytes, HAProxyPlugin, HAProxyTemplateConfig, HAProxyT
 fn source(text: &str) -> (Value, ManifestSource) {
     let document = yaml::read(text).unwrap().remove(0);
     let line = document.start().line;
-    (document.into_value(), ManifestSource { line, text: text.into(), ..ManifestSource::named("dir/a.yaml") })
+    (
+        document.into_value(),
+        ManifestSource {
+            line,
+            text: text.into(),
+            ..ManifestSource::named("dir/a.yaml")
+        },
+    )
 }
 
 fn decode_errors<T: Kind + std::fmt::Debug>(text: &str) -> Vec<String> {
     let (value, source) = source(text);
     let findings = decode::<T>(&value, &source).unwrap_err();
-    assert!(findings.iter().all(|finding| finding.severity == Severity::Error && finding.object.is_some()));
-    let format_finding = |finding: &Finding| Finding { object: None, ..finding.clone() }.to_string();
-    findings.iter().map(|finding| format_finding(finding).replace("dir/a.yaml:", "")).collect()
+    assert!(
+        findings
+            .iter()
+            .all(|finding| finding.severity == Severity::Error && finding.object.is_some())
+    );
+    let format_finding = |finding: &Finding| {
+        Finding {
+            object: None,
+            ..finding.clone()
+        }
+        .to_string()
+    };
+    findings
+        .iter()
+        .map(|finding| format_finding(finding).replace("dir/a.yaml:", ""))
+        .collect()
 }
 
 const CONFIG: &str = "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyTemplateConfig\nmetadata: {name: c, namespace: n}\n";
@@ -39,7 +59,10 @@ fn reports_unknown_field_with_path_line_and_suggestion() {
 #[test]
 fn gives_no_hint_without_a_similar_field() {
     let text = format!("{CONFIG}spec: {{}}\nsomethingElse: 1\n");
-    assert_eq!(decode_errors::<HAProxyTemplateConfig>(&text), ["5:1: somethingElse is not a known field"]);
+    assert_eq!(
+        decode_errors::<HAProxyTemplateConfig>(&text),
+        ["5:1: somethingElse is not a known field"]
+    );
 }
 
 #[test]
@@ -66,7 +89,12 @@ fn reports_wrong_types_and_values_with_path_and_line() {
 #[test]
 fn does_not_print_values_that_may_be_secret() {
     let pin = "ab".repeat(32);
-    for url in ["ftp://user:hunter2@host/m.wasm", "host/m.wasm?sig=hunter2", "user:hunter2", "hunter2@host"] {
+    for url in [
+        "ftp://user:hunter2@host/m.wasm",
+        "host/m.wasm?sig=hunter2",
+        "user:hunter2",
+        "hunter2@host",
+    ] {
         let text = format!("{PLUGIN}spec:\n  sha256: '{pin}'\n  module:\n    http:\n      url: '{url}'\n");
         assert_eq!(
             decode_errors::<HAProxyPlugin>(&text),
@@ -86,7 +114,10 @@ fn does_not_print_values_that_may_be_secret() {
 fn rejects_wrong_kind() {
     assert_eq!(
         decode_errors::<HAProxyTemplateConfig>("apiVersion: haptic.rs/v1\nkind: Ingress\nspec: {}\n"),
-        ["1:1: apiVersion must be `haptic.rs/v1alpha1`", "2:1: kind must be `HAProxyTemplateConfig`"]
+        [
+            "1:1: apiVersion must be `haptic.rs/v1alpha1`",
+            "2:1: kind must be `HAProxyTemplateConfig`"
+        ]
     );
 }
 
@@ -136,9 +167,15 @@ fn decodes_full_configuration_with_defaults() {
     let config: HAProxyTemplateConfig = decode(&value, &source).unwrap();
     let spec = &config.spec;
     assert_eq!(spec.watched_resources["ingresses"].store, StorePolicy::OnDemand);
-    assert_eq!(spec.watched_resources["ingresses"].debounce_interval.get().as_millis(), 100);
+    assert_eq!(
+        spec.watched_resources["ingresses"].debounce_interval.get().as_millis(),
+        100
+    );
     assert_eq!(spec.watched_resources["slices"].debounce_interval.get().as_millis(), 0);
-    assert_eq!(spec.watched_resources["slices"].versions().collect::<Vec<_>>(), ["discovery.k8s.io/v1"]);
+    assert_eq!(
+        spec.watched_resources["slices"].versions().collect::<Vec<_>>(),
+        ["discovery.k8s.io/v1"]
+    );
     assert!(spec.maps["a.map"].ordered && !spec.templating.pure_plugins && spec.render_gate.enabled);
     assert_eq!(spec.deployment.min_deployment_interval.get().as_secs(), 2);
     assert_eq!(spec.extra_context["anything"][1]["goes"], "here");
@@ -169,8 +206,11 @@ fn decodes_plugin_and_library() {
 fn reports_line_in_the_correct_document() {
     let text = format!("a: 1\n---\nb: 2\n---\n{PLUGIN}spec: {{modul: 1}}\n");
     let document = yaml::read(&text).unwrap().remove(2);
-    let source =
-        ManifestSource { line: document.start().line, text: text.as_str().into(), ..ManifestSource::named("f") };
+    let source = ManifestSource {
+        line: document.start().line,
+        text: text.as_str().into(),
+        ..ManifestSource::named("f")
+    };
     let findings = decode::<HAProxyPlugin>(&document.into_value(), &source).unwrap_err();
     assert_eq!(findings[0].location.as_ref().unwrap().line, 8, "{findings:?}");
 }
@@ -180,5 +220,9 @@ fn reports_only_the_file_when_the_text_is_unknown() {
     let value =
         json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "spec": { "module": {}, "x": 1 } });
     let findings = decode::<HAProxyPlugin>(&value, &ManifestSource::named("request")).unwrap_err();
-    assert!(findings.iter().all(|finding| finding.location.as_ref().unwrap().line == 0));
+    assert!(
+        findings
+            .iter()
+            .all(|finding| finding.location.as_ref().unwrap().line == 0)
+    );
 }

@@ -47,25 +47,44 @@ fn reads_json_with_tabs_and_without_spaces() {
 fn tracks_positions_of_fields_and_items() {
     let documents = read("a: 1\nspec:\n  list:\n    - x: 1\n    - y: 2\n").unwrap();
     let position = |path: &[Step]| documents[0].position(path);
-    assert_eq!(position(&[field("spec"), field("list")]), Position { line: 3, column: 3 });
-    assert_eq!(position(&[field("spec"), field("list"), Step::Item(1), field("y")]).line, 5);
-    assert_eq!(position(&[field("spec"), field("nothing")]).line, 2, "falls back to the deepest existing ancestor");
+    assert_eq!(
+        position(&[field("spec"), field("list")]),
+        Position { line: 3, column: 3 }
+    );
+    assert_eq!(
+        position(&[field("spec"), field("list"), Step::Item(1), field("y")]).line,
+        5
+    );
+    assert_eq!(
+        position(&[field("spec"), field("nothing")]).line,
+        2,
+        "falls back to the deepest existing ancestor"
+    );
 }
 
 #[test]
 fn rejects_duplicate_field() {
     let error = read("a: 1\nb: 2\na: 3\n").unwrap_err();
     assert_eq!(error.position.line, 3);
-    assert_eq!(error.to_string(), "not valid YAML: duplicate field `a`, first set on line 1");
+    assert_eq!(
+        error.to_string(),
+        "not valid YAML: duplicate field `a`, first set on line 1"
+    );
 }
 
 #[test]
 fn rejects_duplicate_field_in_a_map_of_any_size() {
     for count in [15, 16, 17, 18, 100] {
-        let text = (0..count).map(|number| format!("f{number}: 1\n")).collect::<Vec<_>>().concat();
+        let text = (0..count)
+            .map(|number| format!("f{number}: 1\n"))
+            .collect::<Vec<_>>()
+            .concat();
         assert!(read(&text).is_ok());
         for repeated in [0, count - 1] {
-            assert_eq!(read(&format!("{text}f{repeated}: 2\n")).unwrap_err().position.line, count + 1);
+            assert_eq!(
+                read(&format!("{text}f{repeated}: 2\n")).unwrap_err().position.line,
+                count + 1
+            );
         }
     }
 }
@@ -102,9 +121,16 @@ fn limits_nesting_depth() {
 
 #[test]
 fn errors_do_not_quote_a_value() {
-    for value in
-        ["!hunter2", "!a!hunter2", "!<hunter2>", "*hunter2", "&hunter2 *b", "@hunter2", "|hunter2", "\"\\hunter2\""]
-    {
+    for value in [
+        "!hunter2",
+        "!a!hunter2",
+        "!<hunter2>",
+        "*hunter2",
+        "&hunter2 *b",
+        "@hunter2",
+        "|hunter2",
+        "\"\\hunter2\"",
+    ] {
         let error = read(&format!("password: {value}\n")).unwrap_err();
         assert!(!format!("{error:?}").contains("unter2"), "{error}");
     }
@@ -138,5 +164,8 @@ fn limits_nesting_depth_through_aliases() {
 fn rejects_characters_that_would_hide_text() {
     assert_eq!(read("a: 1\n\0\nb: 2\n").unwrap_err().position.line, 2);
     let error = read("a:\n\u{a0}\u{a0}b: 2\n").unwrap_err();
-    assert!(error.to_string().contains("U+00A0") && error.position.line == 2, "{error}");
+    assert!(
+        error.to_string().contains("U+00A0") && error.position.line == 2,
+        "{error}"
+    );
 }

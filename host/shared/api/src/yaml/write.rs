@@ -61,8 +61,21 @@ mod tests {
 
     #[test]
     fn quotes_strings_that_yaml_1_1_reads_as_another_type() -> Result<(), WriteError> {
-        for text in ["no", "y", "On", "OFF", "true", "null", "1_000", "0X1F", "010", "1e3", "1:30", "2026-01-02", "<<"]
-        {
+        for text in [
+            "no",
+            "y",
+            "On",
+            "OFF",
+            "true",
+            "null",
+            "1_000",
+            "0X1F",
+            "010",
+            "1e3",
+            "1:30",
+            "2026-01-02",
+            "<<",
+        ] {
             let written = write(&json!({ "größe": text, text: [text] }))?;
             assert_eq!(written, format!("größe: '{text}'\n'{text}':\n- '{text}'\n"));
         }
@@ -72,8 +85,20 @@ mod tests {
 
     #[test]
     fn leaves_other_values_unchanged() -> Result<(), WriteError> {
-        let value =
-            json!(["north", "192.0.2.1", "10s", 1000, -1.5, 1e30, u64::MAX, false, null, "a: no\nno\n", "", {}]);
+        let value = json!([
+            "north",
+            "192.0.2.1",
+            "10s",
+            1000,
+            -1.5,
+            1e30,
+            u64::MAX,
+            false,
+            null,
+            "a: no\nno\n",
+            "",
+            {}
+        ]);
         assert_eq!(write(&value)?, serde_norway::to_string(&value)?);
         Ok(())
     }

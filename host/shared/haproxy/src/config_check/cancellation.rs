@@ -26,7 +26,10 @@ struct CancellationState {
 impl Cancellation {
     pub fn new() -> Self {
         let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK).ok();
-        Self(Arc::new(CancellationState { cancelled: AtomicBool::new(false), event }))
+        Self(Arc::new(CancellationState {
+            cancelled: AtomicBool::new(false),
+            event,
+        }))
     }
 
     pub fn cancel(&self) {

@@ -19,7 +19,9 @@ pub(super) fn certificate() -> Result<&'static str, rcgen::Error> {
     }
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, "haptic fallback certificate");
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "haptic fallback certificate");
     let pem = params.self_signed(&key)?.pem() + &key.serialize_pem();
     Ok(PEM.get_or_init(|| pem))
 }
@@ -27,7 +29,10 @@ pub(super) fn certificate() -> Result<&'static str, rcgen::Error> {
 /// Returns the value of [`VARIABLE`] for a check whose working directory is `tree`.
 pub(super) fn bind_arguments(tree: &Path) -> String {
     // HAProxy splits the value at spaces, and would resolve a relative path against `crt-base`.
-    let directory = tree.to_str().filter(|path| !path.contains(char::is_whitespace)).unwrap_or("/proc/self/cwd");
+    let directory = tree
+        .to_str()
+        .filter(|path| !path.contains(char::is_whitespace))
+        .unwrap_or("/proc/self/cwd");
     format!("crt {directory}/{FILE_NAME}")
 }
 

@@ -88,22 +88,36 @@ const GATE: &str = "/proc/self/fd/0";
 
 /// Spawns a confined check.
 pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<JailedCheck> {
-    let JailRequest { binary, tree, limits, .. } = request;
+    let JailRequest {
+        binary, tree, limits, ..
+    } = request;
     let command = command(request, parent);
     let readable = readable_paths(binary, tree);
     let executable = executable_paths(binary);
     let started = thread::scope(|scope| {
         let confined = thread::Builder::new().name("check-jail".to_owned());
         let running = confined.spawn_scoped(scope, || confined_spawn(command, &readable, &executable, parent))?;
-        running.join().map_err(|_| io::Error::other("the thread that starts checks panicked"))
+        running
+            .join()
+            .map_err(|_| io::Error::other("the thread that starts checks panicked"))
     })?;
     let (child, [namespaces, landlock, seccomp]) = started?;
     let rlimits = Enforcement::from_result(set_limits(&child, limits));
-    Ok(JailedCheck { child, report: JailReport { namespaces, landlock, seccomp, rlimits } })
+    Ok(JailedCheck {
+        child,
+        report: JailReport {
+            namespaces,
+            landlock,
+            seccomp,
+            rlimits,
+        },
+    })
 }
 
 fn command(request: &JailRequest, parent: Parent) -> Command {
-    let JailRequest { binary, tree, engine, .. } = request;
+    let JailRequest {
+        binary, tree, engine, ..
+    } = request;
     let mut command = Command::new(binary);
     // As in the pod, a server whose name does not resolve has no address. In the jail, no name resolves.
     command.args(["-c", "-dr"]);
@@ -172,7 +186,10 @@ fn confine_files(readable: &[PathBuf], executable: &[PathBuf]) -> Result<Ruleset
         .create()?
         .add_rules(path_beneath_rules(readable, read))?
         .add_rules(path_beneath_rules(executable, AccessFs::ReadFile | AccessFs::Execute))?
-        .add_rules(path_beneath_rules(["/dev/null"], AccessFs::ReadFile | AccessFs::WriteFile))?
+        .add_rules(path_beneath_rules(
+            ["/dev/null"],
+            AccessFs::ReadFile | AccessFs::WriteFile,
+        ))?
         .restrict_self()?;
     Ok(status.ruleset)
 }
@@ -232,7 +249,10 @@ fn set_limits(child: &Child, limits: &ConfigCheckLimits) -> io::Result<()> {
         // The kernel does not enforce this for uid 0. In that case the PID namespace contains a fork bomb.
         (Resource::Nproc, 0),
     ] {
-        let limit = Rlimit { current: Some(maximum), maximum: Some(maximum) };
+        let limit = Rlimit {
+            current: Some(maximum),
+            maximum: Some(maximum),
+        };
         prlimit(pid, resource, limit).map_err(io::Error::from)?;
     }
     Ok(())
@@ -241,7 +261,10 @@ fn set_limits(child: &Child, limits: &ConfigCheckLimits) -> io::Result<()> {
 pub(super) fn deny_calls(rules: Rules) -> io::Result<()> {
     // Deny the same calls under their x32 ABI numbers.
     #[cfg(target_arch = "x86_64")]
-    let rules = rules.into_iter().flat_map(|(call, rule)| [(call | 0x4000_0000, rule.clone()), (call, rule)]).collect();
+    let rules = rules
+        .into_iter()
+        .flat_map(|(call, rule)| [(call | 0x4000_0000, rule.clone()), (call, rule)])
+        .collect();
     let denied = filter(rules, libc::EPERM)?;
     // On `ENOSYS`, the C library falls back to `clone`, whose flags a filter can inspect.
     let unknown = filter(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)?;
@@ -321,10 +344,16 @@ pub(super) fn denied_calls(parent: Parent) -> Rules {
     let vfork = u64::from(libc::CLONE_VFORK.cast_unsigned());
     let condition = SeccompCondition::new(0, SeccompCmpArgLen::Qword, SeccompCmpOp::MaskedEq(vfork), vfork)
         .expect("argument 0 exists");
-    rules.insert(libc::SYS_clone, vec![SeccompRule::new(vec![condition]).expect("the rule has a condition")]);
+    rules.insert(
+        libc::SYS_clone,
+        vec![SeccompRule::new(vec![condition]).expect("the rule has a condition")],
+    );
     // Deny `sendto` with a destination address. Without one, the kernel rejects it on an unconnected socket.
     let condition = SeccompCondition::new(4, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0).expect("argument 4 exists");
-    rules.insert(libc::SYS_sendto, vec![SeccompRule::new(vec![condition]).expect("the rule has a condition")]);
+    rules.insert(
+        libc::SYS_sendto,
+        vec![SeccompRule::new(vec![condition]).expect("the rule has a condition")],
+    );
     rules
 }
 

@@ -25,7 +25,9 @@ pub(super) fn find(binary: &Path) -> Option<PathBuf> {
         file.read_exact_at(&mut entry, table.checked_add(index * size)?).ok()?;
         if u32::from_le_bytes(entry[..4].try_into().ok()?) == PT_INTERP {
             let offset = u64::from_le_bytes(entry[8..16].try_into().ok()?);
-            let length = usize::try_from(u64::from_le_bytes(entry[32..40].try_into().ok()?)).ok()?.min(4096);
+            let length = usize::try_from(u64::from_le_bytes(entry[32..40].try_into().ok()?))
+                .ok()?
+                .min(4096);
             let mut path = vec![0; length];
             file.read_exact_at(&mut path, offset).ok()?;
             let end = path.iter().position(|&byte| byte == 0)?;

@@ -51,8 +51,17 @@ const WITHHELD: &str = "its output is withheld because this kernel has no Landlo
 /// Parses the output with which a pod's HAProxy failed to load `files`. Any text before its first alert is skipped.
 pub fn load_messages(output: &str, files: &FileSet) -> Vec<ConfigCheckMessage> {
     let alerts = output.find("[ALERT]").map_or("", |start| &output[start..]);
-    let base = alerts.split(['[', ' ', '\'']).find_map(|word| Some(word.split_once("/haproxy.cfg")?.0));
-    messages(alerts.as_bytes(), &Redaction { tree: Path::new(base.unwrap_or(".")), files, confined: true })
+    let base = alerts
+        .split(['[', ' ', '\''])
+        .find_map(|word| Some(word.split_once("/haproxy.cfg")?.0));
+    messages(
+        alerts.as_bytes(),
+        &Redaction {
+            tree: Path::new(base.unwrap_or(".")),
+            files,
+            confined: true,
+        },
+    )
 }
 
 pub(super) fn messages(output: &[u8], redaction: &Redaction<'_>) -> Vec<ConfigCheckMessage> {
@@ -101,7 +110,10 @@ fn named(text: &str, files: &FileSet) -> Vec<NamedFile> {
             continue;
         };
         if named.iter().all(|known| known.path != file.path) {
-            named.push(NamedFile { path: file.path.clone(), line: 0 });
+            named.push(NamedFile {
+                path: file.path.clone(),
+                line: 0,
+            });
         }
     }
     named
@@ -111,7 +123,10 @@ fn named(text: &str, files: &FileSet) -> Vec<NamedFile> {
 fn entry(text: &str, files: &FileSet) -> Option<NamedFile> {
     let (before, path) = text.trim_end().strip_suffix("'.")?.rsplit_once(" of file '")?;
     let (_, line) = before.rsplit_once(" at line ")?;
-    Some(NamedFile { path: files.get(path)?.path.clone(), line: line.parse().ok()? })
+    Some(NamedFile {
+        path: files.get(path)?.path.clone(),
+        line: line.parse().ok()?,
+    })
 }
 
 /// Parses `[ALERT]    (4711) : config : parsing [./haproxy.cfg:12] : unknown keyword …`. The `config :` prefix is
@@ -128,14 +143,28 @@ fn message(line: &str) -> Option<ConfigCheckMessage> {
     let (_, text) = rest.split_once(" : ")?;
     let text = text.strip_prefix("config : ").unwrap_or(text);
     let Some((file, line, text)) = extract_location(text) else {
-        return Some(ConfigCheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() });
+        return Some(ConfigCheckMessage {
+            severity,
+            file: None,
+            line: 0,
+            text: text.to_owned(),
+            named: Vec::new(),
+        });
     };
-    Some(ConfigCheckMessage { severity, file: Some(file.to_owned()), line, text, named: Vec::new() })
+    Some(ConfigCheckMessage {
+        severity,
+        file: Some(file.to_owned()),
+        line,
+        text,
+        named: Vec::new(),
+    })
 }
 
 /// Returns whether a message is about a mistyped IP address of a server, which HAProxy treats as a name.
 pub(super) fn is_invalid_address(line: &str) -> bool {
-    let name = line.split_once("could not resolve address '").and_then(|(_, rest)| rest.split_once('\''));
+    let name = line
+        .split_once("could not resolve address '")
+        .and_then(|(_, rest)| rest.split_once('\''));
     name.is_some_and(|(name, _)| name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
 }
 
@@ -150,7 +179,11 @@ fn extract_location(text: &str) -> Option<(&str, u32, String)> {
             let before = text[..open].trim_end();
             let before = before.strip_suffix("parsing").unwrap_or(before).trim_end();
             let after = text[close + 1..].trim_start_matches([' ', ':']);
-            let joined = if before.is_empty() { after.to_owned() } else { format!("{before} {after}") };
+            let joined = if before.is_empty() {
+                after.to_owned()
+            } else {
+                format!("{before} {after}")
+            };
             return Some((file.strip_prefix("./").unwrap_or(file), line, joined));
         }
         from = open + 1;
@@ -163,11 +196,20 @@ fn parse_unprefixed(line: &str) -> Option<ConfigCheckMessage> {
     let text = line.trim();
     let ignored = ["", "Warnings were found.", "Configuration file is valid"];
     let severity = ConfigCheckSeverity::Notice;
-    let message = ConfigCheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() };
+    let message = ConfigCheckMessage {
+        severity,
+        file: None,
+        line: 0,
+        text: text.to_owned(),
+        named: Vec::new(),
+    };
     if ignored.contains(&text) {
         None
     } else if text.starts_with("Configuration file has no error but will not start") {
-        Some(ConfigCheckMessage { severity: ConfigCheckSeverity::Error, ..message })
+        Some(ConfigCheckMessage {
+            severity: ConfigCheckSeverity::Error,
+            ..message
+        })
     } else {
         Some(message)
     }

@@ -31,12 +31,18 @@ impl PodContents {
     pub const PATH: &'static str = "general/haptic-check/pod.json";
 
     pub fn from_files(files: &FileSet) -> Self {
-        files.get(Self::PATH).and_then(|file| serde_json::from_slice(&file.content).ok()).unwrap_or_default()
+        files
+            .get(Self::PATH)
+            .and_then(|file| serde_json::from_slice(&file.content).ok())
+            .unwrap_or_default()
     }
 
     /// Returns the declaration of a path, or of the innermost directory that contains it.
     pub fn declaration(&self, path: &Path) -> Option<&Option<String>> {
-        self.files.iter().rfind(|(declared, _)| path.starts_with(declared)).map(|(_, content)| content)
+        self.files
+            .iter()
+            .rfind(|(declared, _)| path.starts_with(declared))
+            .map(|(_, content)| content)
     }
 
     /// Returns the `global` lines that set the variables. In the environment, they could configure the dynamic loader.
@@ -50,5 +56,6 @@ impl PodContents {
 }
 
 fn escaped(text: &str) -> String {
-    text.bytes().fold(String::new(), |escaped, byte| escaped + &format!("\\x{byte:02x}"))
+    text.bytes()
+        .fold(String::new(), |escaped, byte| escaped + &format!("\\x{byte:02x}"))
 }

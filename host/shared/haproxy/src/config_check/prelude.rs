@@ -19,7 +19,11 @@ pub(super) fn text(tree: &Path, files: &FileSet) -> String {
     let directory = tree.to_str().filter(|path| !path.contains(['\'', '\n']));
     let ca_file = directory.map(|path| format!("  httpclient.ssl.ca-file '{path}/{}'\n", fallback::FILE_NAME));
     // HAProxy would create a Lua state for each core of the node.
-    let threads = if names_threads(files) { "" } else { "  thread-hard-limit 2\n" };
+    let threads = if names_threads(files) {
+        ""
+    } else {
+        "  thread-hard-limit 2\n"
+    };
     format!(
         "global\n{threads}.if feature(OPENSSL)\nglobal\n  tune.ssl.cachesize 0\n{}.endif\n",
         ca_file.unwrap_or_default()
@@ -28,6 +32,12 @@ pub(super) fn text(tree: &Path, files: &FileSet) -> String {
 
 /// Returns whether the configuration may be valid only with several threads.
 fn names_threads(files: &FileSet) -> bool {
-    let config = files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
-    config.contains("cpu-") || config.match_indices("thread").any(|(at, _)| !config[..at].ends_with("lua-load-per-"))
+    let config = files
+        .get(CONFIG_PATH)
+        .map(|file| String::from_utf8_lossy(&file.content))
+        .unwrap_or_default();
+    config.contains("cpu-")
+        || config
+            .match_indices("thread")
+            .any(|(at, _)| !config[..at].ends_with("lua-load-per-"))
 }

@@ -37,6 +37,9 @@ impl Progress {
             return None;
         }
         let cpu = TICK * number(11)?.saturating_add(number(12)?);
-        Some(Self { cpu, runnable: !matches!(fields[0], "S" | "T" | "t") })
+        Some(Self {
+            cpu,
+            runnable: !matches!(fields[0], "S" | "T" | "t"),
+        })
     }
 }

@@ -72,14 +72,26 @@ impl<'a> Sandbox<'a> {
     /// Creates a root directory with the checker's HAProxy, its libraries and `files`.
     pub fn new(checker: &ConfigChecker, files: &'a FileSet) -> Result<Self, ConfigCheckError> {
         let config = files.get(CONFIG_PATH).ok_or(ConfigCheckError::NoConfig)?;
-        let failed = |source| ConfigCheckError::Tree { path: std::env::temp_dir(), source };
-        let directory = tempfile::Builder::new().prefix("haptic-test-").tempdir().map_err(failed)?;
+        let failed = |source| ConfigCheckError::Tree {
+            path: std::env::temp_dir(),
+            source,
+        };
+        let directory = tempfile::Builder::new()
+            .prefix("haptic-test-")
+            .tempdir()
+            .map_err(failed)?;
         let root = std::path::absolute(directory.path().join("root")).map_err(failed)?;
         let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
         create_directories(&root, certificate).map_err(failed)?;
-        let module = checker.engine.map(|module| module.write_to(&root)).transpose().map_err(failed)?;
-        let is_static = copy_program(&checker.binary, &root)
-            .map_err(|source| ConfigCheckError::Spawn { binary: checker.binary.clone(), source })?;
+        let module = checker
+            .engine
+            .map(|module| module.write_to(&root))
+            .transpose()
+            .map_err(failed)?;
+        let is_static = copy_program(&checker.binary, &root).map_err(|source| ConfigCheckError::Spawn {
+            binary: checker.binary.clone(),
+            source,
+        })?;
         let tree = Tree::write_in(&root, Path::new("/"), files)?;
         let inside = Path::new("/").join(tree.path().file_name().unwrap_or_default());
         let settings = ProcessSettings {
@@ -97,16 +109,28 @@ impl<'a> Sandbox<'a> {
             max_connections: 100,
             threads: 1,
         };
-        let settings =
-            settings.render(Path::new(SandboxSpec::STATS_ADDRESS), &String::from_utf8_lossy(&config.content));
+        let settings = settings.render(
+            Path::new(SandboxSpec::STATS_ADDRESS),
+            &String::from_utf8_lossy(&config.content),
+        );
         // The configuration's own `maxconn` may need more file descriptors than this process may have.
         fs::write(
             root.join(SETTINGS),
             settings + "    no strict-limits\n" + &PodContents::from_files(files).variable_lines(),
         )
         .map_err(failed)?;
-        let spec = SandboxSpec { root, tree: inside, is_static, limits: checker.limits.for_files(files) };
-        Ok(Self { spec, files, _tree: tree, directory })
+        let spec = SandboxSpec {
+            root,
+            tree: inside,
+            is_static,
+            limits: checker.limits.for_files(files),
+        };
+        Ok(Self {
+            spec,
+            files,
+            _tree: tree,
+            directory,
+        })
     }
 
     pub fn spec(&self) -> &SandboxSpec {
@@ -131,19 +155,32 @@ impl<'a> Sandbox<'a> {
         extra_time: Duration,
         cancellation: &Cancellation,
     ) -> Result<Vec<ConfigCheckMessage>, ConfigCheckError> {
-        let failed = |source| ConfigCheckError::Spawn { binary: self.spec.root.join(BINARY), source };
-        helper.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
+        let failed = |source| ConfigCheckError::Spawn {
+            binary: self.spec.root.join(BINARY),
+            source,
+        };
+        helper
+            .env_clear()
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .process_group(0);
         let limit = self.spec.limits.wall + extra_time;
         let child = helper.spawn().map_err(failed)?;
         let watched = watch::until_exit(child, limit, self.spec.limits.output_bytes, cancellation)
             .map_err(ConfigCheckError::Watch)?;
         match watched.outcome {
             ConfigCheckExit::Cancelled => Err(ConfigCheckError::Cancelled),
-            ConfigCheckExit::TimedOut | ConfigCheckExit::Starved { .. } => {
-                Err(ConfigCheckError::TimedOut { limit, cause: TimeoutCause::guess(self.files) })
-            }
+            ConfigCheckExit::TimedOut | ConfigCheckExit::Starved { .. } => Err(ConfigCheckError::TimedOut {
+                limit,
+                cause: TimeoutCause::guess(self.files),
+            }),
             ConfigCheckExit::Exited(_) => {
-                let redaction = Redaction { tree: &self.spec.tree, files: self.files, confined: true };
+                let redaction = Redaction {
+                    tree: &self.spec.tree,
+                    files: self.files,
+                    confined: true,
+                };
                 Ok(output::messages(&watched.output, &redaction))
             }
         }
@@ -172,9 +209,17 @@ impl SandboxSpec {
         let absolute = |name| Path::new("/").join(name);
         let mut command = Command::new(absolute(if self.is_static { BINARY } else { LOADER }));
         if !self.is_static {
-            command.arg("--library-path").arg(absolute(LIBRARIES)).arg(absolute(BINARY));
+            command
+                .arg("--library-path")
+                .arg(absolute(LIBRARIES))
+                .arg(absolute(BINARY));
         }
-        command.args(["-db", "-dr", "-f"]).arg(absolute(SETTINGS)).args(["-f", "./haproxy.cfg"]).env_clear().exec()
+        command
+            .args(["-db", "-dr", "-f"])
+            .arg(absolute(SETTINGS))
+            .args(["-f", "./haproxy.cfg"])
+            .env_clear()
+            .exec()
     }
 }
 
@@ -195,7 +240,9 @@ fn create_directories(root: &Path, certificate: &str) -> io::Result<()> {
 fn copy_program(binary: &Path, root: &Path) -> io::Result<bool> {
     let binary = fs::canonicalize(binary)?;
     fs::copy(&binary, root.join(BINARY))?;
-    let Some(loader) = loader::find(&binary) else { return Ok(true) };
+    let Some(loader) = loader::find(&binary) else {
+        return Ok(true);
+    };
     fs::copy(&loader, root.join(LOADER))?;
     let list = |preload: String| {
         Command::new(&loader)
@@ -213,11 +260,16 @@ fn copy_program(binary: &Path, root: &Path) -> io::Result<bool> {
     }
     if !listed.status.success() {
         let reason = String::from_utf8_lossy(&listed.stderr);
-        return Err(io::Error::other(format!("cannot list its libraries: {}", reason.trim())));
+        return Err(io::Error::other(format!(
+            "cannot list its libraries: {}",
+            reason.trim()
+        )));
     }
     // A line reads `libssl.so.3 => /usr/lib/libssl.so.3 (0x…)`.
     for line in String::from_utf8_lossy(&listed.stdout).lines() {
-        let Some((name, rest)) = line.trim().split_once(" => ") else { continue };
+        let Some((name, rest)) = line.trim().split_once(" => ") else {
+            continue;
+        };
         if let (Some(name), Some((path, _))) = (Path::new(name).file_name(), rest.rsplit_once(" (")) {
             fs::copy(path, root.join(LIBRARIES).join(name))?;
         }

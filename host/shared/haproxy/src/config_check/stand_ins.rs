@@ -30,7 +30,14 @@ pub(super) struct StandIns<'a> {
 impl<'a> StandIns<'a> {
     pub(super) fn new(pod: &'a PodContents, directory: &'a Path, certificate: &'a str) -> Self {
         let variables = pod.variables.clone();
-        Self { pod, directory, certificate, variables, bases: BTreeMap::new(), files: BTreeMap::new() }
+        Self {
+            pod,
+            directory,
+            certificate,
+            variables,
+            bases: BTreeMap::new(),
+            files: BTreeMap::new(),
+        }
     }
 
     pub(super) fn replace(&mut self, config: &str) -> String {
@@ -62,7 +69,10 @@ impl<'a> StandIns<'a> {
             }
             (_, [name @ ("crt-base" | "ca-base"), path]) => _ = self.bases.insert((*name).into(), (*path).into()),
             (_, ["bind" | "unix-bind", ..] | ["stats", "socket", ..]) => {
-                for pair in words.windows(2).filter(|pair| matches!(&*pair[0].text, "user" | "group")) {
+                for pair in words
+                    .windows(2)
+                    .filter(|pair| matches!(&*pair[0].text, "user" | "group"))
+                {
                     replacements.extend(pair.iter().map(|word| word.with_text("")));
                 }
             }
@@ -114,9 +124,9 @@ impl<'a> StandIns<'a> {
 fn may_depend_on_pod(section: &str, line: &str) -> bool {
     match (section, syntax::keyword(line)) {
         (_, "log" | "bind" | "source" | "dispatch") => true,
-        ("backend" | "frontend" | "defaults" | "listen", _) => {
-            line.split_ascii_whitespace().any(|word| ADDRESS_KEYWORDS.contains(&word))
-        }
+        ("backend" | "frontend" | "defaults" | "listen", _) => line
+            .split_ascii_whitespace()
+            .any(|word| ADDRESS_KEYWORDS.contains(&word)),
         _ => true,
     }
 }
@@ -138,7 +148,10 @@ fn addresses<'a>(section: &str, words: &'a [Word]) -> impl Iterator<Item = &'a W
     let is_address = |index: &usize| {
         ADDRESS_KEYWORDS.contains(&&*options[index - 1].text) && (*index < 2 || options[index - 2].text != "hash-key")
     };
-    let in_options: Vec<_> = (1..options.len()).filter(is_address).map(|index| &options[index]).collect();
+    let in_options: Vec<_> = (1..options.len())
+        .filter(is_address)
+        .map(|index| &options[index])
+        .collect();
     main.and_then(|index| words.get(index)).into_iter().chain(in_options)
 }
 

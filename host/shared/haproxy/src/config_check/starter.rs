@@ -59,7 +59,9 @@ pub fn start_for_parent(request: &str) -> io::Result<ExitCode> {
     };
     write_report(&StartReport::Started(jailed.report.clone()))?;
     let status = jailed.release().wait()?;
-    let code = status.code().unwrap_or_else(|| SIGNAL_EXIT_BASE + status.signal().unwrap_or_default());
+    let code = status
+        .code()
+        .unwrap_or_else(|| SIGNAL_EXIT_BASE + status.signal().unwrap_or_default());
     Ok(ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)))
 }
 
@@ -78,7 +80,9 @@ pub(super) fn split_report(output: &[u8]) -> io::Result<(JailReport, &[u8])> {
         Ok(StartReport::Failed(reason)) => Err(io::Error::other(reason)),
         Err(_) => {
             let text = String::from_utf8_lossy(line).chars().take(200).collect::<String>();
-            Err(io::Error::other(format!("unexpected output from the check helper process: `{text}`")))
+            Err(io::Error::other(format!(
+                "unexpected output from the check helper process: `{text}`"
+            )))
         }
     }
 }
@@ -91,7 +95,10 @@ impl Starter {
             Self::InProcess => {
                 let jailed = jail::spawn(request, Parent::Watcher)?;
                 let report = Some(jailed.report.clone());
-                Ok(RunningCheck { child: jailed.release(), report })
+                Ok(RunningCheck {
+                    child: jailed.release(),
+                    report,
+                })
             }
             Self::Process { program, arguments } => {
                 // The standard library spawns this command without copying the current process.
@@ -113,7 +120,10 @@ impl Starter {
     pub(super) fn signal(&self, status: ExitStatus) -> Option<i32> {
         let relayed = || match self {
             Self::InProcess => None,
-            Self::Process { .. } => status.code().map(|code| code - SIGNAL_EXIT_BASE).filter(|signal| *signal > 0),
+            Self::Process { .. } => status
+                .code()
+                .map(|code| code - SIGNAL_EXIT_BASE)
+                .filter(|signal| *signal > 0),
         };
         status.signal().or_else(relayed)
     }

@@ -38,7 +38,10 @@ impl Tree {
 
     /// Writes into the directory `scratch`, whose path for HAProxy is `seen_as`.
     pub(super) fn write_in(scratch: &Path, seen_as: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
-        let failed = |path: &Path, source: io::Error| ConfigCheckError::Tree { path: path.to_owned(), source };
+        let failed = |path: &Path, source: io::Error| ConfigCheckError::Tree {
+            path: path.to_owned(),
+            source,
+        };
         let directory = tempfile::Builder::new()
             .prefix("haptic-check-")
             .tempdir_in(scratch)
@@ -61,7 +64,9 @@ impl Tree {
             let content = replaced.as_deref().unwrap_or(&file.content);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }
-        stand_ins.files.insert(fallback::FILE_NAME.to_owned(), certificate.to_owned());
+        stand_ins
+            .files
+            .insert(fallback::FILE_NAME.to_owned(), certificate.to_owned());
         stand_ins.files.insert(
             prelude::FILE_NAME.to_owned(),
             format!("global\n{}{}", pod.variable_lines(), prelude::text(root, files)),

@@ -74,7 +74,11 @@ pub(super) fn until_exit(
                 break ConfigCheckExit::Starved { cpu };
             }
             was_blocked = !runnable;
-            let unused = if runnable { limit.saturating_sub(cpu) } else { Duration::ZERO };
+            let unused = if runnable {
+                limit.saturating_sub(cpu)
+            } else {
+                Duration::ZERO
+            };
             deadline = Instant::now() + unused.max(MIN_EXTENSION);
         }
         wait(&[stderr.as_fd(), stdout.as_fd()], exit, cancellation, deadline)?;
@@ -102,8 +106,15 @@ fn wait(
     let watched = pipes.iter().copied().chain(exit).chain(cancellation.event());
     let mut fds: Vec<_> = watched.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
     let left = deadline.saturating_duration_since(Instant::now());
-    let left = if exit.is_some() { left } else { left.min(EXIT_POLL_INTERVAL) };
-    let left = Timespec { tv_sec: left.as_secs().cast_signed(), tv_nsec: i64::from(left.subsec_nanos()) };
+    let left = if exit.is_some() {
+        left
+    } else {
+        left.min(EXIT_POLL_INTERVAL)
+    };
+    let left = Timespec {
+        tv_sec: left.as_secs().cast_signed(),
+        tv_nsec: i64::from(left.subsec_nanos()),
+    };
     match poll(&mut fds, Some(&left)) {
         Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
         Err(errno) => Err(errno.into()),

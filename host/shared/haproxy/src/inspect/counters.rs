@@ -15,10 +15,24 @@ pub struct BackendCounters {
 pub(super) fn parse(statistics: &str, backend: &str) -> Option<BackendCounters> {
     let mut lines = statistics.lines();
     let header = lines.next()?.strip_prefix("# ")?;
-    let row = lines.find(|row| row.strip_prefix(backend).is_some_and(|rest| rest.starts_with(",BACKEND,")))?;
-    let column =
-        |name: &str| header.split(',').zip(row.split(',')).find(|column| column.0 == name)?.1.parse::<u64>().ok();
+    let row = lines.find(|row| {
+        row.strip_prefix(backend)
+            .is_some_and(|rest| rest.starts_with(",BACKEND,"))
+    })?;
+    let column = |name: &str| {
+        header
+            .split(',')
+            .zip(row.split(','))
+            .find(|column| column.0 == name)?
+            .1
+            .parse::<u64>()
+            .ok()
+    };
     // The columns of statuses are empty in TCP mode.
     let errors = column("hrsp_5xx").or_else(|| Some(column("econ")? + column("eresp")?))?;
-    Some(BackendCounters { healthy: column("act")?, requests: column("stot")?, errors })
+    Some(BackendCounters {
+        healthy: column("act")?,
+        requests: column("stot")?,
+        errors,
+    })
 }

@@ -39,7 +39,9 @@ pub(super) fn pattern_names(listing: &str) -> Vec<FilePath> {
 
 /// Returns the files in the output of `show ssl …`. An uncommitted transaction starts with `*` and is skipped.
 pub(super) fn tls_names(listing: &str) -> Vec<FilePath> {
-    lines(listing).filter_map(|line| FilePath::new(line.split(' ').next()?).ok()).collect()
+    lines(listing)
+        .filter_map(|line| FilePath::new(line.split(' ').next()?).ok())
+        .collect()
 }
 
 pub(super) fn compare_map(file: &[u8], dump: &str) -> MapMatch {
@@ -53,13 +55,20 @@ pub(super) fn compare_map(file: &[u8], dump: &str) -> MapMatch {
     // The sort is stable, because the first of two equal keys wins.
     expected.sort_by_key(|(key, _)| *key);
     actual.sort_by_key(|(key, _)| *key);
-    if expected == actual { MapMatch::Reordered } else { MapMatch::Different }
+    if expected == actual {
+        MapMatch::Reordered
+    } else {
+        MapMatch::Different
+    }
 }
 
 pub(super) fn patterns_match(file: &[u8], dump: &str) -> bool {
     let file = String::from_utf8_lossy(file);
     let actual = dumped(dump).collect::<BTreeSet<_>>();
-    lines(&file).filter(|line| line.len() <= ALWAYS_DUMPED || actual.contains(line)).collect::<BTreeSet<_>>() == actual
+    lines(&file)
+        .filter(|line| line.len() <= ALWAYS_DUMPED || actual.contains(line))
+        .collect::<BTreeSet<_>>()
+        == actual
 }
 
 /// Ignores the order of the entries, which runtime updates change.
@@ -92,7 +101,9 @@ pub(super) fn shown_fingerprints(dump: &str) -> impl Iterator<Item = &str> {
 /// Returns the lines that HAProxy loads. Only a `#` in the first column starts a comment, and a CR ends the line.
 fn lines(text: &str) -> impl Iterator<Item = &str> {
     let content = text.split('\n').filter(|line| !line.starts_with('#'));
-    content.filter_map(|line| line.trim_start_matches(BLANK).split('\r').next()).filter(|line| !line.is_empty())
+    content
+        .filter_map(|line| line.trim_start_matches(BLANK).split('\r').next())
+        .filter(|line| !line.is_empty())
 }
 
 /// Returns the entries of a dump without the address that precedes each.
@@ -110,13 +121,23 @@ fn crt_list_line(line: &str) -> Option<CrtListLine<'_>> {
     let (certificate, rest) = line.split_at(line.find([' ', '\t', '[']).unwrap_or(line.len()));
     // The dump appends `:LINE`, and lists each member of a bundle.
     let certificate = file_name(certificate.split(':').next().filter(|path| !path.is_empty())?);
-    let bundle = [".rsa", ".ecdsa", ".dsa"].into_iter().find_map(|suffix| certificate.strip_suffix(suffix));
-    let bracketed = rest.trim_start().strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    let bundle = [".rsa", ".ecdsa", ".dsa"]
+        .into_iter()
+        .find_map(|suffix| certificate.strip_suffix(suffix));
+    let bracketed = rest
+        .trim_start()
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'));
     let (options, filters) = bracketed.unwrap_or(("", rest));
     let value = |name| options.split_whitespace().skip_while(|word| *word != name).nth(1);
     Some(CrtListLine {
         certificate: bundle.unwrap_or(certificate),
-        options: [value("alpn"), value("verify"), value("ca-file").map(file_name), value("crl-file").map(file_name)],
+        options: [
+            value("alpn"),
+            value("verify"),
+            value("ca-file").map(file_name),
+            value("crl-file").map(file_name),
+        ],
         filters: filters.split_whitespace().collect(),
     })
 }

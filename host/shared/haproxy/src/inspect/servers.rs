@@ -34,7 +34,14 @@ pub(super) fn parse(statistics: &str, state: &str) -> Option<Vec<Backend>> {
         let mut columns = row.split(',');
         let name = columns.next()?;
         let unpublished = columns.nth(STATUS_COLUMN - 1)?.contains("UNPUB");
-        backends.insert(name, Backend { name: name.to_owned(), unpublished, servers: Vec::new() });
+        backends.insert(
+            name,
+            Backend {
+                name: name.to_owned(),
+                unpublished,
+                servers: Vec::new(),
+            },
+        );
     }
     for (backend, server) in parse_state(state)? {
         if let Some(backend) = backends.get_mut(backend) {
@@ -49,7 +56,9 @@ pub(crate) fn parse_state(text: &str) -> Option<Vec<(&str, Server)>> {
     let mut servers = Vec::new();
     for row in rows(text.strip_prefix("1\n")?) {
         let columns: Vec<_> = row.split(' ').collect();
-        let [_, backend, _, name, address, _, admin, weight, ..] = columns[..] else { return None };
+        let [_, backend, _, name, address, _, admin, weight, ..] = columns[..] else {
+            return None;
+        };
         let state = match admin.parse::<u8>().ok()? {
             admin if admin & FORCED_MAINTENANCE != 0 => ServerState::Maint,
             admin if admin & FORCED_DRAIN != 0 => ServerState::Drain,
@@ -58,7 +67,16 @@ pub(crate) fn parse_state(text: &str) -> Option<Vec<(&str, Server)>> {
         // An offset such as `+10` or `-10` is shown in place of the port, and no plan has one.
         let port = columns.get(18)?.parse().unwrap_or(0);
         let weight = weight.parse().ok()?;
-        servers.push((backend, Server { name: name.to_owned(), address: address.parse().ok(), port, weight, state }));
+        servers.push((
+            backend,
+            Server {
+                name: name.to_owned(),
+                address: address.parse().ok(),
+                port,
+                weight,
+                state,
+            },
+        ));
     }
     Some(servers)
 }

@@ -19,8 +19,11 @@ pub(super) fn changed_keys<'a, T: PartialEq>(
 ) -> BTreeSet<&'a str> {
     let mut keys = BTreeSet::new();
     while !(old.is_empty() && next.is_empty()) {
-        let same =
-            |&(a, b): &(usize, usize)| old.get(a).zip(next.get(b)).is_some_and(|(a, b)| std::ptr::eq(*a, *b) || a == b);
+        let same = |&(a, b): &(usize, usize)| {
+            old.get(a)
+                .zip(next.get(b))
+                .is_some_and(|(a, b)| std::ptr::eq(*a, *b) || a == b)
+        };
         if same(&(0, 0)) {
             old = &old[1..];
             next = &next[1..];
@@ -71,12 +74,19 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(1);
         let items = ["a1", "a2", "b1", "b2", "c1", "d1"].map(str::to_owned);
         for _ in 0..2_000 {
-            let mut list = || (0..random.usize(..8)).map(|_| &items[random.usize(..items.len())]).collect::<Vec<_>>();
+            let mut list = || {
+                (0..random.usize(..8))
+                    .map(|_| &items[random.usize(..items.len())])
+                    .collect::<Vec<_>>()
+            };
             let old = list();
             let next = list();
             let keys = changed_keys(&old, &next, |item| &item[..1]);
             let is_other = |item: &&&String| !keys.contains(&item[..1]);
-            assert!(old.iter().filter(is_other).eq(next.iter().filter(is_other)), "{old:?} {next:?}");
+            assert!(
+                old.iter().filter(is_other).eq(next.iter().filter(is_other)),
+                "{old:?} {next:?}"
+            );
         }
     }
 }

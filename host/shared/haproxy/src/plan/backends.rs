@@ -36,7 +36,11 @@ struct BackendDiffer<'a, 's> {
 }
 
 pub(super) fn compare(input: DiffInput<'_>, changed: &ChangedBackends, script: &mut Script) -> ServerCertificates {
-    let mut differ = BackendDiffer { input, script, referenced: ServerCertificates::default() };
+    let mut differ = BackendDiffer {
+        input,
+        script,
+        referenced: ServerCertificates::default(),
+    };
     for name in &changed.0 {
         match (input.old.backends.get(name), input.next.backends.get(name)) {
             (Some(old), Some(next)) => differ.change(old, next),
@@ -63,7 +67,9 @@ impl BackendDiffer<'_, '_> {
     }
 
     fn add(&mut self, backend: &BackendRecord) {
-        let DiffInput { old, next, baseline, .. } = self.input;
+        let DiffInput {
+            old, next, baseline, ..
+        } = self.input;
         let version = baseline.haproxy;
         if baseline.haproxy < DYNAMIC_BACKENDS {
             let message = format!("HAProxy {version} cannot add a backend at run time ({DYNAMIC_BACKENDS} can)");
@@ -85,7 +91,11 @@ impl BackendDiffer<'_, '_> {
             return self.reload(ReasonCode::BackendStructural, backend, message);
         }
         if !is_safe_token(&backend.name) || !is_safe_token(&backend.profile) {
-            return self.reload(ReasonCode::UnsafeToken, backend, "its name is not safe in a runtime command");
+            return self.reload(
+                ReasonCode::UnsafeToken,
+                backend,
+                "its name is not safe in a runtime command",
+            );
         }
         let defaults = ServerDefaults::new(next, backend);
         if !defaults.is_dynamic() && !backend.servers.is_empty() {
@@ -94,7 +104,11 @@ impl BackendDiffer<'_, '_> {
         let name = backend.name.clone();
         let profile = backend.profile.clone();
         let mode = backend.mode;
-        let mut ops = vec![Op::BackendAdd { name: name.clone(), profile, mode }];
+        let mut ops = vec![Op::BackendAdd {
+            name: name.clone(),
+            profile,
+            mode,
+        }];
         for server in &backend.servers {
             match self.addition(backend, server, &defaults) {
                 Ok(server) => ops.extend(server),
@@ -122,7 +136,9 @@ impl BackendDiffer<'_, '_> {
             let message = hostname_reason(backend, server);
             return self.script.reload(ReasonCode::ServerNotDynamic, message);
         }
-        self.script.unpublishes.push(Op::BackendUnpublish { name: backend.name.clone() });
+        self.script.unpublishes.push(Op::BackendUnpublish {
+            name: backend.name.clone(),
+        });
         let defaults = ServerDefaults::new(self.input.old, backend);
         for server in &backend.servers {
             let keywords = defaults.effective_keywords(server);
@@ -145,7 +161,11 @@ impl BackendDiffer<'_, '_> {
             let message = "two of its servers have the same name";
             return self.reload(ReasonCode::BackendStructural, next, message);
         };
-        let removed: Vec<_> = old.servers.iter().filter(|server| !after.contains_key(&*server.name)).collect();
+        let removed: Vec<_> = old
+            .servers
+            .iter()
+            .filter(|server| !after.contains_key(&*server.name))
+            .collect();
         let defaults = ServerDefaults::new(self.input.next, next);
         let old_defaults = ServerDefaults::new(self.input.old, old);
         let mut added = Vec::new();
@@ -194,10 +214,14 @@ impl BackendDiffer<'_, '_> {
         let named: Vec<_> = backend.body.lines().flat_map(server_references).collect();
         for server in removed {
             if has_hostname(server) {
-                self.script.reload(ReasonCode::ServerNotDynamic, hostname_reason(backend, server));
+                self.script
+                    .reload(ReasonCode::ServerNotDynamic, hostname_reason(backend, server));
             } else if named.iter().any(|reference| reference.server == *server.name) {
                 // Such a rule pins the server for the lifetime of the worker.
-                let message = format!("server {} cannot be removed at run time because a rule names it", server.name);
+                let message = format!(
+                    "server {} cannot be removed at run time because a rule names it",
+                    server.name
+                );
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             } else {
                 let keywords = defaults.effective_keywords(server);
@@ -208,7 +232,9 @@ impl BackendDiffer<'_, '_> {
     }
 
     fn release(&mut self, server_keywords: &[Keyword]) {
-        self.referenced.released.extend(keywords::value(server_keywords, "crt").map(str::to_owned));
+        self.referenced
+            .released
+            .extend(keywords::value(server_keywords, "crt").map(str::to_owned));
     }
 
     /// Diffs one server. Its address, port, weight and state can change at run time, and anything else requires a
@@ -223,7 +249,9 @@ impl BackendDiffer<'_, '_> {
             return;
         }
         if has_hostname(old) || has_hostname(next) {
-            return self.script.reload(ReasonCode::ServerNotDynamic, hostname_reason(backend, next));
+            return self
+                .script
+                .reload(ReasonCode::ServerNotDynamic, hostname_reason(backend, next));
         }
         if old.keywords != next.keywords {
             let message = format!(
@@ -235,7 +263,10 @@ impl BackendDiffer<'_, '_> {
             self.script.reload(ReasonCode::ServerStructural, message);
         }
         if !is_safe_token(&backend.name) || !is_safe_token(&next.name) {
-            let message = format!("server {}/{}: its name is not safe in a runtime command", backend.name, next.name);
+            let message = format!(
+                "server {}/{}: its name is not safe in a runtime command",
+                backend.name, next.name
+            );
             return self.script.reload(ReasonCode::UnsafeToken, message);
         }
         let name = backend.name.clone();
@@ -246,7 +277,9 @@ impl BackendDiffer<'_, '_> {
             && (old.address != next.address || old.port != next.port)
         {
             if next.port == 0 {
-                return self.script.reload(ReasonCode::ServerNotDynamic, missing_port_reason(backend, next));
+                return self
+                    .script
+                    .reload(ReasonCode::ServerNotDynamic, missing_port_reason(backend, next));
             }
             if defaults.find(&next.keywords, "agent-check").is_some() {
                 let message = format!("server {server} has a new address, and would keep the state of its agent check");
@@ -255,17 +288,29 @@ impl BackendDiffer<'_, '_> {
             // The health belongs to the old address. A server that leaves maintenance is in its initial state again.
             // A server that is about to be disabled must get no request at its new address.
             if (health || next.disabled) && !is_disabled {
-                let op =
-                    Op::ServerSetState { backend: name.clone(), server: server.clone(), state: ServerState::Maint };
+                let op = Op::ServerSetState {
+                    backend: name.clone(),
+                    server: server.clone(),
+                    state: ServerState::Maint,
+                };
                 self.script.server_updates.push(op);
                 is_disabled = true;
             }
-            let op = Op::ServerSetAddr { backend: name.clone(), server: server.clone(), address, port: next.port };
+            let op = Op::ServerSetAddr {
+                backend: name.clone(),
+                server: server.clone(),
+                address,
+                port: next.port,
+            };
             self.script.server_updates.push(op);
         }
         if old.weight != next.weight {
             if defaults.is_dynamic() {
-                let op = Op::ServerSetWeight { backend: name.clone(), server: server.clone(), weight: next.weight };
+                let op = Op::ServerSetWeight {
+                    backend: name.clone(),
+                    server: server.clone(),
+                    weight: next.weight,
+                };
                 self.script.server_updates.push(op);
             } else {
                 let message = format!("the weight of server {server} changed, and {STATIC_ALGORITHM}");
@@ -274,11 +319,19 @@ impl BackendDiffer<'_, '_> {
         }
         match (is_disabled, next.disabled) {
             (true, false) => {
-                self.script.server_updates.push(Op::ServerEnable { backend: name, server, health });
+                self.script.server_updates.push(Op::ServerEnable {
+                    backend: name,
+                    server,
+                    health,
+                });
             }
             (false, true) => {
                 let state = ServerState::Maint;
-                self.script.server_updates.push(Op::ServerSetState { backend: name, server, state });
+                self.script.server_updates.push(Op::ServerSetState {
+                    backend: name,
+                    server,
+                    state,
+                });
             }
             _ => {}
         }
@@ -305,11 +358,18 @@ impl BackendDiffer<'_, '_> {
         for keyword in &keywords {
             let version = self.input.baseline.haproxy;
             if !keywords::is_dynamic(&keyword.name, version) {
-                let message = format!("HAProxy {version} cannot add a server with `{}` at run time", keyword.name);
+                let message = format!(
+                    "HAProxy {version} cannot add a server with `{}` at run time",
+                    keyword.name
+                );
                 return reject(ReasonCode::ServerNotDynamic, &message);
             }
             // The runtime API does not expand variables.
-            if keyword.value.as_deref().is_some_and(|value| !is_safe_token(value) || value.contains("${")) {
+            if keyword
+                .value
+                .as_deref()
+                .is_some_and(|value| !is_safe_token(value) || value.contains("${"))
+            {
                 let message = format!("the value of `{}` is not safe in a runtime command", keyword.name);
                 return reject(ReasonCode::UnsafeToken, &message);
             }
@@ -329,7 +389,11 @@ impl BackendDiffer<'_, '_> {
             keywords,
         }];
         if !server.disabled {
-            ops.push(Op::ServerEnable { backend: name, server: id, health });
+            ops.push(Op::ServerEnable {
+                backend: name,
+                server: id,
+                health,
+            });
         }
         Ok(ops)
     }
@@ -385,13 +449,23 @@ const STATIC_ALGORITHM: &str = "its load-balancing algorithm is static, so chang
 
 /// Describes the setting of a backend's profile that prevents adding and removing the backend at run time.
 fn load_only(plan: &Plan, backend: &BackendRecord) -> Option<String> {
-    let line = plan.profiles.get(&backend.profile)?.server_lines.iter().find(|line| profile::is_load_only(line))?;
+    let line = plan
+        .profiles
+        .get(&backend.profile)?
+        .server_lines
+        .iter()
+        .find(|line| profile::is_load_only(line))?;
     let setting = haptic_util::join(line.split_whitespace().take(2), " ");
-    Some(format!("its profile has `{setting}`, which HAProxy supports only on backends from the configuration file"))
+    Some(format!(
+        "its profile has `{setting}`, which HAProxy supports only on backends from the configuration file"
+    ))
 }
 
 fn without_servers(backend: &BackendRecord) -> BackendRecord {
-    BackendRecord { servers: Vec::new(), ..backend.clone() }
+    BackendRecord {
+        servers: Vec::new(),
+        ..backend.clone()
+    }
 }
 
 /// Indexes the servers by name. Returns `None` if a name occurs twice.
@@ -401,7 +475,11 @@ fn by_name(backend: &BackendRecord) -> Option<BTreeMap<&str, &ServerRecord>> {
 }
 
 fn deletion(backend: &BackendRecord, server: &ServerRecord, keywords: Vec<Keyword>) -> Op {
-    Op::ServerDel { backend: backend.name.clone(), server: server.name.clone(), keywords: Some(keywords) }
+    Op::ServerDel {
+        backend: backend.name.clone(),
+        server: server.name.clone(),
+        keywords: Some(keywords),
+    }
 }
 
 fn has_hostname(server: &ServerRecord) -> bool {
@@ -421,7 +499,11 @@ fn missing_port_reason(backend: &BackendRecord, server: &ServerRecord) -> String
 
 fn changed_keywords(old: &ServerRecord, next: &ServerRecord) -> String {
     let differ = |a: &ServerRecord, b: &ServerRecord| {
-        a.keywords.iter().filter(|keyword| !b.keywords.contains(keyword)).map(|k| k.name.clone()).collect::<Vec<_>>()
+        a.keywords
+            .iter()
+            .filter(|keyword| !b.keywords.contains(keyword))
+            .map(|k| k.name.clone())
+            .collect::<Vec<_>>()
     };
     let mut names: Vec<Arc<str>> = differ(old, next);
     names.extend(differ(next, old));

@@ -39,14 +39,22 @@ impl<'a> Certificates<'a> {
             Op::CrtListAdd { entry, .. } => Some(entry.certificate.clone()),
             _ => None,
         }));
-        Self { input, references, servers, needed, listed: OnceCell::new() }
+        Self {
+            input,
+            references,
+            servers,
+            needed,
+            listed: OnceCell::new(),
+        }
     }
 
     pub(super) fn changed(&self, path: &FilePath, kind: FileKind, script: &mut Script) {
         let usages = self.references.usages(path, kind);
         let loaded = self.is_loaded(path, kind);
         let needs_load = if loaded || self.needed.contains(path) {
-            usages.iter().any(|usage| !matches!(usage, Usage::Store | Usage::Directory))
+            usages
+                .iter()
+                .any(|usage| !matches!(usage, Usage::Store | Usage::Directory))
         } else {
             !usages.is_empty() || is_companion(path) || self.is_listed(path)
         };
@@ -58,10 +66,15 @@ impl<'a> Certificates<'a> {
             script.credentials.push(match kind {
                 FileKind::Ca => Op::CaSet { file: path.clone() },
                 FileKind::Crl => Op::CrlSet { file: path.clone() },
-                _ => Op::CertSet { certificate: path.clone() },
+                _ => Op::CertSet {
+                    certificate: path.clone(),
+                },
             });
         } else if !needs_load && !self.needed.contains(path) {
-            script.note(ReasonCode::Note, format!("{kind} {path} is not loaded, so only its file changes"));
+            script.note(
+                ReasonCode::Note,
+                format!("{kind} {path} is not loaded, so only its file changes"),
+            );
         }
     }
 
@@ -70,7 +83,12 @@ impl<'a> Certificates<'a> {
         if self.is_loaded(path, kind) {
             self.changed(path, kind, script);
         }
-        let implicit = || self.references.usages(path, kind).iter().any(|usage| *usage != Usage::Store);
+        let implicit = || {
+            self.references
+                .usages(path, kind)
+                .iter()
+                .any(|usage| *usage != Usage::Store)
+        };
         if script.reasons.is_empty() && ((is_companion(path) && !self.needed.contains(path)) || implicit()) {
             let message = format!("{kind} {path} is new, and HAProxy discovers it only on a reload");
             script.reload(ReasonCode::FileReloadsOnChange, message);
@@ -79,15 +97,20 @@ impl<'a> Certificates<'a> {
 
     pub(super) fn removed(&self, path: &FilePath, kind: FileKind, script: &mut Script) {
         let loaded = self.is_loaded(path, kind);
-        let in_use = (if loaded { kind != FileKind::Cert } else { is_companion(path) })
-            || self.servers.released.contains(path.as_str())
+        let in_use = (if loaded {
+            kind != FileKind::Cert
+        } else {
+            is_companion(path)
+        }) || self.servers.released.contains(path.as_str())
             || self.is_listed(path)
             || !self.references.usages(path, kind).is_empty();
         if in_use {
             let message = format!("{kind} {path} was removed, and the running HAProxy has it loaded");
             script.reload(ReasonCode::FileRemoved, message);
         } else if loaded {
-            script.credential_deletes.push(Op::CertDel { certificate: path.clone() });
+            script.credential_deletes.push(Op::CertDel {
+                certificate: path.clone(),
+            });
         } else {
             script.note(ReasonCode::Note, format!("{kind} {path} was removed"));
         }
@@ -96,7 +119,9 @@ impl<'a> Certificates<'a> {
     /// Creates the certificates that new entries and servers need.
     pub(super) fn finish(self, script: &mut Script) {
         let missing = self.needed.iter().filter(|path| !self.is_loaded(path, FileKind::Cert));
-        script.credentials.extend(missing.map(|path| Op::CertNew { certificate: path.clone() }));
+        script.credentials.extend(missing.map(|path| Op::CertNew {
+            certificate: path.clone(),
+        }));
     }
 
     fn is_loaded(&self, path: &FilePath, kind: FileKind) -> bool {
@@ -114,12 +139,18 @@ impl<'a> Certificates<'a> {
                 Entries::CrtList(entries) => Some(entries.iter()),
                 _ => None,
             });
-            lists.flatten().map(|entry| &entry.certificate).filter(|path| self.references.covers(path)).collect()
+            lists
+                .flatten()
+                .map(|entry| &entry.certificate)
+                .filter(|path| self.references.covers(path))
+                .collect()
         });
         listed.contains(path)
     }
 }
 
 fn is_companion(path: &FilePath) -> bool {
-    path.as_str().rsplit_once('.').is_some_and(|(_, extension)| COMPANIONS.contains(&extension))
+    path.as_str()
+        .rsplit_once('.')
+        .is_some_and(|(_, extension)| COMPANIONS.contains(&extension))
 }

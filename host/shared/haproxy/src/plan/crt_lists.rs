@@ -52,9 +52,11 @@ fn check_default(
     }
     let mut binds = references.binds().iter().filter(|bind| bind.loads(path)).peekable();
     if binds.peek().is_none() || binds.any(|bind| bind.takes_default_from(path)) {
-        return Err("its first entry changed, which is the default certificate until a reload; put `crt` before \
+        return Err(
+            "its first entry changed, which is the default certificate until a reload; put `crt` before \
                     `crt-list` on the bind, or set `strict-sni`"
-            .to_owned());
+                .to_owned(),
+        );
     }
     Ok(())
 }
@@ -73,14 +75,22 @@ fn operations(
     let after: Vec<_> = after.iter().filter(|entry| is_affected(entry)).collect();
     let old: HashSet<_> = before.iter().copied().collect();
     let next: HashSet<_> = after.iter().copied().collect();
-    let kept = old_middle.into_iter().filter(|entry| !is_affected(entry) || next.contains(entry));
-    if !kept.eq(next_middle.into_iter().filter(|entry| !is_affected(entry) || old.contains(entry))) {
+    let kept = old_middle
+        .into_iter()
+        .filter(|entry| !is_affected(entry) || next.contains(entry));
+    if !kept.eq(next_middle
+        .into_iter()
+        .filter(|entry| !is_affected(entry) || old.contains(entry)))
+    {
         return Err("its entries were reordered, and HAProxy can only append entries at run time".to_owned());
     }
     let mut adds = Vec::new();
     for entry in after.iter().copied().filter(|entry| !old.contains(entry)) {
         check_files(input, entry)?;
-        adds.push(Op::CrtListAdd { list: list.clone(), entry: entry.clone() });
+        adds.push(Op::CrtListAdd {
+            list: list.clone(),
+            entry: entry.clone(),
+        });
     }
     let remaining: HashSet<_> = after.iter().map(|entry| &entry.certificate).collect();
     let mut lines = HashMap::<_, usize>::new();
@@ -93,12 +103,20 @@ fn operations(
         let certificate = &entry.certificate;
         if !remaining.contains(certificate) {
             if released.insert(certificate) {
-                deletes.push(Op::CrtListDel { list: list.clone(), certificate: certificate.clone() });
+                deletes.push(Op::CrtListDel {
+                    list: list.clone(),
+                    certificate: certificate.clone(),
+                });
             }
         } else if lines[&(certificate, &entry.sni)] > 1 {
-            return Err(format!("two entries of {certificate} have the same names, so neither can be selected"));
+            return Err(format!(
+                "two entries of {certificate} have the same names, so neither can be selected"
+            ));
         } else {
-            deletes.push(Op::CrtListDelEntry { list: list.clone(), entry: entry.clone() });
+            deletes.push(Op::CrtListDelEntry {
+                list: list.clone(),
+                entry: entry.clone(),
+            });
         }
     }
     Ok(Operations { adds, deletes })
@@ -107,7 +125,11 @@ fn operations(
 /// Checks that every file that a new entry references is loaded or can be loaded at run time.
 fn check_files(input: DiffInput<'_>, entry: &CrtListEntry) -> Result<(), String> {
     let inventory = input.baseline.inventory;
-    let in_set = input.next.files.get(&entry.certificate).is_some_and(|file| file.kind == FileKind::Cert);
+    let in_set = input
+        .next
+        .files
+        .get(&entry.certificate)
+        .is_some_and(|file| file.kind == FileKind::Cert);
     if !in_set && !inventory.certificates.contains(&entry.certificate) {
         return Err(format!("{} is not loaded and not in the file set", entry.certificate));
     }

@@ -65,10 +65,17 @@ fn differences<'a>(input: DiffInput<'a>, script: &mut Script) -> Vec<Difference<
     for item in input.old.files.diff(&input.next.files) {
         let (path, old, file) = match item {
             DiffItem::Add(path, file) => (path, None, file),
-            DiffItem::Update { old: (_, old), new: (path, file) } => (path, Some(old), file),
+            DiffItem::Update {
+                old: (_, old),
+                new: (path, file),
+            } => (path, Some(old), file),
             DiffItem::Remove(path, file) => {
                 script.removed_files.push(path.clone());
-                removed.push(Difference { path, file, change: Change::Removed });
+                removed.push(Difference {
+                    path,
+                    file,
+                    change: Change::Removed,
+                });
                 continue;
             }
         };
@@ -170,7 +177,10 @@ impl Difference<'_> {
         };
         script.reload(
             code,
-            format!("{} {} {description}, and HAProxy reads it only on a reload", self.file.kind, self.path),
+            format!(
+                "{} {} {description}, and HAProxy reads it only on a reload",
+                self.file.kind, self.path
+            ),
         );
     }
 }

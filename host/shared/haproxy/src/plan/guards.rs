@@ -38,7 +38,10 @@ pub fn guard_changes(old: Option<&Plan>, next: &Plan) -> GuardChanges {
         uncovers |= guards.uncovers;
         for (keys, entries) in [(&mut changes.set, guards.set), (&mut changes.lifted, guards.lifted)] {
             if !entries.is_empty() {
-                keys.insert(path.clone(), entries.iter().map(|entry| Arc::clone(&entry.key)).collect());
+                keys.insert(
+                    path.clone(),
+                    entries.iter().map(|entry| Arc::clone(&entry.key)).collect(),
+                );
             }
         }
     };
@@ -48,7 +51,10 @@ pub fn guard_changes(old: Option<&Plan>, next: &Plan) -> GuardChanges {
             for item in old.files.diff(&next.files) {
                 match item {
                     DiffItem::Add(path, file) => compare(path, None, file),
-                    DiffItem::Update { old: (_, old), new: (path, file) } => compare(path, Some(old), file),
+                    DiffItem::Update {
+                        old: (_, old),
+                        new: (path, file),
+                    } => compare(path, Some(old), file),
                     DiffItem::Remove(..) => {}
                 }
             }
@@ -57,8 +63,12 @@ pub fn guard_changes(old: Option<&Plan>, next: &Plan) -> GuardChanges {
     changes.restricts = !changes.set.is_empty() || !changes.sensitive.is_empty() || uncovers;
     changes.rules_changed = old.is_none_or(|old| rules_differ(old, next));
     if changes.restricts {
-        changes.ordered =
-            next.files.iter().filter(|(_, file)| is_ordered(file)).map(|(path, _)| path.clone()).collect();
+        changes.ordered = next
+            .files
+            .iter()
+            .filter(|(_, file)| is_ordered(file))
+            .map(|(path, _)| path.clone())
+            .collect();
     }
     changes
 }
@@ -85,9 +95,14 @@ fn is_ordered(file: &FileRecord) -> bool {
 impl<'a> MapGuards<'a> {
     /// Compares two versions of a map. `old` is `None` for a new map.
     pub(super) fn between(old: Option<&'a FileRecord>, next: &'a FileRecord) -> Self {
-        let Some(after) = entries(next) else { return Self::default() };
+        let Some(after) = entries(next) else {
+            return Self::default();
+        };
         let Some(before) = old.and_then(entries) else {
-            return Self { set: after.iter().filter(|entry| entry.guard).collect(), ..Self::default() };
+            return Self {
+                set: after.iter().filter(|entry| entry.guard).collect(),
+                ..Self::default()
+            };
         };
         let (before, after) = align::middles(before, after);
         let (before, after) = align::changed_items(&before, &after, |entry| &*entry.key);

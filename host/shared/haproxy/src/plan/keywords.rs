@@ -82,7 +82,13 @@ const ALWAYS: &[&str] = &[
     "ws",
 ];
 
-const SINCE_3_2: &[&str] = &["check-pool-conn-name", "check-reuse-pool", "idle-ping", "init-state", "strict-maxconn"];
+const SINCE_3_2: &[&str] = &[
+    "check-pool-conn-name",
+    "check-reuse-pool",
+    "idle-ping",
+    "init-state",
+    "strict-maxconn",
+];
 
 const SINCE_3_4: &[&str] = &["healthcheck", "no-sni-auto", "renegotiate"];
 

@@ -69,24 +69,42 @@ impl MapOps {
         self.guard_upserts.sort_by_key(|op| Reverse(key_length(op)));
         self.guard_deletes.sort_by_key(key_length);
         // Entries arrive in the order of their maps' names and leave in reverse, so a map can select among earlier ones.
-        self.deletes
-            .sort_by_cached_key(|op| Reverse(if let Op::MapDel { map, .. } = op { Some(map.clone()) } else { None }));
+        self.deletes.sort_by_cached_key(|op| {
+            Reverse(if let Op::MapDel { map, .. } = op {
+                Some(map.clone())
+            } else {
+                None
+            })
+        });
     }
 
     /// Returns the operations that add and change entries, in order.
     pub(super) fn upserts(&self) -> impl Iterator<Item = &Op> {
         let has_more = !(self.upserts.is_empty() && self.deletes.is_empty() && self.guard_deletes.is_empty());
-        let credentials = if self.changes_guards() { &self.revocations } else { &self.grants };
-        self.first_steps(credentials).chain(barrier(!self.guard_upserts.is_empty() && has_more)).chain(&self.upserts)
+        let credentials = if self.changes_guards() {
+            &self.revocations
+        } else {
+            &self.grants
+        };
+        self.first_steps(credentials)
+            .chain(barrier(!self.guard_upserts.is_empty() && has_more))
+            .chain(&self.upserts)
     }
 
     /// Returns the operations that delete entries, in order, and then any postponed grants. They follow [`Self::upserts`].
     pub(super) fn deletes(&self) -> impl Iterator<Item = &Op> {
         let follows_others = !(self.upserts.is_empty() && self.deletes.is_empty());
-        let guards = barrier(!self.guard_deletes.is_empty() && follows_others).into_iter().chain(&self.guard_deletes);
+        let guards = barrier(!self.guard_deletes.is_empty() && follows_others)
+            .into_iter()
+            .chain(&self.guard_deletes);
         let grants: &[Op] = if self.changes_guards() { &self.grants } else { &[] };
         let last = barrier(!(self.fragment_deletes.is_empty() && grants.is_empty()));
-        self.deletes.iter().chain(guards).chain(last).chain(&self.fragment_deletes).chain(grants)
+        self.deletes
+            .iter()
+            .chain(guards)
+            .chain(last)
+            .chain(&self.fragment_deletes)
+            .chain(grants)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Op> {
@@ -99,7 +117,11 @@ impl MapOps {
     }
 
     fn first_steps<'a>(&'a self, credentials: &'a [Op]) -> impl Iterator<Item = &'a Op> {
-        self.ordered_sensitive.iter().chain(credentials).chain(&self.fragment_upserts).chain(&self.guard_upserts)
+        self.ordered_sensitive
+            .iter()
+            .chain(credentials)
+            .chain(&self.fragment_upserts)
+            .chain(&self.guard_upserts)
     }
 
     pub(super) fn changes_guards(&self) -> bool {
@@ -114,9 +136,13 @@ impl MapOps {
 
     /// Returns the names that the new guards may use as backends.
     pub(super) fn guard_backends(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.set_guards
-            .iter()
-            .flat_map(|entry| entry.backends.iter().flat_map(|names| names.iter()).chain([&entry.value]))
+        self.set_guards.iter().flat_map(|entry| {
+            entry
+                .backends
+                .iter()
+                .flat_map(|names| names.iter())
+                .chain([&entry.value])
+        })
     }
 }
 

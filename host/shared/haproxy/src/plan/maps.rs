@@ -21,11 +21,21 @@ const NEIGHBOURS: usize = 32;
 pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
     // Commands for single entries would put them into operations, errors and logs.
     if next.sensitive || old.sensitive {
-        return script.maps.replace_sensitive(path, matches!(next.entries, Entries::Map { ordered: true, .. }));
+        return script
+            .maps
+            .replace_sensitive(path, matches!(next.entries, Entries::Map { ordered: true, .. }));
     }
     let whole = Op::MapReplace { map: path.clone() };
-    let (Entries::Map { ordered: was_ordered, entries: before }, Entries::Map { ordered, entries: after }) =
-        (&old.entries, &next.entries)
+    let (
+        Entries::Map {
+            ordered: was_ordered,
+            entries: before,
+        },
+        Entries::Map {
+            ordered,
+            entries: after,
+        },
+    ) = (&old.entries, &next.entries)
     else {
         return replace(path, whole, (old, next), script);
     };
@@ -38,7 +48,10 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
         Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => return steps.push(path, script),
         steps => steps,
     };
-    if let Some(entry) = after.iter().find(|entry| entry.key.is_empty() || entry.value.is_empty()) {
+    if let Some(entry) = after
+        .iter()
+        .find(|entry| entry.key.is_empty() || entry.value.is_empty())
+    {
         let message = format!("map {path}: the entry `{}` lacks a key or a value", entry.key);
         return script.reload(ReasonCode::UnsafeToken, message);
     }
@@ -167,7 +180,13 @@ fn diff_ordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry
 fn differing<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> DifferingEntries<'a> {
     let (start, end) = old.common_ends(next);
     let middle = |entries: &'a SharedList<MapEntry>| entries.range(start..entries.len() - end).collect();
-    DifferingEntries { old: middle(old), next: middle(next), all: next, start, end }
+    DifferingEntries {
+        old: middle(old),
+        next: middle(next),
+        all: next,
+        start,
+        end,
+    }
 }
 
 // === impl Steps ===
@@ -193,20 +212,30 @@ impl<'a> Steps<'a> {
     fn are_safe(&self) -> bool {
         let key = |entry: &&MapEntry| is_safe_token(&entry.key) && !entry.key.starts_with('#');
         self.all().all(|entry| key(&entry))
-            && self.adds.iter().chain(&self.sets).all(|entry| is_safe_token(&entry.value))
+            && self
+                .adds
+                .iter()
+                .chain(&self.sets)
+                .all(|entry| is_safe_token(&entry.value))
     }
 
     /// Returns whether commands can set all guards before the map is replaced, and the replacement then removes none.
     fn guards_are_separable(&self) -> bool {
-        self.guarded.iter().all(|key| self.sets.iter().any(|entry| entry.guard && &*entry.key == *key))
+        self.guarded
+            .iter()
+            .all(|key| self.sets.iter().any(|entry| entry.guard && &*entry.key == *key))
             && !self.dels.iter().any(|entry| entry.guard)
             && self.clone().into_guards().are_safe()
     }
 
     fn into_guards(mut self) -> Self {
-        self.adds.retain(|entry| entry.guard || MapEntry::is_fragment(&entry.key));
+        self.adds
+            .retain(|entry| entry.guard || MapEntry::is_fragment(&entry.key));
         self.sets.retain(|entry| entry.guard);
-        Self { dels: Vec::new(), ..self }
+        Self {
+            dels: Vec::new(),
+            ..self
+        }
     }
 
     /// Returns whether the new entries are appended in their order, although fragments go first, and then the longer guards.
@@ -220,11 +249,22 @@ impl<'a> Steps<'a> {
     }
 
     fn push(self, map: &FilePath, script: &mut Script) {
-        script.map_backends.extend(self.sets.iter().chain(&self.adds).filter_map(|entry| entry.backends.clone()));
-        let set =
-            |entry: &MapEntry| Op::MapSet { map: map.clone(), key: entry.key.clone(), value: entry.value.clone() };
-        let add =
-            |entry: &MapEntry| Op::MapAdd { map: map.clone(), key: entry.key.clone(), value: entry.value.clone() };
+        script.map_backends.extend(
+            self.sets
+                .iter()
+                .chain(&self.adds)
+                .filter_map(|entry| entry.backends.clone()),
+        );
+        let set = |entry: &MapEntry| Op::MapSet {
+            map: map.clone(),
+            key: entry.key.clone(),
+            value: entry.value.clone(),
+        };
+        let add = |entry: &MapEntry| Op::MapAdd {
+            map: map.clone(),
+            key: entry.key.clone(),
+            value: entry.value.clone(),
+        };
         let sets = self.sets.into_iter().map(|entry| (entry, set(entry)));
         for (entry, op) in sets.chain(self.adds.into_iter().map(|entry| (entry, add(entry)))) {
             if MapEntry::is_fragment(&entry.key) {
@@ -245,7 +285,10 @@ impl<'a> Steps<'a> {
                 true => &mut script.maps.guard_deletes,
                 false => &mut script.maps.deletes,
             };
-            step.push(Op::MapDel { map: map.clone(), key: entry.key.clone() });
+            step.push(Op::MapDel {
+                map: map.clone(),
+                key: entry.key.clone(),
+            });
         }
     }
 }

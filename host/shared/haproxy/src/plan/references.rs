@@ -82,7 +82,13 @@ struct Reference<'a> {
 
 impl<'a> References<'a> {
     pub(super) fn new(input: DiffInput<'a>, paths: BTreeSet<&'a FilePath>) -> Self {
-        Self { input, paths, texts: OnceCell::new(), by_name: OnceCell::new(), index: OnceCell::new() }
+        Self {
+            input,
+            paths,
+            texts: OnceCell::new(),
+            by_name: OnceCell::new(),
+            index: OnceCell::new(),
+        }
     }
 
     /// Returns whether `path` is among the paths given to [`Self::new`].
@@ -111,10 +117,17 @@ impl<'a> References<'a> {
                 _ => Some(Usage::Other),
             }
         });
-        let enclosing =
-            index.directories.iter().filter(|listed| last_component(listed.word) == last_component(directory));
-        let enclosing =
-            enclosing.map(|directory| if directory.keyword.ends_with("crt") { Usage::Directory } else { Usage::Other });
+        let enclosing = index
+            .directories
+            .iter()
+            .filter(|listed| last_component(listed.word) == last_component(directory));
+        let enclosing = enclosing.map(|directory| {
+            if directory.keyword.ends_with("crt") {
+                Usage::Directory
+            } else {
+                Usage::Other
+            }
+        });
         named.chain(enclosing).collect()
     }
 
@@ -131,12 +144,16 @@ impl<'a> References<'a> {
     }
 
     pub(super) fn crt_lists(&self) -> impl Iterator<Item = &'a File> {
-        self.texts().iter().copied().filter(|file| file.kind == FileKind::CrtList)
+        self.texts()
+            .iter()
+            .copied()
+            .filter(|file| file.kind == FileKind::CrtList)
     }
 
     fn texts(&self) -> &[&'a File] {
         let is_text = |file: &&File| matches!(file.kind, FileKind::Config | FileKind::General | FileKind::CrtList);
-        self.texts.get_or_init(|| self.input.files.values().filter(is_text).collect())
+        self.texts
+            .get_or_init(|| self.input.files.values().filter(is_text).collect())
     }
 
     /// Returns the files whose references no record lists.
@@ -155,7 +172,11 @@ impl<'a> References<'a> {
         let finders = [Finder::new(name)];
         let mut found = Vec::new();
         for file in self.searched() {
-            let lines = file.content.chunks().flat_map(|chunk| lines_with(chunk, &finders)).flat_map(statements);
+            let lines = file
+                .content
+                .chunks()
+                .flat_map(|chunk| lines_with(chunk, &finders))
+                .flat_map(statements);
             let all = lines.flat_map(|line| references(line, file.kind));
             found.extend(all.filter(|reference| last_component(reference.word) == name));
         }
@@ -164,10 +185,17 @@ impl<'a> References<'a> {
 
     fn by_name(&self) -> &HashMap<&'a str, Vec<Reference<'a>>> {
         self.by_name.get_or_init(|| {
-            let mut by_name: HashMap<_, _> =
-                self.paths.iter().map(|&path| (last_component(path.as_str()), Vec::new())).collect();
+            let mut by_name: HashMap<_, _> = self
+                .paths
+                .iter()
+                .map(|&path| (last_component(path.as_str()), Vec::new()))
+                .collect();
             for file in self.searched() {
-                for reference in file.content.chunks().flat_map(statements).flat_map(|line| references(line, file.kind))
+                for reference in file
+                    .content
+                    .chunks()
+                    .flat_map(statements)
+                    .flat_map(|line| references(line, file.kind))
                 {
                     if let Some(found) = by_name.get_mut(last_component(reference.word)) {
                         found.push(reference);
@@ -185,10 +213,13 @@ impl<'a> References<'a> {
             for file in self.searched() {
                 // A crt-list names its certificates without a keyword.
                 let is_list = file.kind == FileKind::CrtList;
-                let parts = file
-                    .content
-                    .chunks()
-                    .flat_map(|chunk| if is_list { vec![chunk] } else { lines_with(chunk, &finders) });
+                let parts = file.content.chunks().flat_map(|chunk| {
+                    if is_list {
+                        vec![chunk]
+                    } else {
+                        lines_with(chunk, &finders)
+                    }
+                });
                 for line in parts.flat_map(statements) {
                     self.search(line, file.kind, &mut index);
                 }
@@ -198,10 +229,12 @@ impl<'a> References<'a> {
     }
 
     fn search(&self, line: &'a str, within: FileKind, index: &mut Index<'a>) {
-        index.directories.extend(references(line, within).filter(|Reference { keyword, word, .. }| {
-            let takes_directory = STORE_KEYWORDS.contains(keyword) || *keyword == "issuers-chain-path";
-            takes_directory && !self.input.next.files.contains_key(*word)
-        }));
+        index
+            .directories
+            .extend(references(line, within).filter(|Reference { keyword, word, .. }| {
+                let takes_directory = STORE_KEYWORDS.contains(keyword) || *keyword == "issuers-chain-path";
+                takes_directory && !self.input.next.files.contains_key(*word)
+            }));
         if within == FileKind::Config && words(line).next() == Some("bind") {
             // A dual-stack listener has two lines with the same certificates.
             let is_new = |bind: &TlsBind<'_>| index.binds.last().is_none_or(|last| !last.repeats(bind));
@@ -216,7 +249,10 @@ impl<'a> References<'a> {
 impl<'a> TlsBind<'a> {
     fn parse(line: &'a str) -> Option<Self> {
         let line = line.split('#').next().unwrap_or_default();
-        let mut bind = Self { line, ..Self::default() };
+        let mut bind = Self {
+            line,
+            ..Self::default()
+        };
         let mut words = words(line);
         while let Some(word) = words.next() {
             match word {
@@ -234,14 +270,21 @@ impl<'a> TlsBind<'a> {
 
     /// Returns whether the lines differ only in their addresses.
     fn repeats(&self, other: &Self) -> bool {
-        let options =
-            |line: &'_ str| line.split_whitespace().skip(2).filter(|word| *word != "v6only").collect::<String>();
+        let options = |line: &'_ str| {
+            line.split_whitespace()
+                .skip(2)
+                .filter(|word| *word != "v6only")
+                .collect::<String>()
+        };
         options(self.line) == options(other.line)
     }
 
     /// Returns whether the first entry of `list` can be this bind's implicit default certificate.
     pub(super) fn takes_default_from(&self, list: &FilePath) -> bool {
-        let mut leading = self.sources.iter().take_while(|source| matches!(source, CertificateSource::CrtList(_)));
+        let mut leading = self
+            .sources
+            .iter()
+            .take_while(|source| matches!(source, CertificateSource::CrtList(_)));
         !self.strict_sni && leading.any(|source| *source == CertificateSource::CrtList(list.as_str()))
     }
 
@@ -275,7 +318,11 @@ fn statements(text: &[u8]) -> impl Iterator<Item = &str> {
 fn references(line: &str, within: FileKind) -> impl Iterator<Item = Reference<'_>> {
     // The first word of a crt-list line is a certificate.
     let mut keyword = if within == FileKind::CrtList { "crt" } else { "" };
-    words(line).map(move |word| Reference { keyword: std::mem::replace(&mut keyword, word), word, within })
+    words(line).map(move |word| Reference {
+        keyword: std::mem::replace(&mut keyword, word),
+        word,
+        within,
+    })
 }
 
 /// Splits a line at every character that a [`FilePath`] cannot contain.
@@ -295,7 +342,10 @@ mod tests {
     #[test]
     fn fragments_cover_every_keyword() {
         for keyword in STORE_KEYWORDS.iter().chain(&["issuers-chain-path", "crt-list"]) {
-            assert!(KEYWORD_FRAGMENTS.iter().any(|fragment| keyword.contains(fragment)), "{keyword}");
+            assert!(
+                KEYWORD_FRAGMENTS.iter().any(|fragment| keyword.contains(fragment)),
+                "{keyword}"
+            );
         }
     }
 

@@ -73,11 +73,16 @@ impl Script {
 
     /// Adds a reload reason for each operation that exceeds a limit of the runtime API.
     pub(super) fn check_limits(&mut self, files: &FileSet) {
-        let failed: Vec<_> =
-            self.ops().filter_map(|op| Some((op.clone(), runtime::check_limits(op, files).err()?))).collect();
+        let failed: Vec<_> = self
+            .ops()
+            .filter_map(|op| Some((op.clone(), runtime::check_limits(op, files).err()?)))
+            .collect();
         for (op, error) in failed {
-            let code =
-                if self.credentials.contains(&op) { ReasonCode::FileReloadsOnChange } else { ReasonCode::UnsafeToken };
+            let code = if self.credentials.contains(&op) {
+                ReasonCode::FileReloadsOnChange
+            } else {
+                ReasonCode::UnsafeToken
+            };
             let message = error.to_string();
             let withheld = crate::sensitive::withhold(&message, crate::sensitive::in_files(files));
             self.reload(code, withheld.unwrap_or(message));
@@ -89,9 +94,16 @@ impl Script {
     /// the earlier changes in place.
     pub(super) fn finish(mut self, input: DiffInput<'_>, since: Option<Self>) -> Diff {
         self.check_counts(input);
-        let since = since.map(|since| Self { core_changed: self.core_changed, ..since });
+        let since = since.map(|since| Self {
+            core_changed: self.core_changed,
+            ..since
+        });
         let in_place_ops = since.as_ref().unwrap_or(&self).in_place(input, &self);
-        let ops = if self.reasons.is_empty() { self.ops().cloned().collect() } else { Vec::new() };
+        let ops = if self.reasons.is_empty() {
+            self.ops().cloned().collect()
+        } else {
+            Vec::new()
+        };
         let verdict = if !self.reasons.is_empty() {
             Verdict::Reload
         } else if !ops.is_empty() {
@@ -121,8 +133,14 @@ impl Script {
             );
             self.reload(ReasonCode::TooManyOperations, message);
         }
-        let waiting =
-            |server: bool| input.baseline.pending_deletes.iter().filter(|name| name.contains('/') == server).count();
+        let waiting = |server: bool| {
+            input
+                .baseline
+                .pending_deletes
+                .iter()
+                .filter(|name| name.contains('/') == server)
+                .count()
+        };
         let servers = self.server_deletes.len();
         let backends = self.backend_deletes.len();
         if servers > 0 && waiting(true) + servers > MAX_PENDING_SERVERS {
@@ -136,8 +154,17 @@ impl Script {
     }
 
     fn ops(&self) -> impl Iterator<Item = &Op> {
-        let create = [&self.credentials, &self.backend_adds, &self.server_updates, &self.publishes];
-        let switch = self.maps.upserts().chain(&self.crt_list_adds).chain(self.maps.deletes());
+        let create = [
+            &self.credentials,
+            &self.backend_adds,
+            &self.server_updates,
+            &self.publishes,
+        ];
+        let switch = self
+            .maps
+            .upserts()
+            .chain(&self.crt_list_adds)
+            .chain(self.maps.deletes());
         let remove = [
             &self.crt_list_deletes,
             &self.unpublishes,
@@ -145,7 +172,11 @@ impl Script {
             &self.backend_deletes,
             &self.credential_deletes,
         ];
-        create.into_iter().flatten().chain(switch).chain(remove.into_iter().flatten())
+        create
+            .into_iter()
+            .flatten()
+            .chain(switch)
+            .chain(remove.into_iter().flatten())
     }
 
     /// Selects the operations that the worker can run while it waits for a reload. None of them depends on something
@@ -168,12 +199,20 @@ impl Script {
             _ => false,
         });
         let oversized: Vec<_> = self.oversized.iter().filter_map(affected_server).collect();
-        let waiting: Vec<_> = waiting.filter_map(affected_server).chain(oversized.iter().copied()).collect();
+        let waiting: Vec<_> = waiting
+            .filter_map(affected_server)
+            .chain(oversized.iter().copied())
+            .collect();
         let exists = |backend: &str| input.old.backends.contains_key(backend);
         let runs = |op: &&Op| affected_server(op).is_none_or(|server| exists(server.0) && !waiting.contains(&server));
         let empties =
             |op: &&Op| matches!(op, Op::ServerSetState { backend, .. } if is_empty_until_reload(input, backend));
-        ops.extend(self.server_updates.iter().filter(|op| runs(op) && !empties(op)).cloned());
+        ops.extend(
+            self.server_updates
+                .iter()
+                .filter(|op| runs(op) && !empties(op))
+                .cloned(),
+        );
         // If the new servers must wait for the reload, the old ones have to keep serving.
         let retired = self.retirable.iter().filter(|(backend, _)| {
             input.same_settings(backend) && !oversized.iter().any(|(other, _)| *other == &**backend)

@@ -32,7 +32,10 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     let mut changed = changed_backends(&old, &next);
     let before = texts(&old, SectionKind::Servers);
     let after = texts(&next, SectionKind::Servers);
-    let written = before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name));
+    let written = before
+        .keys()
+        .chain(after.keys())
+        .filter(|name| before.get(*name) != after.get(*name));
     changed.0.extend(written.map(|name| Arc::from(*name)));
     changed
 }
@@ -68,7 +71,10 @@ fn compare_core(old: &[&SectionRecord], next: &[&SectionRecord], script: &mut Sc
         script.reload(ReasonCode::SectionRemoved, format!("{name} was removed"));
     }
     if script.reasons.len() == reasons {
-        script.reload(ReasonCode::SectionChanged, "sections other than backends were reordered");
+        script.reload(
+            ReasonCode::SectionChanged,
+            "sections other than backends were reordered",
+        );
     }
 }
 
@@ -91,8 +97,10 @@ fn compare_profiles(old: &[&SectionRecord], next: &[&SectionRecord], script: &mu
         }
     }
     for name in before.keys().filter(|name| !after.contains_key(*name)) {
-        script
-            .note(ReasonCode::Note, format!("profile {name} is no longer used and stays loaded until the next reload"));
+        script.note(
+            ReasonCode::Note,
+            format!("profile {name} is no longer used and stays loaded until the next reload"),
+        );
     }
 }
 

@@ -14,7 +14,12 @@ pub(super) fn find_reload_reason(
     next: &BackendRecord,
     defaults: &ServerDefaults,
 ) -> Option<&'static str> {
-    if old.servers.iter().map(|server| &server.name).eq(next.servers.iter().map(|server| &server.name)) {
+    if old
+        .servers
+        .iter()
+        .map(|server| &server.name)
+        .eq(next.servers.iter().map(|server| &server.name))
+    {
         return None;
     }
     let plain = plain_servers(next);
@@ -41,7 +46,9 @@ pub(super) fn find_reload_reason(
     match defaults.selection {
         Selection::ByLoad => None,
         Selection::Static => Some("its load-balancing algorithm is static, so the order of its servers matters"),
-        Selection::First => numbered.next().map(|_| "`balance first` uses the positions of servers without an `id`"),
+        Selection::First => numbered
+            .next()
+            .map(|_| "`balance first` uses the positions of servers without an `id`"),
         Selection::ConsistentHash => numbered
             .any(is_hashed_by_id)
             .then_some("its hash uses the positions of servers without `hash-key addr-port` or an `id`"),

@@ -10,19 +10,29 @@ pub fn server_changes(old: Option<&Plan>, next: &Plan) -> BackendServers {
         Some(old) => {
             let differences = old.backends.diff(&next.backends).filter_map(|item| match item {
                 DiffItem::Add(_, new) => Some(new),
-                DiffItem::Update { old: (_, old), new: (_, new) } => (old.servers != new.servers).then_some(new),
+                DiffItem::Update {
+                    old: (_, old),
+                    new: (_, new),
+                } => (old.servers != new.servers).then_some(new),
                 DiffItem::Remove(_, old) => old.is_written().then_some(old),
             });
             differences.collect()
         }
     };
-    let listed = changed.into_iter().filter(|backend| has_only_declared_addresses(backend));
-    listed.map(|backend| (backend.name.clone(), enabled_servers(next, backend))).collect()
+    let listed = changed
+        .into_iter()
+        .filter(|backend| has_only_declared_addresses(backend));
+    listed
+        .map(|backend| (backend.name.clone(), enabled_servers(next, backend)))
+        .collect()
 }
 
 /// Returns whether the records have the address of every server. An old worker's servers are matched by address.
 fn has_only_declared_addresses(backend: &BackendRecord) -> bool {
-    backend.servers.iter().all(|server| matches!(server.address, ServerAddress::Ip(_)))
+    backend
+        .servers
+        .iter()
+        .all(|server| matches!(server.address, ServerAddress::Ip(_)))
         && !backend.body.lines().any(|line| line.trim_start().starts_with("server"))
 }
 
@@ -33,5 +43,10 @@ fn enabled_servers(plan: &Plan, backend: &BackendRecord) -> Vec<ServerRecord> {
     }
     let defaults = ServerDefaults::new(plan, backend);
     let enabled = backend.servers.iter().filter(|server| !server.disabled);
-    enabled.map(|server| ServerRecord { keywords: defaults.effective_keywords(server), ..server.clone() }).collect()
+    enabled
+        .map(|server| ServerRecord {
+            keywords: defaults.effective_keywords(server),
+            ..server.clone()
+        })
+        .collect()
 }

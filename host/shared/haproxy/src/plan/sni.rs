@@ -73,7 +73,10 @@ pub(super) fn check(input: DiffInput<'_>, references: &References<'_>, script: &
     let unbound: Vec<_> = references
         .crt_lists()
         .filter(|list| !references.binds().iter().any(|bind| bind.loads(&list.path)))
-        .map(|list| TlsBind { sources: vec![CertificateSource::CrtList(list.path.as_str())], ..TlsBind::default() })
+        .map(|list| TlsBind {
+            sources: vec![CertificateSource::CrtList(list.path.as_str())],
+            ..TlsBind::default()
+        })
         .collect();
     let mut binds = references.binds().iter().chain(&unbound);
     if let Some(message) = binds.find_map(|bind| inversion(input.files, &moves.affected_certificates(input, bind))) {
@@ -90,13 +93,22 @@ fn inversion(files: &FileSet, certificates: &[BoundCertificate<'_>]) -> Option<S
         let rivals: Vec<_> = if names.contains(&None) {
             moved.iter().collect()
         } else {
-            names.iter().chain([&None]).filter_map(|name| moved.get_key_value(name)).collect()
+            names
+                .iter()
+                .chain([&None])
+                .filter_map(|name| moved.get_key_value(name))
+                .collect()
         };
         for (name, rivals) in rivals {
-            if let Some(rival) = rivals.iter().find(|rival| rival.rank > bound.rank && !rival.equals(bound, files)) {
+            if let Some(rival) = rivals
+                .iter()
+                .find(|rival| rival.rank > bound.rank && !rival.equals(bound, files))
+            {
                 let first = rival.line.certificate;
                 let second = bound.line.certificate;
-                let name = name.as_ref().map_or("a name that both may have".to_owned(), |name| format!("`{name}`"));
+                let name = name
+                    .as_ref()
+                    .map_or("a name that both may have".to_owned(), |name| format!("`{name}`"));
                 return Some(format!(
                     "certificate {first} must precede {second} for {name}, and HAProxy can only append entries at \
                      run time"
@@ -125,7 +137,11 @@ impl<'a> CertificateMoves<'a> {
                 }
                 Op::CrtListAdd { list, entry } => {
                     let sni = entry.sni.iter().map(|name| &**name).collect();
-                    let line = CrtListLine { certificate: entry.certificate.as_str(), options: &entry.options, sni };
+                    let line = CrtListLine {
+                        certificate: entry.certificate.as_str(),
+                        options: &entry.options,
+                        sni,
+                    };
                     moves.entries.insert((list.as_str(), line), rank);
                     moves.paths.insert(entry.certificate.as_str());
                 }
@@ -191,17 +207,31 @@ impl<'a> CertificateCollector<'a> {
         let position = self.count;
         self.count += 1;
         let is_default = matches!(source, CertificateSource::DefaultCrt(_)) || (position == 0 && !bind.strict_sni);
-        let is_rebuilt = moves.trust.iter().any(|file| bind.line.contains(file) || options.contains(file));
+        let is_rebuilt = moves
+            .trust
+            .iter()
+            .any(|file| bind.line.contains(file) || options.contains(file));
         if !(is_rebuilt || is_default || moves.paths.contains(certificate) || self.may_share_name(sni.clone())) {
             return;
         }
-        let line = CrtListLine { certificate, options, sni: sni.collect() };
+        let line = CrtListLine {
+            certificate,
+            options,
+            sni: sni.collect(),
+        };
         let rank = if is_rebuilt {
             usize::MAX - position
         } else {
-            let list = if let CertificateSource::CrtList(list) = source { list } else { "" };
+            let list = if let CertificateSource::CrtList(list) = source {
+                list
+            } else {
+                ""
+            };
             let appended = moves.entries.get(&(list, line.clone()));
-            appended.or_else(|| moves.certificates.get(certificate)).copied().unwrap_or(0)
+            appended
+                .or_else(|| moves.certificates.get(certificate))
+                .copied()
+                .unwrap_or(0)
         };
         let bound = BoundCertificate { line, is_default, rank };
         if rank > 0 {
@@ -237,7 +267,10 @@ impl BoundCertificate<'_> {
         let filters = self.line.sni.iter().filter(|name| !name.starts_with('!'));
         let mut names: Vec<_> = filters.map(|name| Some(name.to_ascii_lowercase())).collect();
         if names.is_empty() {
-            match files.get(self.line.certificate).and_then(|file| certificate_names(&file.content)) {
+            match files
+                .get(self.line.certificate)
+                .and_then(|file| certificate_names(&file.content))
+            {
                 Some(own) => names.extend(own.into_iter().map(Some)),
                 None => names.push(None),
             }
@@ -261,8 +294,10 @@ fn certificates_at<'f>(files: &'f FileSet, path: &'f str) -> Vec<&'f str> {
     let directory = format!("{}/", path.trim_end_matches('/'));
     let following = files.range::<_, str>((Bound::Included(directory.as_str()), Bound::Unbounded));
     let inside = following.take_while(|(path, _)| path.as_str().starts_with(&directory));
-    let inside: Vec<_> =
-        inside.filter(|(_, file)| file.kind == FileKind::Cert).map(|(path, _)| path.as_str()).collect();
+    let inside: Vec<_> = inside
+        .filter(|(_, file)| file.kind == FileKind::Cert)
+        .map(|(path, _)| path.as_str())
+        .collect();
     if inside.is_empty() { vec![path] } else { inside }
 }
 
@@ -274,7 +309,9 @@ fn certificate_names(pem: &[u8]) -> Option<Vec<String>> {
     let subject = certificate.subject();
     for start in (0..subject.len()).filter(|&start| subject[start..].starts_with(COMMON_NAME)) {
         // A string tag and a one-byte length follow the identifier.
-        let [_, length @ 0..0x80, value @ ..] = &subject[start + COMMON_NAME.len()..] else { return None };
+        let [_, length @ 0..0x80, value @ ..] = &subject[start + COMMON_NAME.len()..] else {
+            return None;
+        };
         names.push(String::from_utf8_lossy(value.get(..usize::from(*length))?).to_ascii_lowercase());
     }
     Some(names)
@@ -299,7 +336,11 @@ mod tests {
         let entry = |number: usize| CrtListEntry {
             certificate: path(&format!("{number}.pem")),
             options: "".into(),
-            sni: vec![if number == size { "H3".into() } else { format!("h{number}").into() }],
+            sni: vec![if number == size {
+                "H3".into()
+            } else {
+                format!("h{number}").into()
+            }],
         };
         let record = FileRecord {
             digest: Digest::compute(b""),
@@ -324,9 +365,15 @@ mod tests {
     #[test]
     fn only_entries_that_share_a_name_are_compared() {
         let mut script = Script::default();
-        script.credentials.push(Op::CertSet { certificate: path("3.pem") });
+        script.credentials.push(Op::CertSet {
+            certificate: path("3.pem"),
+        });
         let moves = CertificateMoves::from_script(&script);
-        let bind = TlsBind { line: "", sources: vec![CertificateSource::CrtList(LIST)], strict_sni: true };
+        let bind = TlsBind {
+            line: "",
+            sources: vec![CertificateSource::CrtList(LIST)],
+            strict_sni: true,
+        };
         let files = FileSet::new();
         let inventory = Inventory::default();
         let pending_deletes = BTreeSet::new();
@@ -341,7 +388,12 @@ mod tests {
                 pending: None,
             };
             let certificates = moves.affected_certificates(
-                DiffInput { next: &plan, files: &files, old: &plan, baseline: &baseline },
+                DiffInput {
+                    next: &plan,
+                    files: &files,
+                    old: &plan,
+                    baseline: &baseline,
+                },
                 &bind,
             );
             assert_eq!(certificates.len(), 2);

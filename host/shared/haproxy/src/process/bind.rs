@@ -23,7 +23,10 @@ pub struct BindError {
 /// not detect it. An address that HAProxy already listens on passes, because the port is shared.
 pub fn test_bind(address: Option<IpAddr>, port: u16) -> Result<(), BindError> {
     let address = SocketAddr::new(address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)), port);
-    try_bind(address).map_err(|errno| BindError { address, source: errno.into() })
+    try_bind(address).map_err(|errno| BindError {
+        address,
+        source: errno.into(),
+    })
 }
 
 /// Returns the addresses in HAProxy's `cannot bind socket (…) for [ADDRESS:PORT]` alerts.
@@ -37,7 +40,11 @@ pub fn failed_binds(output: &str) -> Vec<SocketAddr> {
 }
 
 fn try_bind(address: SocketAddr) -> Result<(), rustix::io::Errno> {
-    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let family = if address.is_ipv4() {
+        AddressFamily::INET
+    } else {
+        AddressFamily::INET6
+    };
     let socket = socket(family, SocketType::STREAM, None)?;
     sockopt::set_socket_reuseaddr(&socket, true)?;
     sockopt::set_socket_reuseport(&socket, true)?;

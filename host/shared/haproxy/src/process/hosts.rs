@@ -16,8 +16,19 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the lines of `agent.cfg` that set the addresses for `config`. `previous` is that file's current content.
 pub(super) async fn assignments(config: &str, previous: &str) -> String {
     let hosts: BTreeSet<String> = host_names::referenced(config).map(str::to_owned).collect();
-    let lookups: JoinSet<_> = hosts.into_iter().map(|host| async { (resolve(&host).await, host) }).collect();
-    lines(&lookups.join_all().await.into_iter().map(|(address, host)| (host, address)).collect(), previous)
+    let lookups: JoinSet<_> = hosts
+        .into_iter()
+        .map(|host| async { (resolve(&host).await, host) })
+        .collect();
+    lines(
+        &lookups
+            .join_all()
+            .await
+            .into_iter()
+            .map(|(address, host)| (host, address))
+            .collect(),
+        previous,
+    )
 }
 
 async fn resolve(host: &str) -> Option<IpAddr> {
@@ -30,8 +41,9 @@ fn lines(resolved: &BTreeMap<String, Option<IpAddr>>, previous: &str) -> String 
     for (host, address) in resolved {
         let start = format!("    setenv {} ", host_names::variable(host));
         let address = address.unwrap_or_else(|| {
-            let known =
-                previous.lines().find_map(|line| line.strip_prefix(&start)?.trim_matches(['[', ']']).parse().ok());
+            let known = previous
+                .lines()
+                .find_map(|line| line.strip_prefix(&start)?.trim_matches(['[', ']']).parse().ok());
             let address = known.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
             warn!(host, %address, "a host name does not resolve; HAProxy uses this address until its next reload");
             address

@@ -62,7 +62,10 @@ pub enum ReloadError {
 impl Master {
     /// Creates a client. `timeout` applies to each request, and limits its retries.
     pub fn new(socket: &Path, timeout: Duration) -> Self {
-        Self { socket: socket.to_owned(), timeout }
+        Self {
+            socket: socket.to_owned(),
+            timeout,
+        }
     }
 
     /// Lists the processes. Retries for as long as a process of this HAProxy is alive, because the master refuses
@@ -83,7 +86,10 @@ impl Master {
             .await
             .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the master did not respond to `show proc`"))??;
         parse_processes(&response).ok_or_else(|| {
-            io::Error::new(io::ErrorKind::UnexpectedEof, "the response to `show proc` lists no master process")
+            io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the response to `show proc` lists no master process",
+            )
         })
     }
 
@@ -99,7 +105,9 @@ impl Master {
                 Ok(response) if response.starts_with("Success=1") => return Ok(extract_alerts(&response)),
                 Ok(response) if response.contains("Another reload is still in progress") => Ok(()),
                 Ok(response) if response.starts_with("Success=0") => {
-                    return Err(ReloadError::Rejected { output: extract_alerts(&response) });
+                    return Err(ReloadError::Rejected {
+                        output: extract_alerts(&response),
+                    });
                 }
                 // The response ended before the result, e.g. because of another reload. Reloading the same files again
                 // is harmless.
@@ -112,13 +120,19 @@ impl Master {
             if Instant::now() + RETRY_DELAY >= deadline {
                 return Err(match retry {
                     Ok(()) => ReloadError::Timeout { limit: self.timeout },
-                    Err(source) => ReloadError::Unreachable { socket: self.socket.clone(), source },
+                    Err(source) => ReloadError::Unreachable {
+                        socket: self.socket.clone(),
+                        source,
+                    },
                 });
             }
             if let Err(source) = retry
                 && !(is_transient(&source) && master.is_alive())
             {
-                return Err(ReloadError::Unreachable { socket: self.socket.clone(), source });
+                return Err(ReloadError::Unreachable {
+                    socket: self.socket.clone(),
+                    source,
+                });
             }
             sleep(RETRY_DELAY).await;
         }
@@ -137,7 +151,10 @@ impl Master {
 /// Returns whether an error is one that clients see temporarily while the master reloads.
 fn is_transient(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, Interrupted, UnexpectedEof, WouldBlock};
-    matches!(error.kind(), ConnectionRefused | ConnectionReset | BrokenPipe | UnexpectedEof | WouldBlock | Interrupted)
+    matches!(
+        error.kind(),
+        ConnectionRefused | ConnectionReset | BrokenPipe | UnexpectedEof | WouldBlock | Interrupted
+    )
 }
 
 /// Extracts HAProxy's alerts, or its whole output if there are none, truncated to [`MAX_OUTPUT_BYTES`].
@@ -154,7 +171,11 @@ pub(crate) fn extract_alerts(text: &str) -> String {
             alerts.push(line);
         }
     }
-    let mut output = if alerts.is_empty() { log.trim().to_owned() } else { alerts.join("\n") };
+    let mut output = if alerts.is_empty() {
+        log.trim().to_owned()
+    } else {
+        alerts.join("\n")
+    };
     output.truncate(output.floor_char_boundary(MAX_OUTPUT_BYTES));
     output
 }
@@ -170,7 +191,9 @@ fn parse_processes(response: &str) -> Option<Processes> {
             continue;
         }
         let mut fields = line.split_whitespace();
-        let (Some(Ok(pid)), Some(kind)) = (fields.next().map(str::parse::<u32>), fields.next()) else { continue };
+        let (Some(Ok(pid)), Some(kind)) = (fields.next().map(str::parse::<u32>), fields.next()) else {
+            continue;
+        };
         let reloads: u32 = fields.next().and_then(|number| number.parse().ok()).unwrap_or(0);
         match kind {
             "master" => processes.master = pid,
@@ -203,7 +226,11 @@ mod tests {
              12704           master          1 [failed: 1]   0d00h00m01s     3.2.26-1\n# workers\n# old workers\n\
              12500           worker          5               0d00h00m09s     3.2.26-1\n\
              12706           worker          1               0d00h00m01s     3.2.26-1\n";
-        let expected = Processes { master: 12704, worker: Some(12706), old_workers: vec![12500] };
+        let expected = Processes {
+            master: 12704,
+            worker: Some(12706),
+            old_workers: vec![12500],
+        };
         assert_eq!(parse_processes(response), Some(expected));
     }
 
@@ -213,15 +240,23 @@ mod tests {
         let socket = directory.path().join("master.sock");
         drop(std::os::unix::net::UnixListener::bind(&socket).expect("bind the socket"));
         let master = Master::new(&socket, Duration::from_hours(1));
-        let response = timeout(Duration::from_mins(1), master.show_proc()).await.expect("no retry");
-        assert_eq!(response.expect_err("nothing listens").kind(), io::ErrorKind::ConnectionRefused);
+        let response = timeout(Duration::from_mins(1), master.show_proc())
+            .await
+            .expect("no retry");
+        assert_eq!(
+            response.expect_err("nothing listens").kind(),
+            io::ErrorKind::ConnectionRefused
+        );
     }
 
     #[test]
     fn extracts_alerts_from_the_output() {
         let response = "Success=0\n--\n[NOTICE]   (1) : haproxy version is 3.2\n[ALERT]    (1) : config : parsing [x:1] : \
              unknown keyword 'bogus'\n[WARNING]  (1) : Loading failure!\n";
-        assert_eq!(extract_alerts(response), "[ALERT]    (1) : config : parsing [x:1] : unknown keyword 'bogus'");
+        assert_eq!(
+            extract_alerts(response),
+            "[ALERT]    (1) : config : parsing [x:1] : unknown keyword 'bogus'"
+        );
         let long = "Success=0\n--\n[ALERT]    (1) : config : first\n  second\n[NOTICE] (1) : third\n";
         assert_eq!(extract_alerts(long), "[ALERT]    (1) : config : first\n  second");
         assert_eq!(extract_alerts("Success=1\n--\n[NOTICE] fine\n"), "[NOTICE] fine");

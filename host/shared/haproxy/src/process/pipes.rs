@@ -33,7 +33,11 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
         Ok(()) | Err(Errno::EXIST) => {}
         Err(error) => return Err(error.into()),
     }
-    let pipe = OpenOptions::new().read(true).write(true).custom_flags(libc::O_NONBLOCK).open(path)?;
+    let pipe = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .custom_flags(libc::O_NONBLOCK)
+        .open(path)?;
     if !pipe.metadata()?.file_type().is_fifo() {
         return Err(io::Error::other("the file is not a named pipe; remove it"));
     }

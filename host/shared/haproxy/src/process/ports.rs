@@ -14,7 +14,10 @@ use crate::file_uses::loaded_words;
 
 /// Returns the ports of the `bind`, `stats socket` and `peer` lines. `inherited` reads HAProxy's initial environment.
 pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>) -> BTreeSet<u16> {
-    sockets(config.lines(), inherited).into_iter().map(|(_, port)| port).collect()
+    sockets(config.lines(), inherited)
+        .into_iter()
+        .map(|(_, port)| port)
+        .collect()
 }
 
 /// Returns the addresses of the same lines for an HAProxy that this process starts, except those with a host name.
@@ -22,7 +25,10 @@ pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>
 pub fn listening_addresses(config: &str) -> Vec<SocketAddr> {
     let lines = config.lines().filter(|line| !line.trim_start().starts_with("peer"));
     let sockets = sockets(lines, |name| std::env::var(name).ok());
-    sockets.into_iter().filter_map(|(ip, port)| Some(SocketAddr::new(ip?, port))).collect()
+    sockets
+        .into_iter()
+        .filter_map(|(ip, port)| Some(SocketAddr::new(ip?, port)))
+        .collect()
 }
 
 fn sockets<'a>(
@@ -32,7 +38,10 @@ fn sockets<'a>(
     let mut sockets = BTreeSet::new();
     let mut variables = HashMap::new();
     for line in lines.map(str::trim_start) {
-        if !["bind", "stats", "peer", "setenv", "presetenv"].iter().any(|keyword| line.starts_with(keyword)) {
+        if !["bind", "stats", "peer", "setenv", "presetenv"]
+            .iter()
+            .any(|keyword| line.starts_with(keyword))
+        {
             continue;
         }
         let lookup = |name: &str| variables.get(name).cloned().or_else(|| inherited(name));
@@ -58,7 +67,9 @@ mod tests {
     use super::*;
 
     fn ports(config: &str) -> Vec<u16> {
-        listening(config, |name| (name == "INHERITED").then(|| "7".to_owned())).into_iter().collect()
+        listening(config, |name| (name == "INHERITED").then(|| "7".to_owned()))
+            .into_iter()
+            .collect()
     }
 
     #[test]
@@ -72,7 +83,10 @@ mod tests {
     fn finds_the_addresses_that_are_not_names() {
         let addresses =
             listening_addresses("bind :1,[::1]:2,ipv6@:3,:::4,localhost:5\nstats socket 127.0.0.1:6\npeer a :7");
-        assert_eq!(haptic_util::join(addresses, " "), "0.0.0.0:1 127.0.0.1:6 [::]:3 [::]:4 [::1]:2");
+        assert_eq!(
+            haptic_util::join(addresses, " "),
+            "0.0.0.0:1 127.0.0.1:6 [::]:3 [::]:4 [::1]:2"
+        );
     }
 
     #[test]

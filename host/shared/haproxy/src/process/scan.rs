@@ -22,7 +22,10 @@ impl Memory {
             status.lines().find_map(kibibytes).unwrap_or(0) * 1024
         };
         let resident = bytes("VmRSS:");
-        Self { resident, private: resident.saturating_sub(bytes("RssFile:")) }
+        Self {
+            resident,
+            private: resident.saturating_sub(bytes("RssFile:")),
+        }
     }
 }
 
@@ -44,7 +47,9 @@ pub fn start_ticks(pid: u32) -> Option<u64> {
 /// command line.
 pub(crate) fn processes_naming(socket: &Path) -> Vec<u32> {
     let socket = socket.as_os_str().as_encoded_bytes();
-    let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
+    let Ok(entries) = std::fs::read_dir("/proc") else {
+        return Vec::new();
+    };
     let own = std::process::id();
     entries
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok())
@@ -67,7 +72,9 @@ pub(crate) fn runs(pid: u32, binary: &Path, config: &Path) -> bool {
 }
 
 fn names_socket(argument: &[u8], socket: &[u8]) -> bool {
-    argument.strip_prefix(socket).is_some_and(|rest| rest.is_empty() || rest.starts_with(b","))
+    argument
+        .strip_prefix(socket)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(b","))
 }
 
 #[cfg(test)]

@@ -29,8 +29,15 @@ const CONFINING_KEYWORDS: [&str; 3] = ["chroot", "uid", "user"];
 /// Global keywords with which `haproxy.cfg` decides the number of connections itself.
 const CONNECTION_KEYWORDS: [&str; 3] = ["maxconn", "fd-hard-limit", "ulimit-n"];
 /// Global keywords with which `haproxy.cfg` decides the number of threads itself, or depends on HAProxy's choice.
-const THREAD_KEYWORDS: [&str; 7] =
-    ["nbthread", "thread-groups", "thread-group", "thread-hard-limit", "cpu-map", "cpu-policy", "cpu-set"];
+const THREAD_KEYWORDS: [&str; 7] = [
+    "nbthread",
+    "thread-groups",
+    "thread-group",
+    "thread-hard-limit",
+    "cpu-map",
+    "cpu-policy",
+    "cpu-set",
+];
 
 /// The facts about the pod that the next worker starts with.
 #[derive(Clone, Debug)]
@@ -78,16 +85,41 @@ impl ProcessSettings {
             format!("stats socket {} mode 600 level admin", socket.display()),
             "stats maxconn 50".to_owned(),
             "stats timeout 1m".to_owned(),
-            format!("setenv HAPTIC_FALLBACK_TLS 'crt {}'", self.fallback_certificate.display()),
+            format!(
+                "setenv HAPTIC_FALLBACK_TLS 'crt {}'",
+                self.fallback_certificate.display()
+            ),
             // HAProxy inherits the agent's environment, which must not decide these.
-            if self.access_log { "setenv HAPTIC_ACCESS_LOG stdout" } else { "unsetenv HAPTIC_ACCESS_LOG" }.to_owned(),
-            if self.ipv6 { "setenv HAPTIC_IPV6 1" } else { "unsetenv HAPTIC_IPV6" }.to_owned(),
+            if self.access_log {
+                "setenv HAPTIC_ACCESS_LOG stdout"
+            } else {
+                "unsetenv HAPTIC_ACCESS_LOG"
+            }
+            .to_owned(),
+            if self.ipv6 {
+                "setenv HAPTIC_IPV6 1"
+            } else {
+                "unsetenv HAPTIC_IPV6"
+            }
+            .to_owned(),
             assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
             assign(USER_SWITCH_VARIABLE, self.can_switch_user.then(|| "1".to_owned())),
-            assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
-            assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
-            assign(UPLOAD_SOCKET_VARIABLE, Some(format!("unix@{}", upload_socket.display()))),
-            assign(engine::PATH_VARIABLE, self.request_engine.as_ref().map(|path| path.display().to_string())),
+            assign(
+                PASSWORD_SOCKET_VARIABLE,
+                password_socket.map(|path| format!("unix@{}", path.display())),
+            ),
+            assign(
+                REQUEST_SOCKET_VARIABLE,
+                Some(format!("unix@{}", self.request_socket.display())),
+            ),
+            assign(
+                UPLOAD_SOCKET_VARIABLE,
+                Some(format!("unix@{}", upload_socket.display())),
+            ),
+            assign(
+                engine::PATH_VARIABLE,
+                self.request_engine.as_ref().map(|path| path.display().to_string()),
+            ),
             assign(engine::BUILD_VARIABLE, self.request_engine_build.clone()),
             "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD HAPTIC_REQUEST_PROXY".to_owned(),
             assign(OWN_PORTS_VARIABLE, (!ports.is_empty()).then(|| ports.join("|"))),
@@ -113,21 +145,35 @@ impl ProcessSettings {
 pub(super) fn load_script(script: &Path, config: &str) -> String {
     const CONVERSION: &str = "tune.lua.bool-sample-conversion";
     // From 3.1 on, HAProxy warns unless this setting precedes the first script.
-    let is_decided = global_keywords(config).iter().any(|word| word.starts_with("lua-load") || *word == CONVERSION);
-    let setting =
-        if is_decided { String::new() } else { format!(".if version_atleast(3.1)\n    {CONVERSION} normal\n.endif\n") };
-    format!("global\n.if feature(LUA)\n{setting}    lua-load '{}'\n.endif\n", script.display())
+    let is_decided = global_keywords(config)
+        .iter()
+        .any(|word| word.starts_with("lua-load") || *word == CONVERSION);
+    let setting = if is_decided {
+        String::new()
+    } else {
+        format!(".if version_atleast(3.1)\n    {CONVERSION} normal\n.endif\n")
+    };
+    format!(
+        "global\n.if feature(LUA)\n{setting}    lua-load '{}'\n.endif\n",
+        script.display()
+    )
 }
 
 /// Returns the line that sets or removes an environment variable.
 fn assign(name: &str, value: Option<String>) -> String {
-    value.map_or_else(|| format!("unsetenv {name}"), |value| format!("setenv {name} '{value}'"))
+    value.map_or_else(
+        || format!("unsetenv {name}"),
+        |value| format!("setenv {name} '{value}'"),
+    )
 }
 
 /// Returns the first word of each line in the `global` sections.
 fn global_keywords(config: &str) -> Vec<&str> {
     let lines = syntax::lines_in_sections(config).filter(|(section, _)| *section == "global");
-    lines.map(|(_, line)| syntax::keyword(line)).filter(|keyword| !matches!(*keyword, "" | "global")).collect()
+    lines
+        .map(|(_, line)| syntax::keyword(line))
+        .filter(|keyword| !matches!(*keyword, "" | "global"))
+        .collect()
 }
 
 #[cfg(test)]

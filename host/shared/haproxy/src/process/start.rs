@@ -42,7 +42,11 @@ pub(crate) async fn start(launch: &Launch, take_output: impl Fn() -> String) -> 
     let mut child = spawn(launch)?;
     let running = wait_for_sockets(launch, &mut child, take_output).await;
     match &running {
-        Ok(running) => info!(master = running.master.pid, worker = running.worker.pid, "started HAProxy"),
+        Ok(running) => info!(
+            master = running.master.pid,
+            worker = running.worker.pid,
+            "started HAProxy"
+        ),
         // A partially started HAProxy must not keep holding ports.
         Err(_) => stop_all(launch, Signal::KILL, ORPHAN_GRACE).await?,
     }
@@ -59,12 +63,19 @@ pub(crate) async fn stop_all(launch: &Launch, signal: Signal, grace: Duration) -
     if wait_until_gone(launch, ORPHAN_GRACE * 4).await {
         return Ok(());
     }
-    Err(StartError::Leftovers { pids: launch.leftovers() })
+    Err(StartError::Leftovers {
+        pids: launch.leftovers(),
+    })
 }
 
 pub(crate) async fn drain(launch: &Launch, limit: Duration) -> Result<(), StartError> {
-    let master = Master::new(&launch.master_socket(), launch.start_timeout.min(MASTER_TIMEOUT)).show_proc().await;
-    if let Some(master) = master.ok().and_then(|processes| ProcessIdentity::read(processes.master)) {
+    let master = Master::new(&launch.master_socket(), launch.start_timeout.min(MASTER_TIMEOUT))
+        .show_proc()
+        .await;
+    if let Some(master) = master
+        .ok()
+        .and_then(|processes| ProcessIdentity::read(processes.master))
+    {
         master.signal(Signal::USR1);
         if wait_until_gone(launch, limit).await {
             return Ok(());
@@ -99,10 +110,17 @@ fn spawn(launch: &Launch) -> Result<Child, StartError> {
     };
     // HAProxy resolves a SPOE filter's file from the working directory, regardless of `default-path`. The configuration
     // check's jail uses the same layout.
-    if let Some(base) = launch.config.parent().filter(|base| base.is_absolute() && launch.run_dir.is_absolute()) {
+    if let Some(base) = launch
+        .config
+        .parent()
+        .filter(|base| base.is_absolute() && launch.run_dir.is_absolute())
+    {
         command.current_dir(base);
     }
-    command.spawn().map_err(|source| StartError::Spawn { binary: launch.binary.clone(), source })
+    command.spawn().map_err(|source| StartError::Spawn {
+        binary: launch.binary.clone(),
+        source,
+    })
 }
 
 async fn wait_for_sockets(
@@ -126,7 +144,10 @@ async fn wait_for_sockets(
             return Ok(running);
         }
         if Instant::now() >= deadline {
-            return Err(StartError::Timeout { limit: launch.start_timeout, output: read_log() });
+            return Err(StartError::Timeout {
+                limit: launch.start_timeout,
+                output: read_log(),
+            });
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -43,11 +43,17 @@ pub(crate) enum Phase {
 
 impl Command {
     pub(crate) fn silent(line: String) -> Self {
-        Self { line, expect: Expect::Silent }
+        Self {
+            line,
+            expect: Expect::Silent,
+        }
     }
 
     pub(crate) fn expecting(line: String, text: &'static str) -> Self {
-        Self { line, expect: Expect::LastLine(text) }
+        Self {
+            line,
+            expect: Expect::LastLine(text),
+        }
     }
 
     pub(crate) fn check(&self, response: &RuntimeResponse) -> Result<(), RuntimeError> {
@@ -73,15 +79,31 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
         Op::BackendAdd { name, profile, mode } => {
             let name = check_token(name)?;
             let profile = check_token(profile)?;
-            vec![Command::expecting(format!("add backend {name} from {profile} mode {mode}"), "New backend registered")]
+            vec![Command::expecting(
+                format!("add backend {name} from {profile} mode {mode}"),
+                "New backend registered",
+            )]
         }
         Op::BackendPublish { name } => {
-            vec![Command::expecting(format!("publish backend {}", check_token(name)?), "Backend published.")]
+            vec![Command::expecting(
+                format!("publish backend {}", check_token(name)?),
+                "Backend published.",
+            )]
         }
         Op::BackendUnpublish { name } => {
-            vec![Command::expecting(format!("unpublish backend {}", check_token(name)?), "Backend unpublished.")]
+            vec![Command::expecting(
+                format!("unpublish backend {}", check_token(name)?),
+                "Backend unpublished.",
+            )]
         }
-        Op::ServerAdd { backend, server, address, port, weight, keywords } => {
+        Op::ServerAdd {
+            backend,
+            server,
+            address,
+            port,
+            weight,
+            keywords,
+        } => {
             let target = server_name(backend, server)?;
             let address = socket_address(*address, *port)?;
             let mut line = format!("add server {target} {address} weight {weight}");
@@ -90,7 +112,11 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
             }
             vec![Command::expecting(line, "New server registered.")]
         }
-        Op::ServerEnable { backend, server, health } => {
+        Op::ServerEnable {
+            backend,
+            server,
+            health,
+        } => {
             let target = server_name(backend, server)?;
             let mut commands = Vec::with_capacity(2);
             if *health {
@@ -99,25 +125,57 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
             commands.push(Command::silent(format!("enable server {target}")));
             commands
         }
-        Op::ServerSetAddr { backend, server, address, port } => {
+        Op::ServerSetAddr {
+            backend,
+            server,
+            address,
+            port,
+        } => {
             check_port(*port)?;
-            let line = format!("set server {} addr {address} port {port}", server_name(backend, server)?);
-            vec![Command { line, expect: Expect::AddressChanged }]
+            let line = format!(
+                "set server {} addr {address} port {port}",
+                server_name(backend, server)?
+            );
+            vec![Command {
+                line,
+                expect: Expect::AddressChanged,
+            }]
         }
-        Op::ServerSetWeight { backend, server, weight } => {
-            vec![Command::silent(format!("set server {} weight {weight}", server_name(backend, server)?))]
+        Op::ServerSetWeight {
+            backend,
+            server,
+            weight,
+        } => {
+            vec![Command::silent(format!(
+                "set server {} weight {weight}",
+                server_name(backend, server)?
+            ))]
         }
         Op::ServerSetState { backend, server, state } => {
-            vec![Command::silent(format!("set server {} state {}", server_name(backend, server)?, state_word(*state)))]
+            vec![Command::silent(format!(
+                "set server {} state {}",
+                server_name(backend, server)?,
+                state_word(*state)
+            ))]
         }
         Op::ServerDel { backend, server, .. } => {
-            vec![Command::silent(format!("disable server {}", server_name(backend, server)?))]
+            vec![Command::silent(format!(
+                "disable server {}",
+                server_name(backend, server)?
+            ))]
         }
         Op::MapSet { map, key, value } => {
-            vec![Command::silent(format!("set map {map} {} {}", check_token(key)?, check_token(value)?))]
+            vec![Command::silent(format!(
+                "set map {map} {} {}",
+                check_token(key)?,
+                check_token(value)?
+            ))]
         }
         Op::CertDel { certificate } => {
-            vec![Command::expecting(format!("del ssl cert {certificate}"), deleted_certificate())]
+            vec![Command::expecting(
+                format!("del ssl cert {certificate}"),
+                deleted_certificate(),
+            )]
         }
         Op::BackendDel { .. }
         | Op::MapAdd { .. }
@@ -168,11 +226,18 @@ pub(crate) fn phase(op: &Op) -> Phase {
 }
 
 pub(crate) fn map_add(map: &FilePath, key: &str, value: &str) -> Result<Command, RuntimeError> {
-    Ok(Command::silent(format!("add map {map} {} {}", check_token(key)?, check_token(value)?)))
+    Ok(Command::silent(format!(
+        "add map {map} {} {}",
+        check_token(key)?,
+        check_token(value)?
+    )))
 }
 
 pub(crate) fn map_del(map: &FilePath, key: &str) -> Result<Command, RuntimeError> {
-    Ok(Command { line: format!("del map {map} {}", check_token(key)?), expect: Expect::KeyGone })
+    Ok(Command {
+        line: format!("del map {map} {}", check_token(key)?),
+        expect: Expect::KeyGone,
+    })
 }
 
 /// Splits the entries of a map file into payloads that each fit into one request with `command`.
@@ -225,7 +290,12 @@ pub(crate) fn crt_list_add(list: &FilePath, entry: &CrtListEntry) -> Result<(Com
         payload.push(' ');
         payload.push_str(check_token(name)?);
     }
-    limits::check(&command.line, 1 + options.len() + entry.sni.len(), CRT_LIST_WORDS, "words")?;
+    limits::check(
+        &command.line,
+        1 + options.len() + entry.sni.len(),
+        CRT_LIST_WORDS,
+        "words",
+    )?;
     limits::check_payload(&command.line, payload.len())?;
     Ok((command, payload))
 }
@@ -255,7 +325,11 @@ fn socket_address(address: std::net::IpAddr, port: u16) -> Result<std::net::Sock
 
 /// Rejects port 0, which HAProxy would silently accept.
 fn check_port(port: u16) -> Result<(), RuntimeError> {
-    if port == 0 { Err(RuntimeError::Port(port)) } else { Ok(()) }
+    if port == 0 {
+        Err(RuntimeError::Port(port))
+    } else {
+        Ok(())
+    }
 }
 
 fn push_keyword(line: &mut String, keyword: &Keyword) -> Result<(), RuntimeError> {
@@ -290,7 +364,13 @@ mod tests {
     use super::*;
 
     fn line(op: &Op) -> String {
-        simple(op).unwrap().unwrap().into_iter().map(|command| command.line).collect::<Vec<_>>().join(";")
+        simple(op)
+            .unwrap()
+            .unwrap()
+            .into_iter()
+            .map(|command| command.line)
+            .collect::<Vec<_>>()
+            .join(";")
     }
 
     #[test]
@@ -308,13 +388,22 @@ mod tests {
 
     #[test]
     fn rejects_tokens_that_would_inject_a_command() {
-        let op = Op::MapSet { map: FilePath::new("m").unwrap(), key: "a;shutdown".into(), value: "b".into() };
+        let op = Op::MapSet {
+            map: FilePath::new("m").unwrap(),
+            key: "a;shutdown".into(),
+            value: "b".into(),
+        };
         assert!(matches!(simple(&op), Err(RuntimeError::UnsafeToken(_))));
     }
 
     #[test]
     fn rejects_port_zero() {
-        let op = Op::ServerSetAddr { backend: "b".into(), server: "s".into(), address: [127, 0, 0, 1].into(), port: 0 };
+        let op = Op::ServerSetAddr {
+            backend: "b".into(),
+            server: "s".into(),
+            address: [127, 0, 0, 1].into(),
+            port: 0,
+        };
         assert!(matches!(simple(&op), Err(RuntimeError::Port(0))));
     }
 
@@ -322,9 +411,15 @@ mod tests {
     fn checks_the_last_line_of_a_deletion_response() {
         let command = Command::expecting("del backend b".to_owned(), "Backend deleted.");
         let noisy = "Server b/s is going DOWN for maintenance.\nServer deleted.\nBackend deleted.";
-        let response = RuntimeResponse { severity: Some(6), text: noisy.to_owned() };
+        let response = RuntimeResponse {
+            severity: Some(6),
+            text: noisy.to_owned(),
+        };
         assert!(command.check(&response).is_ok());
-        let truncated = RuntimeResponse { severity: Some(6), text: "Server deleted.".to_owned() };
+        let truncated = RuntimeResponse {
+            severity: Some(6),
+            text: "Server deleted.".to_owned(),
+        };
         assert!(command.check(&truncated).is_err());
     }
 
@@ -334,7 +429,11 @@ mod tests {
         let content = format!("# title\n\n  a  b c \n{}", entry.repeat(500));
         let chunks = map_chunks(&content, "add map @1 m").unwrap();
         assert!(chunks.len() > 3);
-        assert!(chunks.iter().all(|chunk| chunk.len() <= limits::payload_capacity("add map @1 m")));
+        assert!(
+            chunks
+                .iter()
+                .all(|chunk| chunk.len() <= limits::payload_capacity("add map @1 m"))
+        );
         assert!(chunks[0].starts_with("a b c\nkey"));
         assert_eq!(chunks.iter().map(|chunk| chunk.lines().count()).sum::<usize>(), 501);
         assert!(map_chunks("key-only\na b\n", "add map @1 m").is_err());
@@ -343,7 +442,10 @@ mod tests {
     #[test]
     fn chooses_a_delimiter_that_is_not_in_the_payload() {
         assert_eq!(unused_delimiter("a\nHEOP\nHEOP1\n"), "HEOP2");
-        let every = (0..2500).map(|number| format!("HEOP{number:x}")).collect::<Vec<_>>().join("\n");
+        let every = (0..2500)
+            .map(|number| format!("HEOP{number:x}"))
+            .collect::<Vec<_>>()
+            .join("\n");
         assert!(unused_delimiter(&every[..12_000]).len() <= 7);
     }
 }

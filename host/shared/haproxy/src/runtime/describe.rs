@@ -7,7 +7,12 @@ use super::command::{crt_list_add, simple};
 /// Returns the commands with which an operator would perform an operation. A placeholder stands for the content of a
 /// file, which may be secret.
 pub fn describe(op: &Op) -> Vec<String> {
-    let mut commands: Vec<_> = simple(op).into_iter().flatten().flatten().map(|command| command.line).collect();
+    let mut commands: Vec<_> = simple(op)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|command| command.line)
+        .collect();
     commands.extend(match op {
         Op::ServerDel { backend, server, .. } => vec![format!("del server {backend}/{server}")],
         Op::BackendDel { name, .. } => vec![format!("del backend {name}")],
@@ -22,11 +27,15 @@ pub fn describe(op: &Op) -> Vec<String> {
         Op::CertSet { certificate } => update("cert", certificate),
         Op::CaSet { file } => update("ca-file", file),
         Op::CrlSet { file } => update("crl-file", file),
-        Op::CrtListAdd { list, entry } => {
-            crt_list_add(list, entry).iter().map(|(command, entry)| format!("{} << {entry}", command.line)).collect()
-        }
+        Op::CrtListAdd { list, entry } => crt_list_add(list, entry)
+            .iter()
+            .map(|(command, entry)| format!("{} << {entry}", command.line))
+            .collect(),
         Op::CrtListDel { list, certificate }
-        | Op::CrtListDelEntry { list, entry: CrtListEntry { certificate, .. } } => {
+        | Op::CrtListDelEntry {
+            list,
+            entry: CrtListEntry { certificate, .. },
+        } => {
             vec![format!("del ssl crt-list {list} {certificate}")]
         }
         _ => Vec::new(),
@@ -43,5 +52,8 @@ fn replacement(kind: &str, file: &FilePath, content: &str) -> Vec<String> {
 }
 
 fn update(store: &str, file: &FilePath) -> Vec<String> {
-    vec![format!("set ssl {store} {file} << <content>"), format!("commit ssl {store} {file}")]
+    vec![
+        format!("set ssl {store} {file} << <content>"),
+        format!("commit ssl {store} {file}"),
+    ]
 }

@@ -100,7 +100,10 @@ pub(crate) async fn try_delete(
     for (deletions, commands) in deletions.chunks(size).zip(commands.chunks(size)) {
         let mut result = send_deletions(client, deletions, commands).await;
         for _ in 0..DELETION_REPEATS {
-            if matches!(result, Err(RuntimeError::Rejected { .. } | RuntimeError::Unframed { .. })) {
+            if matches!(
+                result,
+                Err(RuntimeError::Rejected { .. } | RuntimeError::Unframed { .. })
+            ) {
                 result = send_deletions(client, deletions, commands).await;
             }
         }
@@ -160,10 +163,18 @@ impl ScriptRun<'_> {
             }
         }
         match op {
-            Op::ServerDel { backend, server, keywords } => {
+            Op::ServerDel {
+                backend,
+                server,
+                keywords,
+            } => {
                 let backend = backend.to_string();
                 let server = server.to_string();
-                self.done.deferred.push(Deletion::Server { backend, server, keywords: keywords.clone() });
+                self.done.deferred.push(Deletion::Server {
+                    backend,
+                    server,
+                    keywords: keywords.clone(),
+                });
             }
             Op::BackendDel { name, profile } => {
                 let name = check_token(name)?.to_owned();
@@ -212,7 +223,11 @@ impl ScriptRun<'_> {
     async fn barrier(&mut self) -> Result<(), RuntimeError> {
         self.flush().await?;
         let response = self.client.send_one(PAUSE_THREADS).await?;
-        if response.failed() { Err(response.to_error(PAUSE_THREADS)) } else { Ok(()) }
+        if response.failed() {
+            Err(response.to_error(PAUSE_THREADS))
+        } else {
+            Ok(())
+        }
     }
 
     async fn push(&mut self, command: Command) -> Result<(), RuntimeError> {
@@ -251,8 +266,10 @@ impl ScriptRun<'_> {
                 return Ok(());
             }
         }
-        let response =
-            RuntimeResponse { severity: None, text: format!("more than {MAX_DUPLICATES} entries have the same key") };
+        let response = RuntimeResponse {
+            severity: None,
+            text: format!("more than {MAX_DUPLICATES} entries have the same key"),
+        };
         Err(response.to_error(&command.line))
     }
 
@@ -278,7 +295,10 @@ impl ScriptRun<'_> {
             return Ok(());
         }
         // Without the indentation, a key that starts with `#` would be a comment.
-        let kept: String = kept.into_iter().flat_map(|(key, value)| [" ", key, " ", value, "\n"]).collect();
+        let kept: String = kept
+            .into_iter()
+            .flat_map(|(key, value)| [" ", key, " ", value, "\n"])
+            .collect();
         self.replace_map(map, &kept).await
     }
 
@@ -288,7 +308,8 @@ impl ScriptRun<'_> {
         for chunk in map_chunks(content, &add.line)? {
             self.send_single(&add, Some(&chunk)).await?;
         }
-        self.send_single(&Command::silent(format!("commit map @{version} {map}")), None).await
+        self.send_single(&Command::silent(format!("commit map @{version} {map}")), None)
+            .await
     }
 
     async fn replace_patterns(&mut self, file: &FilePath) -> Result<(), RuntimeError> {
@@ -297,7 +318,8 @@ impl ScriptRun<'_> {
         for command in pattern_adds(&content, version, file) {
             self.push(command).await?;
         }
-        self.send_single(&Command::silent(format!("commit acl @{version} {file}")), None).await
+        self.send_single(&Command::silent(format!("commit acl @{version} {file}")), None)
+            .await
     }
 
     /// Starts a new version of a map or ACL, which requests do not see until it is committed.
@@ -305,7 +327,10 @@ impl ScriptRun<'_> {
         self.flush().await?;
         let prepare = format!("prepare {kind} {file}");
         let response = self.client.send_one(&prepare).await?;
-        let version = response.text.strip_prefix("New version created: ").and_then(|number| number.trim().parse().ok());
+        let version = response
+            .text
+            .strip_prefix("New version created: ")
+            .and_then(|number| number.trim().parse().ok());
         version.ok_or_else(|| response.to_error(&prepare))
     }
 
@@ -352,12 +377,19 @@ impl ScriptRun<'_> {
             self.crt_lists.insert(list.clone(), line_numbers(&response.text));
         }
         let key = format!("{} {}", entry.certificate, entry.sni.join(" "));
-        let Some(number) = self.crt_lists.get_mut(list).and_then(|numbers| numbers.get_mut(&key)?.pop_first()) else {
+        let Some(number) = self
+            .crt_lists
+            .get_mut(list)
+            .and_then(|numbers| numbers.get_mut(&key)?.pop_first())
+        else {
             let text = format!("the list has no entry of {} with the expected names", entry.certificate);
             return Err(RuntimeResponse { severity: None, text }.to_error(&show));
         };
-        self.push(Command::expecting(format!("del ssl crt-list {list} {}:{number}", entry.certificate), "Entry '"))
-            .await
+        self.push(Command::expecting(
+            format!("del ssl crt-list {list} {}:{number}", entry.certificate),
+            "Entry '",
+        ))
+        .await
     }
 
     async fn del_crt_list_entries(&mut self, list: &FilePath, certificate: &FilePath) -> Result<(), RuntimeError> {
@@ -407,7 +439,10 @@ fn line_numbers(text: &str) -> LineNumbers {
     let mut numbers = LineNumbers::new();
     for line in lines::crt_list(text) {
         if let Some((certificate, number)) = line.certificate.rsplit_once(':') {
-            numbers.entry(format!("{certificate} {}", line.sni.join(" "))).or_default().extend(number.parse::<u32>());
+            numbers
+                .entry(format!("{certificate} {}", line.sni.join(" ")))
+                .or_default()
+                .extend(number.parse::<u32>());
         }
     }
     numbers
@@ -415,9 +450,16 @@ fn line_numbers(text: &str) -> LineNumbers {
 
 /// Parses the line numbers in `… please specify a line number preceded by colons (3, 4)!`.
 fn ambiguous_line_numbers(text: &str) -> Vec<u32> {
-    let Some((_, rest)) = text.split_once("line number preceded by colons (") else { return Vec::new() };
-    let Some((numbers, _)) = rest.split_once(')') else { return Vec::new() };
-    numbers.split(',').filter_map(|number| number.trim().parse().ok()).collect()
+    let Some((_, rest)) = text.split_once("line number preceded by colons (") else {
+        return Vec::new();
+    };
+    let Some((numbers, _)) = rest.split_once(')') else {
+        return Vec::new();
+    };
+    numbers
+        .split(',')
+        .filter_map(|number| number.trim().parse().ok())
+        .collect()
 }
 
 #[cfg(test)]
@@ -427,14 +469,29 @@ mod tests {
 
     #[test]
     fn parses_the_line_numbers_of_a_certificate_with_several_entries() {
-        assert_eq!(ambiguous_line_numbers("… please specify a line number preceded by colons (3, 4, 5)!"), [3, 4, 5]);
+        assert_eq!(
+            ambiguous_line_numbers("… please specify a line number preceded by colons (3, 4, 5)!"),
+            [3, 4, 5]
+        );
         assert!(ambiguous_line_numbers("Entry 'x' deleted in crtlist 'y'!").is_empty());
     }
 
     #[test]
     fn distinguishes_waiting_completed_and_stuck_deletions() {
-        let server = Deletion::Server { backend: "b".to_owned(), server: "s".to_owned(), keywords: None };
-        let state = |text: &str| deletion_state(&server, &RuntimeResponse { severity: Some(3), text: text.to_owned() });
+        let server = Deletion::Server {
+            backend: "b".to_owned(),
+            server: "s".to_owned(),
+            keywords: None,
+        };
+        let state = |text: &str| {
+            deletion_state(
+                &server,
+                &RuntimeResponse {
+                    severity: Some(3),
+                    text: text.to_owned(),
+                },
+            )
+        };
         let held = "Server still has connections attached to it, cannot remove it.";
         assert_eq!(state(held), Some(DeletionState::Waiting));
         assert_eq!(state("No such server."), Some(DeletionState::Gone));

@@ -24,7 +24,10 @@ pub fn check_limits(op: &Op, files: &FileSet) -> Result<(), RuntimeError> {
     let read = |path: &FilePath| {
         let content = files.get(path).ok_or_else(|| std::io::ErrorKind::NotFound.into());
         let text = content.and_then(|file| std::str::from_utf8(&file.content).map_err(std::io::Error::other));
-        text.map_err(|source| RuntimeError::File { path: path.as_str().into(), source })
+        text.map_err(|source| RuntimeError::File {
+            path: path.as_str().into(),
+            source,
+        })
     };
     let check_all = |commands: &[Command]| commands.iter().try_for_each(|command| check_command(&command.line));
     check_all(&simple(op)?.unwrap_or_default())?;
@@ -63,5 +66,10 @@ pub(crate) fn check(command: &str, size: usize, limit: usize, unit: &'static str
     if size <= limit {
         return Ok(());
     }
-    Err(RuntimeError::TooLong { command: without_entry(command).chars().take(120).collect(), size, limit, unit })
+    Err(RuntimeError::TooLong {
+        command: without_entry(command).chars().take(120).collect(),
+        size,
+        limit,
+        unit,
+    })
 }

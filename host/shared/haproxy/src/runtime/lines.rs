@@ -37,13 +37,23 @@ pub(crate) fn dumped_entries(dump: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 pub(crate) fn crt_list(content: &str) -> impl Iterator<Item = CrtListLine<'_>> {
-    content.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
-        let line = line.trim_start();
-        let (certificate, rest) = line.split_at(line.find([' ', '\t', '[']).unwrap_or(line.len()));
-        let bracketed = rest.trim_start().strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        let (options, sni) = bracketed.unwrap_or(("", rest));
-        (!certificate.is_empty()).then(|| CrtListLine { certificate, options, sni: sni.split_whitespace().collect() })
-    })
+    content
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| {
+            let line = line.trim_start();
+            let (certificate, rest) = line.split_at(line.find([' ', '\t', '[']).unwrap_or(line.len()));
+            let bracketed = rest
+                .trim_start()
+                .strip_prefix('[')
+                .and_then(|rest| rest.split_once(']'));
+            let (options, sni) = bracketed.unwrap_or(("", rest));
+            (!certificate.is_empty()).then(|| CrtListLine {
+                certificate,
+                options,
+                sni: sni.split_whitespace().collect(),
+            })
+        })
 }
 
 #[cfg(test)]
@@ -60,7 +70,21 @@ mod tests {
     #[test]
     fn crt_list_options_and_names_are_optional() {
         let lines: Vec<_> = crt_list("# ssl/l\nssl/a.pem:1 [alpn h2 ] a.test !b.test\n\nssl/b.pem\n").collect();
-        let first = CrtListLine { certificate: "ssl/a.pem:1", options: "alpn h2 ", sni: vec!["a.test", "!b.test"] };
-        assert_eq!(lines, [first, CrtListLine { certificate: "ssl/b.pem", options: "", sni: Vec::new() }]);
+        let first = CrtListLine {
+            certificate: "ssl/a.pem:1",
+            options: "alpn h2 ",
+            sni: vec!["a.test", "!b.test"],
+        };
+        assert_eq!(
+            lines,
+            [
+                first,
+                CrtListLine {
+                    certificate: "ssl/b.pem",
+                    options: "",
+                    sni: Vec::new()
+                }
+            ]
+        );
     }
 }

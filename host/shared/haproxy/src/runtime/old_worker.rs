@@ -71,8 +71,16 @@ struct Steps<'a> {
 impl OldWorker {
     /// Creates the state of the worker `pid`. `timeout` applies to each request to the master.
     pub fn new(master_socket: &Path, pid: u32, timeout: Duration) -> Self {
-        let relay = Relay { socket: master_socket.to_owned(), pid, timeout };
-        Self { relay, changes: GuardChanges::default(), compared: BTreeMap::new() }
+        let relay = Relay {
+            socket: master_socket.to_owned(),
+            pid,
+            timeout,
+        };
+        Self {
+            relay,
+            changes: GuardChanges::default(),
+            compared: BTreeMap::new(),
+        }
     }
 
     /// Records changes that the worker has not received.
@@ -99,7 +107,10 @@ impl OldWorker {
             return Err(OldWorkerError::MapNotLoaded(map.clone()));
         }
         let mut texts = Vec::new();
-        for map in loaded.iter().filter(|map| maps.get(*map).is_some_and(|now| self.compared.get(*map) != Some(now))) {
+        for map in loaded
+            .iter()
+            .filter(|map| maps.get(*map).is_some_and(|now| self.compared.get(*map) != Some(now)))
+        {
             let path: PathBuf = base_dir.join(map.as_str());
             let file = std::fs::read_to_string(&path).map_err(|source| RuntimeError::File { path, source })?;
             texts.push((map, self.relay.dump(map).await?, file));
@@ -125,9 +136,19 @@ impl OldWorker {
         }
         steps.run(&self.relay).await?;
         self.compared.clone_from(maps);
-        let GuardChanges { rules_changed, lifted, servers, .. } = std::mem::take(&mut self.changes);
+        let GuardChanges {
+            rules_changed,
+            lifted,
+            servers,
+            ..
+        } = std::mem::take(&mut self.changes);
         let lifted = if rules_changed { lifted } else { BTreeMap::new() };
-        self.changes = GuardChanges { rules_changed, lifted, servers, ..GuardChanges::default() };
+        self.changes = GuardChanges {
+            rules_changed,
+            lifted,
+            servers,
+            ..GuardChanges::default()
+        };
         Ok(())
     }
 }
@@ -141,8 +162,16 @@ impl<'a> Comparison<'a> {
         }
         let mut own = Steps::default();
         self.plan_unordered(&mut own);
-        let edits = [own.fragment_upserts, own.deletes, own.guard_deletes, own.guard_upserts, own.upserts];
-        steps.sensitive.extend(edits.into_iter().flatten().chain(own.fragment_deletes));
+        let edits = [
+            own.fragment_upserts,
+            own.deletes,
+            own.guard_deletes,
+            own.guard_upserts,
+            own.upserts,
+        ];
+        steps
+            .sensitive
+            .extend(edits.into_iter().flatten().chain(own.fragment_deletes));
     }
 
     fn plan_unordered(&self, steps: &mut Steps<'a>) {
@@ -154,12 +183,34 @@ impl<'a> Comparison<'a> {
                 Some(known) if known == value || self.keeps(key) => continue,
                 Some(_) => Edit::Set { map, key, value },
             };
-            let step = if self.set.contains(key) { &mut steps.guard_upserts } else { &mut steps.upserts };
-            if is_fragment(key) { &mut steps.fragment_upserts } else { step }.push(edit);
+            let step = if self.set.contains(key) {
+                &mut steps.guard_upserts
+            } else {
+                &mut steps.upserts
+            };
+            if is_fragment(key) {
+                &mut steps.fragment_upserts
+            } else {
+                step
+            }
+            .push(edit);
         }
-        for &(key, _) in self.held.iter().filter(|(key, _)| held.contains_key(key) && !self.keeps(key)) {
-            let step = if self.lifted.contains(key) { &mut steps.guard_deletes } else { &mut steps.deletes };
-            if is_fragment(key) { &mut steps.fragment_deletes } else { step }.push(Edit::Delete { map, key });
+        for &(key, _) in self
+            .held
+            .iter()
+            .filter(|(key, _)| held.contains_key(key) && !self.keeps(key))
+        {
+            let step = if self.lifted.contains(key) {
+                &mut steps.guard_deletes
+            } else {
+                &mut steps.deletes
+            };
+            if is_fragment(key) {
+                &mut steps.fragment_deletes
+            } else {
+                step
+            }
+            .push(Edit::Delete { map, key });
         }
     }
 
@@ -171,13 +222,27 @@ impl<'a> Comparison<'a> {
         let with_held_value = |key: &'a str| Some((key, *held.get(key)?));
         let mut current = self.held.clone();
         if !self.set.is_empty() {
-            let guarded =
-                |entry: &MapEntry<'a>| if self.set.contains(entry.0) { Some(*entry) } else { with_held_value(entry.0) };
+            let guarded = |entry: &MapEntry<'a>| {
+                if self.set.contains(entry.0) {
+                    Some(*entry)
+                } else {
+                    with_held_value(entry.0)
+                }
+            };
             current = self.wanted.iter().filter_map(guarded).chain(dropped()).collect();
             steps.guarded_maps.push((self.map, current.clone()));
         }
-        let value = |entry: &MapEntry<'a>| with_held_value(entry.0).filter(|_| self.keeps(entry.0)).unwrap_or(*entry);
-        let last: Vec<_> = self.wanted.iter().map(value).chain(dropped().filter(|(key, _)| self.keeps(key))).collect();
+        let value = |entry: &MapEntry<'a>| {
+            with_held_value(entry.0)
+                .filter(|_| self.keeps(entry.0))
+                .unwrap_or(*entry)
+        };
+        let last: Vec<_> = self
+            .wanted
+            .iter()
+            .map(value)
+            .chain(dropped().filter(|(key, _)| self.keeps(key)))
+            .collect();
         if last != current {
             steps.final_maps.push((self.map, last));
         }

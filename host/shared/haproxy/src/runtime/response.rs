@@ -27,20 +27,33 @@ impl RuntimeResponse {
     }
 
     pub(crate) fn to_error(&self, command: &str) -> RuntimeError {
-        let response = if self.text.is_empty() { "an empty response".to_owned() } else { self.text.clone() };
+        let response = if self.text.is_empty() {
+            "an empty response".to_owned()
+        } else {
+            self.text.clone()
+        };
         let command = without_entry(command).to_owned();
-        RuntimeError::Rejected { command, response: response.chars().take(500).collect() }
+        RuntimeError::Rejected {
+            command,
+            response: response.chars().take(500).collect(),
+        }
     }
 }
 
 /// Cuts a command that edits a map off after the map's name, because the entry may be secret.
 pub(crate) fn without_entry(command: &str) -> &str {
-    if !["add map ", "set map ", "del map "].iter().any(|start| command.starts_with(start)) {
+    if !["add map ", "set map ", "del map "]
+        .iter()
+        .any(|start| command.starts_with(start))
+    {
         return command;
     }
 
     let words = if command.starts_with("add map @") { 4 } else { 3 };
-    command.match_indices(' ').nth(words - 1).map_or(command, |(end, _)| &command[..end])
+    command
+        .match_indices(' ')
+        .nth(words - 1)
+        .map_or(command, |(end, _)| &command[..end])
 }
 
 /// Splits the text into responses, each terminated by an empty line. Truncated text after the last empty line is
@@ -65,7 +78,9 @@ pub(crate) fn frames(text: &str) -> Vec<RuntimeResponse> {
 /// start with `#` are headers.
 pub(crate) fn names(text: &str) -> Vec<FilePath> {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
-    lines.filter_map(|line| FilePath::new(line.split_whitespace().next()?).ok()).collect()
+    lines
+        .filter_map(|line| FilePath::new(line.split_whitespace().next()?).ok())
+        .collect()
 }
 
 /// Parses the file names in `show map`: `4 (maps/m.map) pattern loaded from …`.
@@ -75,14 +90,20 @@ pub(crate) fn names_in_parentheses(text: &str) -> Vec<FilePath> {
         let (name, _) = rest.split_once(')')?;
         FilePath::new(name).ok()
     };
-    text.lines().filter(|line| !line.starts_with('#')).filter_map(between).collect()
+    text.lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(between)
+        .collect()
 }
 
 fn response(lines: &[&str]) -> RuntimeResponse {
     let text = lines.join("\n");
     let prefixed = text.strip_prefix('[').and_then(|rest| rest.split_once("]: "));
     match prefixed.and_then(|(number, rest)| Some((number.parse::<u8>().ok()?, rest))) {
-        Some((severity, rest)) => RuntimeResponse { severity: Some(severity), text: rest.to_owned() },
+        Some((severity, rest)) => RuntimeResponse {
+            severity: Some(severity),
+            text: rest.to_owned(),
+        },
         None => RuntimeResponse { severity: None, text },
     }
 }
@@ -96,7 +117,13 @@ mod tests {
         let responses = frames("\n\n[6]: New server registered.\n\nCommitting ssl/x.pem..\nSuccess!\n\n[3]: cut sho");
         assert_eq!(responses.len(), 4);
         assert!(responses[0].is_empty() && responses[1].is_empty());
-        assert_eq!(responses[2], RuntimeResponse { severity: Some(6), text: "New server registered.".to_owned() });
+        assert_eq!(
+            responses[2],
+            RuntimeResponse {
+                severity: Some(6),
+                text: "New server registered.".to_owned()
+            }
+        );
         assert_eq!(responses[3].text, "Committing ssl/x.pem..\nSuccess!");
     }
 

@@ -44,14 +44,23 @@ mod tests {
 
     #[test]
     fn rejects_values_that_are_not_one_word() {
-        for bad in ["", "a;b", "a b", "a\tb", "a\nb", "a\\b", "<<x", "a<<", "a\u{0}b", "a\u{a0}b", "\u{7f}"] {
+        for bad in [
+            "", "a;b", "a b", "a\tb", "a\nb", "a\\b", "<<x", "a<<", "a\u{0}b", "a\u{a0}b", "\u{7f}",
+        ] {
             assert!(check_token(bad).is_err(), "{bad:?} must be rejected");
         }
     }
 
     #[test]
     fn accepts_names_paths_and_map_keys_unchanged() {
-        for good in ["be_default", "/shop/cart", "a.b|/x?y=%20&z#f", "[::1]:80", "grüße.example", "a<b"] {
+        for good in [
+            "be_default",
+            "/shop/cart",
+            "a.b|/x?y=%20&z#f",
+            "[::1]:80",
+            "grüße.example",
+            "a<b",
+        ] {
             assert_eq!(check_token(good), Ok(good));
         }
     }

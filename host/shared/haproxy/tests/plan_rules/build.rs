@@ -48,7 +48,9 @@ impl Build {
         let entries: Vec<KeyValue> = vec![("/a", "b1"), ("/b", "b2"), ("/c", "b1")];
         let text = |(path, content): (&str, &str)| (path.to_owned(), content.to_owned());
         Self {
-            core: [("global", "g"), ("frontend http", "f"), ("frontend https", "f")].map(text).into(),
+            core: [("global", "g"), ("frontend http", "f"), ("frontend https", "f")]
+                .map(text)
+                .into(),
             profiles: vec![text(("fast", "p"))],
             backends: vec![
                 backend("b1", "fast", vec![server("s1", 1), server("s2", 2), disabled]),
@@ -92,7 +94,10 @@ impl Build {
     }
 
     pub(crate) fn keyword(&mut self, backend: usize, server: usize, name: &str, value: Option<&str>) {
-        let keyword = Keyword { name: name.into(), value: value.map(Into::into) };
+        let keyword = Keyword {
+            name: name.into(),
+            value: value.map(Into::into),
+        };
         self.backends[backend].servers[server].keywords.push(keyword);
     }
 
@@ -133,9 +138,20 @@ impl Build {
         let mut add_file = |name: &str, kind, text: &str, entries| {
             let mut file = File::new(path(name), kind, text.to_owned());
             file.reload_on_change = self.reloading.contains(&name);
-            let File { digest, reload_on_change, .. } = file;
+            let File {
+                digest,
+                reload_on_change,
+                ..
+            } = file;
             let sensitive = name == "maps/secret.map";
-            let record = FileRecord { digest, size: text.len() as u64, kind, reload_on_change, sensitive, entries };
+            let record = FileRecord {
+                digest,
+                size: text.len() as u64,
+                kind,
+                reload_on_change,
+                sensitive,
+                entries,
+            };
             records.insert(path(name), Arc::new(record));
             files.insert(path(name), file);
         };
@@ -151,7 +167,15 @@ impl Build {
                     guard: value.starts_with("deny"),
                 })
                 .collect();
-            add_file(name, FileKind::Map, &text, Entries::Map { ordered: *ordered, entries });
+            add_file(
+                name,
+                FileKind::Map,
+                &text,
+                Entries::Map {
+                    ordered: *ordered,
+                    entries,
+                },
+            );
         }
         for (name, content) in &self.files {
             let kind = match name.as_str() {
@@ -163,7 +187,12 @@ impl Build {
         }
         if !self.list.is_empty() || config.contains(LIST) {
             let text: String = self.list.iter().map(crt_list_line).collect();
-            add_file(LIST, FileKind::CrtList, &text, Entries::CrtList(self.list.clone().into()));
+            add_file(
+                LIST,
+                FileKind::CrtList,
+                &text,
+                Entries::CrtList(self.list.clone().into()),
+            );
         }
         let plan = Plan {
             schema_version: PLAN_SCHEMA_VERSION,
@@ -174,7 +203,11 @@ impl Build {
                 .iter()
                 .map(|(name, text)| (Arc::from(&**name), profile_record(name, text)))
                 .collect(),
-            backends: self.backends.iter().map(|backend| (backend.name.clone(), Arc::new(backend.clone()))).collect(),
+            backends: self
+                .backends
+                .iter()
+                .map(|backend| (backend.name.clone(), Arc::new(backend.clone())))
+                .collect(),
             binds: Vec::new(),
             files: records,
         };
@@ -204,11 +237,22 @@ pub(crate) fn diff(next: &Built, baseline: &Baseline<'_>) -> Diff {
 /// Returns the baseline of a worker that runs `plan` and has nothing pending.
 pub(crate) fn settled<'a>(plan: &'a Plan, haproxy: MinorVersion, inventory: &'a Inventory) -> Baseline<'a> {
     static NONE: BTreeSet<String> = BTreeSet::new();
-    Baseline { plan: Some(plan), haproxy, inventory, pending_deletes: &NONE, reload_pending: false, pending: None }
+    Baseline {
+        plan: Some(plan),
+        haproxy,
+        inventory,
+        pending_deletes: &NONE,
+        reload_pending: false,
+        pending: None,
+    }
 }
 
 fn crt_list_line(entry: &CrtListEntry) -> String {
-    let options = if entry.options.is_empty() { String::new() } else { format!(" [{}]", entry.options) };
+    let options = if entry.options.is_empty() {
+        String::new()
+    } else {
+        format!(" [{}]", entry.options)
+    };
     format!("{}{options} {}\n", entry.certificate, entry.sni.join(" "))
 }
 
@@ -220,14 +264,23 @@ fn put(list: &mut Vec<(String, String)>, name: &str, text: &str) {
 }
 
 fn section(kind: SectionKind, name: &str, text: &str) -> SectionRecord {
-    SectionRecord { kind, name: name.into(), text: Digest::compute(text.as_bytes()) }
+    SectionRecord {
+        kind,
+        name: name.into(),
+        text: Digest::compute(text.as_bytes()),
+    }
 }
 
 fn profile_record(name: &str, text: &str) -> ProfileRecord {
     // Settings are indented; the header and placeholder texts are not.
     let recorded = |line: &&str| line.starts_with("default-server") || (line.starts_with(' ') && is_load_only(line));
     let server_lines = text.lines().filter(recorded).map(Into::into).collect();
-    ProfileRecord { name: name.into(), text: Digest::compute(text.as_bytes()), mode: ProxyMode::Http, server_lines }
+    ProfileRecord {
+        name: name.into(),
+        text: Digest::compute(text.as_bytes()),
+        mode: ProxyMode::Http,
+        server_lines,
+    }
 }
 
 pub(crate) fn path(path: &str) -> FilePath {
@@ -240,7 +293,11 @@ pub(crate) fn host(name: &str) -> ServerAddress {
 
 pub(crate) fn entry(certificate: &str, options: &str, sni: &[&str]) -> CrtListEntry {
     let sni = sni.iter().map(|&name| name.into()).collect();
-    CrtListEntry { certificate: path(certificate), options: options.into(), sni }
+    CrtListEntry {
+        certificate: path(certificate),
+        options: options.into(),
+        sni,
+    }
 }
 
 pub(crate) fn server(name: &str, last: u8) -> ServerRecord {
@@ -259,14 +316,26 @@ pub(crate) fn numbered(number: u16) -> ServerRecord {
 }
 
 pub(crate) fn backend(name: &str, profile: &str, servers: Vec<ServerRecord>) -> BackendRecord {
-    BackendRecord { name: name.into(), profile: profile.into(), mode: ProxyMode::Http, body: "".into(), servers }
+    BackendRecord {
+        name: name.into(),
+        profile: profile.into(),
+        mode: ProxyMode::Http,
+        body: "".into(),
+        servers,
+    }
 }
 
 /// Renders the backend's section of `haproxy.cfg`.
 pub(crate) fn backend_text(backend: &BackendRecord) -> String {
     let mut text = format!("backend {} from {}\n{}", backend.name, backend.profile, backend.body);
     for server in &backend.servers {
-        let ServerRecord { name, address, port, weight, .. } = server;
+        let ServerRecord {
+            name,
+            address,
+            port,
+            weight,
+            ..
+        } = server;
         write!(text, "  server {name} {address}:{port} weight {weight}").unwrap();
         if server.disabled {
             text.push_str(" disabled");

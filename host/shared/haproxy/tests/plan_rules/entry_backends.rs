@@ -34,7 +34,11 @@ fn on_3_0(next: &Built, pending: Option<&Plan>) -> Diff {
     let loaded = inventory(&old);
     diff(
         next,
-        &Baseline { reload_pending: pending.is_some(), pending, ..settled(&old, MinorVersion::new(3, 0), &loaded) },
+        &Baseline {
+            reload_pending: pending.is_some(),
+            pending,
+            ..settled(&old, MinorVersion::new(3, 0), &loaded)
+        },
     )
 }
 
@@ -46,7 +50,12 @@ fn entry_waits_for_the_reload_that_adds_its_backend() {
         for pending in [None, Some(&pending.plan)] {
             assert_eq!(on_3_0(&declaring(with_b3(), value, "b3"), pending).in_place_ops, []);
             for available in ["b1", "absent"] {
-                assert_eq!(on_3_0(&declaring(with_b3(), value, available), pending).in_place_ops.len(), 1);
+                assert_eq!(
+                    on_3_0(&declaring(with_b3(), value, available), pending)
+                        .in_place_ops
+                        .len(),
+                    1
+                );
             }
         }
     }
@@ -64,10 +73,16 @@ fn entry_changes_after_its_new_backend_and_before_its_old_one_is_removed() {
     let old = declaring(Build::sample(), "b2|y", "b2");
     let mut next = with_b3();
     next.backends.remove(1);
-    let decided = diff(&declaring(next, "b3|y", "b3"), &settled(&old, MinorVersion::new(3, 4), &inventory(&old)));
+    let decided = diff(
+        &declaring(next, "b3|y", "b3"),
+        &settled(&old, MinorVersion::new(3, 4), &inventory(&old)),
+    );
     let ops = short(&decided.ops);
     let position = |op: &str| ops.iter().position(|actual| actual.starts_with(op)).unwrap();
-    assert!(position("publish b3") < position("map_set") && position("map_set") < position("unpublish b2"), "{ops:?}");
+    assert!(
+        position("publish b3") < position("map_set") && position("map_set") < position("unpublish b2"),
+        "{ops:?}"
+    );
 }
 
 #[test]

@@ -28,8 +28,15 @@ fn a_file_changes_at_run_time_only_if_every_use_is_a_pattern_list() {
     let edit = |b: &mut Build| b.file("general/deny.lst", "192.0.2.2\n");
     let acl = "acl deny.lst src -f general/deny.lst\n# errorfile 503 general/deny.lst\n";
     runtime(&referring(acl, |_| {}, edit), &["pattern_replace general/deny.lst"]);
-    for other in ["http-request return file general/deny.lst", "acl b src -f ./general/deny.lst"] {
-        reload(&referring(&format!("{acl}{other}"), |_| {}, edit), ReasonCode::FileReloadsOnChange, "deny.lst changed");
+    for other in [
+        "http-request return file general/deny.lst",
+        "acl b src -f ./general/deny.lst",
+    ] {
+        reload(
+            &referring(&format!("{acl}{other}"), |_| {}, edit),
+            ReasonCode::FileReloadsOnChange,
+            "deny.lst changed",
+        );
     }
     let older_agent = referring(acl, |loaded| loaded.patterns.clear(), edit);
     reload(&older_agent, ReasonCode::FileReloadsOnChange, "deny.lst changed");
@@ -53,7 +60,11 @@ fn enabling_reload_on_change_reloads_earlier_edits() {
     assert_eq!(run(&off, &edited, MinorVersion::new(3, 0)).verdict, Verdict::FileOnly);
     let mut on = edited.clone();
     on.reloading.push("general/x.lua");
-    reload(&run(&edited, &on, MinorVersion::new(3, 0)), ReasonCode::FileReloadsOnChange, "general/x.lua");
+    reload(
+        &run(&edited, &on, MinorVersion::new(3, 0)),
+        ReasonCode::FileReloadsOnChange,
+        "general/x.lua",
+    );
 }
 
 #[test]
@@ -61,10 +72,18 @@ fn referenced_map_missing_from_the_inventory_needs_a_reload() {
     let unlisted = |loaded: &mut Inventory| loaded.maps.clear();
     let edit = |b: &mut Build| b.map("maps/path.map").push(("/d", "b1"));
     for text in ["map(maps/path.map)", "map(./maps/path.map)", "map(opt@maps/path.map)"] {
-        reload(&referring(text, unlisted, edit), ReasonCode::FileReloadsOnChange, "maps/path.map changed");
+        reload(
+            &referring(text, unlisted, edit),
+            ReasonCode::FileReloadsOnChange,
+            "maps/path.map changed",
+        );
     }
     let new = |b: &mut Build| b.maps.push(("maps/new.map".to_owned(), false, vec![("a", "b")]));
-    reload(&referring("map(opt@maps/new.map)", |_| {}, new), ReasonCode::FileReloadsOnChange, "new.map is new");
+    reload(
+        &referring("map(opt@maps/new.map)", |_| {}, new),
+        ReasonCode::FileReloadsOnChange,
+        "new.map is new",
+    );
     assert_eq!(referring("", |_| {}, new).verdict, Verdict::FileOnly);
 }
 
@@ -72,32 +91,65 @@ fn referenced_map_missing_from_the_inventory_needs_a_reload() {
 fn tls_file_outside_the_runtime_api_needs_a_reload() {
     let unlisted = |loaded: &mut Inventory| *loaded = Inventory::default();
     let renew = |b: &mut Build| b.file("ssl/a.pem", "renewed");
-    reload(&referring("", unlisted, renew), ReasonCode::FileReloadsOnChange, "ssl/a.pem changed");
+    reload(
+        &referring("", unlisted, renew),
+        ReasonCode::FileReloadsOnChange,
+        "ssl/a.pem changed",
+    );
     let renew = |b: &mut Build| b.file("ssl/ca.pem", "renewed");
-    for text in ["load crt ca.pem alias site", "jwt_verify(RS256,\"ssl/ca.pem\")", "bind :1 ca-file ssl/"] {
-        reload(&referring(text, unlisted, renew), ReasonCode::FileReloadsOnChange, "ssl/ca.pem changed");
+    for text in [
+        "load crt ca.pem alias site",
+        "jwt_verify(RS256,\"ssl/ca.pem\")",
+        "bind :1 ca-file ssl/",
+    ] {
+        reload(
+            &referring(text, unlisted, renew),
+            ReasonCode::FileReloadsOnChange,
+            "ssl/ca.pem changed",
+        );
     }
     assert_eq!(referring("", unlisted, renew).verdict, Verdict::FileOnly);
     let two_uses = referring("bind :1 ca-file ssl/ca.pem ca-sign-file ssl/ca.pem", |_| {}, renew);
     reload(&two_uses, ReasonCode::FileReloadsOnChange, "ssl/ca.pem changed");
-    reload(&after(|b| b.file("ssl/a.pem.ocsp", "staple")), ReasonCode::FileReloadsOnChange, "a.pem.ocsp is new");
+    reload(
+        &after(|b| b.file("ssl/a.pem.ocsp", "staple")),
+        ReasonCode::FileReloadsOnChange,
+        "a.pem.ocsp is new",
+    );
     let add = |b: &mut Build| b.file("ssl/c.pem", "new");
-    reload(&referring("bind :1 ssl crt ssl/", |_| {}, add), ReasonCode::FileReloadsOnChange, "c.pem is new");
-    assert_eq!(referring("bind :1 ssl crt ssl/a.pem", |_| {}, add).verdict, Verdict::FileOnly);
+    reload(
+        &referring("bind :1 ssl crt ssl/", |_| {}, add),
+        ReasonCode::FileReloadsOnChange,
+        "c.pem is new",
+    );
+    assert_eq!(
+        referring("bind :1 ssl crt ssl/a.pem", |_| {}, add).verdict,
+        Verdict::FileOnly
+    );
 }
 
 #[test]
 fn unused_certificate_is_deleted_at_run_time() {
     let mut old = Build::sample();
     old.file("ssl/c.pem", "unused");
-    runtime(&run(&old, &Build::sample(), MinorVersion::new(3, 0)), &["cert_del ssl/c.pem"]);
+    runtime(
+        &run(&old, &Build::sample(), MinorVersion::new(3, 0)),
+        &["cert_del ssl/c.pem"],
+    );
 }
 
 #[test]
 fn a_crt_list_entry_needs_its_ca_to_be_loaded() {
     let with = |options: &'static str| after(move |b| b.list.push(entry("ssl/b.pem", options, &["c.test"])));
-    runtime(&with("ca-file ssl/ca.pem verify required"), &["list_add lists/l.list ssl/b.pem"]);
-    reload(&with("ca-file ssl/other.pem verify required"), ReasonCode::CrtListNotLoaded, "ssl/other.pem");
+    runtime(
+        &with("ca-file ssl/ca.pem verify required"),
+        &["list_add lists/l.list ssl/b.pem"],
+    );
+    reload(
+        &with("ca-file ssl/other.pem verify required"),
+        ReasonCode::CrtListNotLoaded,
+        "ssl/other.pem",
+    );
 }
 
 #[test]

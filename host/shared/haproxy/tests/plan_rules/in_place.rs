@@ -20,7 +20,13 @@ fn in_place_operations_never_remove_what_only_the_reload_replaces() {
         "map_set maps/path.map /b b1",
     ];
     assert_eq!(short(&decided.in_place_ops), expected);
-    assert!(matches!(decided.in_place_ops[3], Op::ServerSetState { state: ServerState::Maint, .. }));
+    assert!(matches!(
+        decided.in_place_ops[3],
+        Op::ServerSetState {
+            state: ServerState::Maint,
+            ..
+        }
+    ));
 
     // All maps wait if a value needs a backend that only the reload adds, or if an entry is deleted while the frontends
     // change.
@@ -48,7 +54,14 @@ fn change_joins_a_pending_reload() {
     let old = Build::sample().plan();
     let mut next = Build::sample();
     next.backends[0].servers[0].weight = 7;
-    let decided = with(&old, &next.plan(), MinorVersion::new(3, 4), &inventory(&old), &BTreeSet::new(), true);
+    let decided = with(
+        &old,
+        &next.plan(),
+        MinorVersion::new(3, 4),
+        &inventory(&old),
+        &BTreeSet::new(),
+        true,
+    );
     reload(&decided, ReasonCode::ReloadPending, "already pending");
     assert_eq!(short(&decided.in_place_ops), ["weight b1/s1 7"]);
 }
@@ -83,7 +96,11 @@ fn in_place_operations_start_from_the_pending_plan() {
         pending: Some(&pending),
     };
     // b3 is not loaded yet, and the new server in b2 waits for that backend's changed settings.
-    let expected = ["addr b1/s8 10.0.0.88:80", "state b1/s9 maint", "map_add maps/path.map /e b2"];
+    let expected = [
+        "addr b1/s8 10.0.0.88:80",
+        "state b1/s9 maint",
+        "map_add maps/path.map /e b2",
+    ];
     assert_eq!(short(&diff(&next, &baseline).in_place_ops), expected);
 
     // All maps wait if an entry references a pending backend, or is deleted while a section change is pending.
@@ -98,7 +115,10 @@ fn in_place_operations_start_from_the_pending_plan() {
         next.backends.push(backend("b3", "fast", vec![]));
         let pending = next.plan();
         change(&mut next);
-        let baseline = Baseline { pending: Some(&pending), ..baseline };
+        let baseline = Baseline {
+            pending: Some(&pending),
+            ..baseline
+        };
         assert!(diff(&next.plan(), &baseline).in_place_ops.is_empty());
     }
 }
@@ -133,12 +153,20 @@ fn last_server_keeps_serving_until_the_reload_adds_its_replacement() {
             backend.servers.push(server("s5", 5));
         }
     });
-    assert_eq!(short(&decided.in_place_ops), ["state b1/s1 maint"], "b2 has only one server");
+    assert_eq!(
+        short(&decided.in_place_ops),
+        ["state b1/s1 maint"],
+        "b2 has only one server"
+    );
 }
 
 #[test]
 fn operation_limit_also_applies_in_place() {
-    let decided = after(|b| b.backends[0].servers.extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1))));
+    let decided = after(|b| {
+        b.backends[0]
+            .servers
+            .extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1)))
+    });
     reload(&decided, ReasonCode::TooManyOperations, "slower than a reload");
     assert!(decided.in_place_ops.is_empty());
 }

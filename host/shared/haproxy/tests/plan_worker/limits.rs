@@ -29,12 +29,26 @@ fn at_the_limit(
         let mut worker = Worker::load(version, base);
         let sizes: Vec<_> = (expected.start..=expected.end).collect();
         let fitting = sizes.partition_point(|&size| worker.diff(&sized(size)).verdict == Verdict::Runtime);
-        assert!((1..sizes.len()).contains(&fitting), "{version}: the limit is not in {expected:?}");
+        assert!(
+            (1..sizes.len()).contains(&fitting),
+            "{version}: the limit is not in {expected:?}"
+        );
         let limit = sizes[fitting - 1];
         for size in limit - 2..=limit {
-            assert_eq!(worker.apply(&sized(size)).verdict, Verdict::Runtime, "{version}: {size}");
-            assert!(arrived(&worker, size), "{version}: size {size} was not applied completely");
-            assert_eq!(worker.apply(base).verdict, Verdict::Runtime, "{version}: back from {size}");
+            assert_eq!(
+                worker.apply(&sized(size)).verdict,
+                Verdict::Runtime,
+                "{version}: {size}"
+            );
+            assert!(
+                arrived(&worker, size),
+                "{version}: size {size} was not applied completely"
+            );
+            assert_eq!(
+                worker.apply(base).verdict,
+                Verdict::Runtime,
+                "{version}: back from {size}"
+            );
         }
         assert_eq!(worker.diff(&sized(limit + 1)).verdict, Verdict::Reload, "{version}");
     }
@@ -49,12 +63,16 @@ fn measuring_map() -> Build {
     let mut build = frontend(&format!(
         "  bind unix@http.sock accept-proxy\n  http-request return status 200 hdr size %[path,map({MAP}),length]\n"
     ));
-    build.maps.push((MAP.to_owned(), false, vec![("/a", "neighbour"), ("/z", "neighbour")]));
+    build
+        .maps
+        .push((MAP.to_owned(), false, vec![("/a", "neighbour"), ("/z", "neighbour")]));
     build
 }
 
 fn has_value_with_size(worker: &Worker, path: &str, size: usize) -> bool {
-    worker.get("192.0.2.1", "any", path).contains(&format!("size: {size}\r\n"))
+    worker
+        .get("192.0.2.1", "any", path)
+        .contains(&format!("size: {size}\r\n"))
 }
 
 #[test]
@@ -65,7 +83,11 @@ fn long_map_entry_is_not_truncated_as_a_command_or_a_payload() {
         at_the_limit(
             near_a_request(),
             &measuring_map(),
-            |build, size| build.map(MAP).insert(1, ("/m", format!("{start}{}", "v".repeat(size - 3)).leak())),
+            |build, size| {
+                build
+                    .map(MAP)
+                    .insert(1, ("/m", format!("{start}{}", "v".repeat(size - 3)).leak()))
+            },
             |worker, size| {
                 has_value_with_size(worker, "/m", size)
                     && ["/a", "/z"].iter().all(|key| has_value_with_size(worker, key, 9))
@@ -82,10 +104,15 @@ fn large_changes_are_split_over_requests() {
             let mut worker = Worker::load(version, &measuring_map());
             let mut next = measuring_map();
             let entries = (0..400).map(|n| (format!("/m{n:03}"), format!("v{separator}{}", "v".repeat(n + 1))));
-            next.map(MAP).extend(entries.map(|(key, value)| (&*key.leak(), &*value.leak())));
+            next.map(MAP)
+                .extend(entries.map(|(key, value)| (&*key.leak(), &*value.leak())));
             assert_eq!(worker.apply(&next).verdict, Verdict::Runtime);
             let show = format!("show map {MAP}");
-            assert_eq!(worker.entries(&show), Worker::load(version, &next).entries(&show), "{version}");
+            assert_eq!(
+                worker.entries(&show),
+                Worker::load(version, &next).entries(&show),
+                "{version}"
+            );
         }
     }
 }
@@ -123,7 +150,12 @@ fn last_word_of_a_long_server_command_takes_effect() {
                 new.keywords.push(Keyword::with("maxconn", "77"));
             });
         },
-        |worker, _| worker.show("show stat -1 4 -1").lines().any(|line| line.starts_with("b,new,0,0,0,0,77,")),
+        |worker, _| {
+            worker
+                .show("show stat -1 4 -1")
+                .lines()
+                .any(|line| line.starts_with("b,new,0,0,0,0,77,"))
+        },
     );
 }
 
@@ -132,7 +164,9 @@ fn last_word_of_a_long_server_command_takes_effect() {
 fn many_servers_with_the_longest_names_are_deleted() {
     let base = with_backend(&"b".repeat(600));
     let mut full = base.clone();
-    full.backends[0].servers.extend((0..60).map(|n| server(&format!("{n:s>253}"), 1)));
+    full.backends[0]
+        .servers
+        .extend((0..60).map(|n| server(&format!("{n:s>253}"), 1)));
     for version in VERSIONS {
         let mut worker = Worker::load(version, &full);
         assert_eq!(worker.apply(&base).verdict, Verdict::Runtime);
@@ -150,7 +184,11 @@ fn with_certificate() -> Build {
 /// Adds an entry with `names`, followed by `last.test`.
 fn add_entry(build: &mut Build, names: impl Iterator<Item = String>) {
     let names: Vec<_> = names.chain(["last.test".to_owned()]).collect();
-    build.list.push(entry("ssl/a.pem", "", &names.iter().map(String::as_str).collect::<Vec<_>>()));
+    build.list.push(entry(
+        "ssl/a.pem",
+        "",
+        &names.iter().map(String::as_str).collect::<Vec<_>>(),
+    ));
 }
 
 #[test]
@@ -158,9 +196,19 @@ fn add_entry(build: &mut Build, names: impl Iterator<Item = String>) {
 fn last_name_of_a_long_crt_list_entry_takes_effect() {
     let arrived = |worker: &Worker, _| handshake(worker, "tls", "last.test").is_some();
     let by_words = |build: &mut Build, words| add_entry(build, (2..words).map(|n| format!("n{n}")));
-    at_the_limit(CRT_LIST_WORDS..CRT_LIST_WORDS + 1, &with_certificate(), by_words, arrived);
+    at_the_limit(
+        CRT_LIST_WORDS..CRT_LIST_WORDS + 1,
+        &with_certificate(),
+        by_words,
+        arrived,
+    );
     let by_bytes = |build: &mut Build, bytes: usize| {
-        add_entry(build, (0..bytes / 200).map(|n| format!("{n:n>199}")).chain(["n".repeat(bytes % 200 + 1)]));
+        add_entry(
+            build,
+            (0..bytes / 200)
+                .map(|n| format!("{n:n>199}"))
+                .chain(["n".repeat(bytes % 200 + 1)]),
+        );
     };
     at_the_limit(near_a_request(), &with_certificate(), by_bytes, arrived);
 }
@@ -176,7 +224,9 @@ fn large_certificate_file_is_not_truncated() {
         &base,
         |build, size| {
             // PEM readers skip text before the first block.
-            let padding: String = (0..size - renewed.len() - 1).map(|n| if n % 64 == 0 { '\n' } else { 'x' }).collect();
+            let padding: String = (0..size - renewed.len() - 1)
+                .map(|n| if n % 64 == 0 { '\n' } else { 'x' })
+                .collect();
             build.file("ssl/a.pem", &format!("{padding}\n{renewed}"));
         },
         |worker, _| handshake(worker, "tls", "a.test").is_some_and(|now| Some(now) != before),
@@ -191,11 +241,17 @@ fn smaller_buffer_causes_an_error_rather_than_truncation() {
             let mut build = measuring_map();
             build.core("tuning", "global\n  tune.bufsize 8192\n");
             let mut worker = Worker::load(version, &build);
-            build.map(MAP).extend((0..1_000).map(|n| (&*format!("/zz{n:03}").leak(), value)));
+            build
+                .map(MAP)
+                .extend((0..1_000).map(|n| (&*format!("/zz{n:03}").leak(), value)));
             let ops = worker.diff(&build).ops;
             worker.write(&build);
             if worker.execute(&ops).is_ok() {
-                let expected: Vec<_> = build.map(MAP).iter().map(|(key, value)| format!("{key} {value}")).collect();
+                let expected: Vec<_> = build
+                    .map(MAP)
+                    .iter()
+                    .map(|(key, value)| format!("{key} {value}"))
+                    .collect();
                 assert_eq!(worker.entries(&format!("show map {MAP}")), expected, "{version}");
             }
         }
@@ -216,9 +272,15 @@ fn a_deleted_backend_is_reported_as_gone_after_any_amount_of_earlier_messages() 
             worker.show(&format!("enable server {name}/s"));
         }
         for name in &names {
-            assert!(!worker.show(&format!("disable server {name}/s")).contains("No such"), "{name}");
+            assert!(
+                !worker.show(&format!("disable server {name}/s")).contains("No such"),
+                "{name}"
+            );
         }
-        let deletion = Deletion::Backend { name: "empty".to_owned(), profile: None };
+        let deletion = Deletion::Backend {
+            name: "empty".to_owned(),
+            profile: None,
+        };
         assert_eq!(worker.try_delete(&[deletion]), [DeletionState::Gone], "{length}");
     }
 }

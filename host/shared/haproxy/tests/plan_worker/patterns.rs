@@ -25,7 +25,9 @@ fn is_denied(worker: &Worker, source: &str, path: &str) -> bool {
 #[test]
 #[ignore = "make test"]
 fn a_deny_list_changes_without_a_reload() {
-    let many: String = (0..5_000).map(|n| format!("10.{}.{}.0/24\n", n / 256, n % 256)).collect();
+    let many: String = (0..5_000)
+        .map(|n| format!("10.{}.{}.0/24\n", n / 256, n % 256))
+        .collect();
     for version in VERSIONS {
         let condition = format!("src -f {FILE}");
         let mut worker = Worker::load(version, &denying(&condition, "192.0.2.1\n"));
@@ -41,7 +43,9 @@ fn a_deny_list_changes_without_a_reload() {
 #[test]
 #[ignore = "make test"]
 fn arbitrary_patterns_match_those_of_a_fresh_worker() {
-    const PIECES: [&str; 14] = ["a", "/", " ", "\t", ";", "\\", "<<", "#", "@", "\"", "\r", "\n", "\n", "ü"];
+    const PIECES: [&str; 14] = [
+        "a", "/", " ", "\t", ";", "\\", "<<", "#", "@", "\"", "\r", "\n", "\n", "ü",
+    ];
     let mut random = fastrand::Rng::with_seed(1);
     let condition = format!("path -m sub -f {FILE}");
     for version in VERSIONS {

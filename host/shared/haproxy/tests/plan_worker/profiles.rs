@@ -27,36 +27,63 @@ type Case = (&'static str, &'static str);
 /// Profiles with which a backend is added at run time. A health check option enables health checks on its servers.
 const DYNAMIC: &[Case] = &[
     ("mode http\nbalance first", "picks AAAA"),
-    ("balance hdr(x_odd)\nhash-type consistent\nhash-balance-factor 150", "picks one"),
+    (
+        "balance hdr(x_odd)\nhash-type consistent\nhash-balance-factor 150",
+        "picks one",
+    ),
     ("cookie S insert dynamic\ndynamic-cookie-key key", "set-cookie: S="),
     ("errorfile 502 general/page.http", "own page"),
     ("errorloc 502 /sorry", "302 Found"),
     ("errorloc302 502 /sorry", "302 Found"),
     ("errorloc303 502 /sorry", "303 See Other"),
-    ("http-error status 502 content-type text/plain lf-string failed:%[be_name]", "failed:NAME"),
+    (
+        "http-error status 502 content-type text/plain lf-string failed:%[be_name]",
+        "failed:NAME",
+    ),
     ("fullconn 77", "BACKEND 77"),
     ("http-after-response set-header x-after 1", "x-after: 1"),
     ("acl failing path /fail\nhttp-request deny if failing", "403 Forbidden"),
     ("http-request set-header x-map %[path,map(maps/m.map)]", "x-map: mapped"),
     ("http-request auth if !{ http_auth(users) }", "realm=\"NAME\""),
     ("http-request redirect location /elsewhere", "location: /elsewhere"),
-    ("http-request track-sc0 path table paths\nhttp-request set-header x-tracked %[sc0_tracked]", "x-tracked: 1"),
+    (
+        "http-request track-sc0 path table paths\nhttp-request set-header x-tracked %[sc0_tracked]",
+        "x-tracked: 1",
+    ),
     ("http-request deny deny_status 502 errorfiles pages", "own page"),
-    ("http-request set-var(txn.a) path\nhttp-response set-header x-path %[var(txn.a)]", "x-path: /fail"),
+    (
+        "http-request set-var(txn.a) path\nhttp-response set-header x-path %[var(txn.a)]",
+        "x-path: /fail",
+    ),
     ("http-reuse always", "reused=true"),
     ("http-send-name-header x-server", "x-server: s1"),
     ("option forwardfor\noption originalto", "x-forwarded-for: 192.0.2.1"),
     ("option forwarded host for", "forwarded: host="),
     ("option httpclose", "x_odd: 1\r\nconnection: close"),
-    ("option forwardfor\nno option httpclose\noption http-restrict-req-hdr-names reject", "403 Forbidden"),
+    (
+        "option forwardfor\nno option httpclose\noption http-restrict-req-hdr-names reject",
+        "403 Forbidden",
+    ),
     ("retries 2\nretry-on 503\noption redispatch 1", "attempt=3"),
     ("source 127.0.0.9", "from=127.0.0.9"),
-    ("tcp-request content set-var(txn.a) str(set)\nhttp-request set-header x-var %[var(txn.a)]", "x-var: set"),
+    (
+        "tcp-request content set-var(txn.a) str(set)\nhttp-request set-header x-var %[var(txn.a)]",
+        "x-var: set",
+    ),
     ("tcp-response content reject", "picks \n"),
     ("timeout server 50ms", "504 Gateway Time-out"),
-    ("option httpchk\nhttp-check send uri /fail\nhttp-check expect status 200", "DOWN L7STS"),
-    ("option tcp-check\ntcp-check send GET\\ /\\r\\n\\r\\n\ntcp-check expect string absent", "DOWN L7RSP"),
-    ("log stdout local0\nlog-tag own-tag\noption log-health-checks\noption httpchk /fail", "logged=true"),
+    (
+        "option httpchk\nhttp-check send uri /fail\nhttp-check expect status 200",
+        "DOWN L7STS",
+    ),
+    (
+        "option tcp-check\ntcp-check send GET\\ /\\r\\n\\r\\n\ntcp-check expect string absent",
+        "DOWN L7RSP",
+    ),
+    (
+        "log stdout local0\nlog-tag own-tag\noption log-health-checks\noption httpchk /fail",
+        "logged=true",
+    ),
     // These two have no effect that a request can observe, but the twins must still match.
     ("max-keep-alive-queue 1", "picks AB"),
     ("monitor-uri /fail", "attempt=1"),
@@ -66,8 +93,14 @@ const DYNAMIC: &[Case] = &[
 const LOADED: &[Case] = &[
     ("compression algo gzip", "content-encoding: gzip"),
     ("errorfiles pages", "own page"),
-    ("http-request cache-use pages\nhttp-response cache-store pages", "cached=true"),
-    ("load-server-state-from-file local\nserver-state-file-name general/state", "picks AB"),
+    (
+        "http-request cache-use pages\nhttp-response cache-store pages",
+        "cached=true",
+    ),
+    (
+        "load-server-state-from-file local\nserver-state-file-name general/state",
+        "picks AB",
+    ),
 ];
 
 /// The number of requests to `/fail` so far, by host.
@@ -97,16 +130,31 @@ fn respond(name: char, mut stream: &TcpStream, attempts: &Attempts) -> std::io::
                 return Ok(());
             }
         }
-        let host = head.lines().find_map(|line| line.strip_prefix("host: ")).unwrap_or_default();
+        let host = head
+            .lines()
+            .find_map(|line| line.strip_prefix("host: "))
+            .unwrap_or_default();
         let (status, attempt) = match head.split_whitespace().nth(1).unwrap_or_default() {
             "/silent" => continue,
             "/garbage" => return stream.write_all(b"garbage\r\n\r\n"),
-            "/fail" => (503, *attempts.lock().entry(host.to_owned()).and_modify(|n| *n += 1).or_insert(1)),
+            "/fail" => (
+                503,
+                *attempts
+                    .lock()
+                    .entry(host.to_owned())
+                    .and_modify(|n| *n += 1)
+                    .or_insert(1),
+            ),
             _ => (200, 0),
         };
-        let body = format!("origin={name} from={} reused={reused} attempt={attempt}\n{head}", stream.peer_addr()?.ip());
-        let headers =
-            format!("content-type: text/plain\r\ncontent-length: {}\r\ncache-control: max-age=60", body.len());
+        let body = format!(
+            "origin={name} from={} reused={reused} attempt={attempt}\n{head}",
+            stream.peer_addr()?.ip()
+        );
+        let headers = format!(
+            "content-type: text/plain\r\ncontent-length: {}\r\ncache-control: max-age=60",
+            body.len()
+        );
         stream.write_all(format!("HTTP/1.1 {status} X\r\n{headers}\r\n\r\n{body}").as_bytes())?;
         if !head.contains("HTTP/1.1") {
             return Ok(());
@@ -126,7 +174,11 @@ fn twin(name: &str, lines: &str, ports: [u16; 2]) -> BackendRecord {
         server.port = port;
         server.weight = 1;
         if is_checked(lines) {
-            server.keywords = vec![Keyword::flag("check"), Keyword::with("fall", "1"), Keyword::with("inter", "200ms")];
+            server.keywords = vec![
+                Keyword::flag("check"),
+                Keyword::with("fall", "1"),
+                Keyword::with("inter", "200ms"),
+            ];
         }
         server
     });
@@ -140,7 +192,9 @@ fn twin(name: &str, lines: &str, ports: [u16; 2]) -> BackendRecord {
 
 /// Returns whether a line has a hoistable keyword but must not be hoisted.
 fn stays_in_the_backend(lines: &str) -> bool {
-    lines.lines().any(|line| HOISTABLE.contains(&line.split(' ').next().unwrap()) && !is_hoistable(line))
+    lines
+        .lines()
+        .any(|line| HOISTABLE.contains(&line.split(' ').next().unwrap()) && !is_hoistable(line))
 }
 
 fn indented(lines: &str) -> String {
@@ -159,7 +213,9 @@ fn with_profile(lines: &str) -> Build {
     }
     build.file("general/page.http", "HTTP/1.1 502 Bad Gateway\r\n\r\nown page");
     build.file("general/state", "1\n");
-    build.maps.push(("maps/m.map".to_owned(), false, vec![("/fail", "mapped")]));
+    build
+        .maps
+        .push(("maps/m.map".to_owned(), false, vec![("/fail", "mapped")]));
     build
 }
 
@@ -171,8 +227,16 @@ fn stats(worker: &Worker, name: &str) -> Vec<String> {
     let columns =
         ["svname", "slim", "status", "check_status"].map(|name| header.iter().position(|column| *column == name));
     // Without `fullconn`, a backend's limit is 0 or 1, and both mean that servers take their full `maxconn`.
-    let cell = |text: &str| if text == "1" { "0".to_owned() } else { text.trim_start_matches("* ").to_owned() };
-    let mut rows: Vec<_> = rows.map(|row| columns.map(|column| cell(row[column.unwrap()])).join(" ")).collect();
+    let cell = |text: &str| {
+        if text == "1" {
+            "0".to_owned()
+        } else {
+            text.trim_start_matches("* ").to_owned()
+        }
+    };
+    let mut rows: Vec<_> = rows
+        .map(|row| columns.map(|column| cell(row[column.unwrap()])).join(" "))
+        .collect();
     rows.sort();
     rows
 }
@@ -182,21 +246,37 @@ fn observe(worker: &Worker, name: &str, lines: &str) -> String {
     let get = |path| worker.get("192.0.2.1", name, path);
     let mut seen = String::new();
     if is_checked(lines) {
-        worker.until("the health checks fail", || stats(worker, name).iter().all(|row| row.contains("DOWN")));
-        let logged = worker.log().lines().any(|line| line.contains("own-tag") && line.contains(&format!("{name}/s0")));
+        worker.until("the health checks fail", || {
+            stats(worker, name).iter().all(|row| row.contains("DOWN"))
+        });
+        let logged = worker
+            .log()
+            .lines()
+            .any(|line| line.contains("own-tag") && line.contains(&format!("{name}/s0")));
         seen = format!("logged={logged} {}", get("/"));
     } else if lines.starts_with("timeout") {
         seen = get("/silent");
     } else {
         let responses = ["/", "/", "/", "/"].map(get);
-        let picks: String = responses.iter().filter_map(|text| text.split_once("origin=")?.1.chars().next()).collect();
+        let picks: String = responses
+            .iter()
+            .filter_map(|text| text.split_once("origin=")?.1.chars().next())
+            .collect();
         seen.push_str(&format!("cached={} ", responses[3].contains("\nage: ")));
         if lines.contains("hash-type") {
             // The server that a hash selects depends on server IDs, which differ between any two backends.
-            seen.push_str(if ["AAAA", "BBBB"].contains(&&*picks) { "picks one" } else { "picks several" });
+            seen.push_str(if ["AAAA", "BBBB"].contains(&&*picks) {
+                "picks one"
+            } else {
+                "picks several"
+            });
         } else {
             // Compressed bodies and the age of a cached response vary with the name and the time.
-            let head = |text: String| text.lines().filter(|line| line.contains("encoding: ")).collect::<String>();
+            let head = |text: String| {
+                text.lines()
+                    .filter(|line| line.contains("encoding: "))
+                    .collect::<String>()
+            };
             let varies = lines.contains("compression") || lines.contains("cache");
             let all = responses.into_iter().chain(["/fail", "/garbage"].map(get));
             seen.push_str(&format!("picks {picks}\n"));
@@ -245,6 +325,10 @@ fn a_backend_with_a_load_only_setting_is_added_by_a_reload() {
 fn every_profile_keyword_has_a_case() {
     let lines = DYNAMIC.iter().chain(LOADED).flat_map(|(lines, _)| lines.lines());
     let covered: BTreeSet<_> = lines.filter_map(|line| line.split(' ').next()).collect();
-    let missing: Vec<_> = HOISTABLE.iter().chain(INHERITABLE).filter(|keyword| !covered.contains(*keyword)).collect();
+    let missing: Vec<_> = HOISTABLE
+        .iter()
+        .chain(INHERITABLE)
+        .filter(|keyword| !covered.contains(*keyword))
+        .collect();
     assert!(missing.is_empty(), "add a case for {missing:?}");
 }

@@ -17,7 +17,15 @@ use crate::{
 };
 
 const FILTERS: [&str; 6] = ["a.test", "b.test", "c.test", "d.test", "*.w.test", "x.w.test"];
-const PROBES: [&str; 7] = ["a.test", "b.test", "c.test", "d.test", "x.w.test", "y.w.test", "unknown.example"];
+const PROBES: [&str; 7] = [
+    "a.test",
+    "b.test",
+    "c.test",
+    "d.test",
+    "x.w.test",
+    "y.w.test",
+    "unknown.example",
+];
 const DEFAULT: &str = "ssl/default.pem";
 
 /// The certificate and the application protocol of a handshake.
@@ -28,21 +36,31 @@ pub(crate) fn certificate(common_name: &str, names: &[&str]) -> String {
     let key = rcgen::KeyPair::generate().unwrap();
     let names: Vec<_> = names.iter().map(|&name| name.to_owned()).collect();
     let mut parameters = rcgen::CertificateParams::new(names).unwrap();
-    parameters.distinguished_name.push(rcgen::DnType::CommonName, common_name);
+    parameters
+        .distinguished_name
+        .push(rcgen::DnType::CommonName, common_name);
     format!("{}{}", parameters.self_signed(&key).unwrap().pem(), key.serialize_pem())
 }
 
 /// Performs a TLS handshake for `name`. Returns `None` if the worker rejects the name.
 pub(crate) fn handshake(worker: &Worker, bind: &str, name: &str) -> Option<Handshake> {
     // The cheapest key exchange, because a test makes thousands of handshakes.
-    let provider = CryptoProvider { kx_groups: vec![ring::kx_group::X25519], ..ring::default_provider() };
+    let provider = CryptoProvider {
+        kx_groups: vec![ring::kx_group::X25519],
+        ..ring::default_provider()
+    };
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_safe_default_protocol_versions().unwrap().dangerous();
-    let mut config = builder.with_custom_certificate_verifier(Arc::new(AcceptAll)).with_no_client_auth();
+    let mut config = builder
+        .with_custom_certificate_verifier(Arc::new(AcceptAll))
+        .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let mut session = ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
     session.complete_io(&mut worker.connect(bind)).ok()?;
-    Some((haptic_model::Digest::compute(&session.peer_certificates()?[0]), session.alpn_protocol().map(<[u8]>::to_vec)))
+    Some((
+        haptic_model::Digest::compute(&session.peer_certificates()?[0]),
+        session.alpn_protocol().map(<[u8]>::to_vec),
+    ))
 }
 
 fn view(worker: &Worker, binds: &[&str]) -> Vec<(String, Option<Handshake>)> {
@@ -68,7 +86,9 @@ impl Tenants {
         let secret = pick(random, &["ssl/a.pem", "ssl/m.pem", "ssl/z.pem"]);
         match random.u8(..10) {
             0..5 => {
-                self.secrets.entry(secret).or_insert_with(|| certificate("tenant", &FILTERS));
+                self.secrets
+                    .entry(secret)
+                    .or_insert_with(|| certificate("tenant", &FILTERS));
                 self.hosts.insert(host, secret);
             }
             5..7 => drop(self.hosts.remove(host)),
@@ -84,7 +104,12 @@ impl Tenants {
         let mut build = base.clone();
         for (secret, pem) in &self.secrets {
             build.file(secret, pem);
-            let hosts: Vec<_> = self.hosts.iter().filter(|(_, used)| *used == secret).map(|(host, _)| *host).collect();
+            let hosts: Vec<_> = self
+                .hosts
+                .iter()
+                .filter(|(_, used)| *used == secret)
+                .map(|(host, _)| *host)
+                .collect();
             build.list.extend(hosts.chunks(2).map(|hosts| entry(secret, "", hosts)));
         }
         build
@@ -121,7 +146,10 @@ fn check_host_changes_need_no_reload(version: MinorVersion) {
         for ops in decided.ops.chunks(if step % 2 == 0 { 1 } else { usize::MAX }) {
             worker.execute(ops).unwrap();
             for ((now, before), after) in view(&worker, &["strict"]).iter().zip(&before).zip(&expected) {
-                assert!(now.1.is_some() || before.1.is_none() || after.1.is_none(), "step {step}: {now:?} at {ops:?}");
+                assert!(
+                    now.1.is_some() || before.1.is_none() || after.1.is_none(),
+                    "step {step}: {now:?} at {ops:?}"
+                );
             }
         }
         assert_eq!(view(&worker, &binds), expected, "step {step}: {:?}", decided.ops);
@@ -173,7 +201,10 @@ fn overlapping_names_resolve_as_in_a_fresh_worker(version: MinorVersion) {
             }
             verdicts.push(decided.verdict);
         }
-        assert!(verdicts.contains(&Verdict::Runtime) && verdicts.contains(&Verdict::Reload), "{verdicts:?}");
+        assert!(
+            verdicts.contains(&Verdict::Runtime) && verdicts.contains(&Verdict::Reload),
+            "{verdicts:?}"
+        );
     }
 }
 
@@ -186,7 +217,9 @@ fn tls_hosts_and_secrets_are_added_and_removed_without_a_reload() {
 #[test]
 #[ignore = "make test-proxy"]
 fn overlapping_names_and_the_implicit_default_resolve_as_in_a_fresh_worker() {
-    VERSIONS.into_iter().for_each(overlapping_names_resolve_as_in_a_fresh_worker);
+    VERSIONS
+        .into_iter()
+        .for_each(overlapping_names_resolve_as_in_a_fresh_worker);
 }
 
 #[test]
@@ -200,14 +233,22 @@ fn a_renewed_default_certificate_keeps_the_names_that_a_later_entry_shares() {
         let mut worker = Worker::load(version, &build);
         build.file(DEFAULT, &certificate("default.example", &["a.test"]));
         worker.apply(&build);
-        assert_eq!(view(&worker, &["tls"]), view(&Worker::load(version, &build), &["tls"]), "{version}");
+        assert_eq!(
+            view(&worker, &["tls"]),
+            view(&Worker::load(version, &build), &["tls"]),
+            "{version}"
+        );
 
         // One Secret that is both the default and a host's certificate needs no reload.
         let shared = certificate("default.example", &["a.test"]);
         build.file(DEFAULT, &shared);
         build.file("ssl/a.pem", &shared);
         assert_eq!(worker.apply(&build).verdict, Verdict::Runtime);
-        assert_eq!(view(&worker, &["tls"]), view(&Worker::load(version, &build), &["tls"]), "{version}");
+        assert_eq!(
+            view(&worker, &["tls"]),
+            view(&Worker::load(version, &build), &["tls"]),
+            "{version}"
+        );
     }
 }
 

@@ -17,8 +17,11 @@ use haptic_test_support::tools;
 
 use crate::plan_build::{Build, Built, diff, settled};
 
-pub(crate) const VERSIONS: [MinorVersion; 3] =
-    [MinorVersion::new(3, 0), MinorVersion::new(3, 2), MinorVersion::new(3, 4)];
+pub(crate) const VERSIONS: [MinorVersion; 3] = [
+    MinorVersion::new(3, 0),
+    MinorVersion::new(3, 2),
+    MinorVersion::new(3, 4),
+];
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Builds a configuration with the defaults section `base` and one frontend. `unix@NAME.sock` binds a socket in the
@@ -26,8 +29,13 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) fn frontend(lines: &str) -> Build {
     let mut build = Build::default();
     build.core("global", "global\n  default-path config\n  nbthread 1\n  maxconn 100\n");
-    let timeouts = ["client", "server", "connect"].map(|name| format!("  timeout {name} 30s\n")).concat();
-    build.core("defaults base", &format!("defaults base\n  mode http\n  balance roundrobin\n{timeouts}"));
+    let timeouts = ["client", "server", "connect"]
+        .map(|name| format!("  timeout {name} 30s\n"))
+        .concat();
+    build.core(
+        "defaults base",
+        &format!("defaults base\n  mode http\n  balance roundrobin\n{timeouts}"),
+    );
     build.core("frontend f", &format!("frontend f from base\n{lines}"));
     build
 }
@@ -58,8 +66,18 @@ impl Worker {
             .spawn()
             .unwrap();
         let client = RuntimeClient::new(&socket, version, TIMEOUT);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let worker = Self { version, built, child, directory, client, runtime };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        let worker = Self {
+            version,
+            built,
+            child,
+            directory,
+            client,
+            runtime,
+        };
         worker.until("HAProxy starts", || {
             assert!(!worker.log().contains("[ALERT]"), "{}", worker.log());
             worker.runtime.block_on(worker.client.worker_pid()).is_ok()
@@ -88,7 +106,8 @@ impl Worker {
             *self = Self::load(self.version, next);
         } else {
             self.write(next);
-            self.execute(&decided.ops).unwrap_or_else(|error| panic!("{}: {error}\n{}", self.version, self.log()));
+            self.execute(&decided.ops)
+                .unwrap_or_else(|error| panic!("{}: {error}\n{}", self.version, self.log()));
         }
         decided
     }
@@ -101,9 +120,14 @@ impl Worker {
 
     /// Runs operations and waits for their deletions.
     pub(crate) fn execute(&self, ops: &[Op]) -> Result<(), RuntimeError> {
-        let deferred = self.runtime.block_on(self.client.execute(ops, self.directory.path()))?.deferred;
+        let deferred = self
+            .runtime
+            .block_on(self.client.execute(ops, self.directory.path()))?
+            .deferred;
         self.until("removed servers and backends are deleted", || {
-            self.try_delete(&deferred).iter().all(|state| *state == DeletionState::Gone)
+            self.try_delete(&deferred)
+                .iter()
+                .all(|state| *state == DeletionState::Gone)
         });
         Ok(())
     }
@@ -119,7 +143,10 @@ impl Worker {
     /// Returns the lines of `show map FILE` or `show acl FILE` without their memory addresses.
     pub(crate) fn entries(&self, command: &str) -> Vec<String> {
         let text = self.show(command);
-        text.split('\n').filter_map(|line| line.split_once(' ')).map(|(_, entry)| entry.to_owned()).collect()
+        text.split('\n')
+            .filter_map(|line| line.split_once(' '))
+            .map(|(_, entry)| entry.to_owned())
+            .collect()
     }
 
     pub(crate) fn connect(&self, bind: &str) -> UnixStream {
@@ -149,9 +176,15 @@ impl Worker {
 
     pub(crate) fn until(&self, description: &str, holds: impl Fn() -> bool) {
         let started = Instant::now();
-        let mut ticks = self.runtime.block_on(async { tokio::time::interval(Duration::from_millis(5)) });
+        let mut ticks = self
+            .runtime
+            .block_on(async { tokio::time::interval(Duration::from_millis(5)) });
         while !holds() {
-            assert!(started.elapsed() < TIMEOUT, "timed out waiting until {description}\n{}", self.log());
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "timed out waiting until {description}\n{}",
+                self.log()
+            );
             self.runtime.block_on(ticks.tick());
         }
     }

@@ -6,7 +6,10 @@ use crate::{FilePath, Mode, Op, ReasonCode};
 fn labels_match_the_wire_format_except_for_the_spelling_of_haproxy() {
     for code in ReasonCode::ALL {
         let written = serde_json::to_value(code).expect("value serializes");
-        let expected = written.as_str().expect("value is a string").replace("_h_a_proxy", "_haproxy");
+        let expected = written
+            .as_str()
+            .expect("value is a string")
+            .replace("_h_a_proxy", "_haproxy");
         assert_eq!(code.label(), expected);
     }
     for mode in Mode::ALL {
@@ -20,10 +23,17 @@ fn operation_kind_matches_the_wire_format() {
     let file = FilePath::new("maps/a.map").expect("valid path");
     let ops = [
         Op::BackendPublish { name: name.clone() },
-        Op::ServerDel { backend: name.clone(), server: name.clone(), keywords: None },
+        Op::ServerDel {
+            backend: name.clone(),
+            server: name.clone(),
+            keywords: None,
+        },
         Op::MapReplace { map: file.clone() },
         Op::PatternReplace { file: file.clone() },
-        Op::CrtListDel { list: file.clone(), certificate: file },
+        Op::CrtListDel {
+            list: file.clone(),
+            certificate: file,
+        },
     ];
     for op in ops {
         assert_eq!(serde_json::to_value(&op).expect("value serializes")["op"], op.kind());

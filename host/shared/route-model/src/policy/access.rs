@@ -178,10 +178,16 @@ impl AccessControl {
         } = self;
         let conditions = [
             (!addresses.is_empty()).then(|| (Condition::Alternative, "addresses", json!(addresses))),
-            basic.as_ref().map(|basic| (Condition::Alternative, "basic", json!(basic))),
-            api_key.as_ref().map(|key| (Condition::Alternative, "api_key", json!(key))),
+            basic
+                .as_ref()
+                .map(|basic| (Condition::Alternative, "basic", json!(basic))),
+            api_key
+                .as_ref()
+                .map(|key| (Condition::Alternative, "api_key", json!(key))),
             auth.as_ref().map(|auth| (Condition::Alternative, "auth", json!(auth))),
-            certificate.as_ref().map(|certificate| (Condition::Required, "certificate", json!(certificate))),
+            certificate
+                .as_ref()
+                .map(|certificate| (Condition::Required, "certificate", json!(certificate))),
         ];
         conditions.into_iter().flatten()
     }

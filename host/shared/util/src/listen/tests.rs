@@ -14,7 +14,9 @@ const ANY: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0);
 
 /// Connects from `ip` and asserts that the listener reports the client's own address.
 async fn assert_accepts(listener: &TcpListener, ip: IpAddr) {
-    let client = TcpStream::connect((ip, listener.local_addr().unwrap().port())).await.unwrap();
+    let client = TcpStream::connect((ip, listener.local_addr().unwrap().port()))
+        .await
+        .unwrap();
     let (_, peer) = Listener::accept(listener).await.unwrap();
     assert_eq!(peer, client.local_addr().unwrap().to_string());
 }
@@ -30,7 +32,9 @@ async fn unspecified_ipv6_address_accepts_both_families_with_canonical_peers() {
 async fn port_that_is_taken_on_one_family_is_an_error() {
     for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
         let holder = listen(SocketAddr::new(ip, 0)).await.unwrap();
-        let error = listen(SocketAddr::new(ANY.ip(), holder.local_addr().unwrap().port())).await.unwrap_err();
+        let error = listen(SocketAddr::new(ANY.ip(), holder.local_addr().unwrap().port()))
+            .await
+            .unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse, "{ip}");
     }
 }
@@ -46,13 +50,21 @@ fn falls_back_to_ipv4_on_a_kernel_without_ipv6() {
     // The filter stays on its thread until that exits.
     let confined = std::thread::spawn(|| {
         seccompiler::apply_filter(&BpfProgram::try_from(filter).unwrap()).unwrap();
-        tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap().block_on(async {
-            let listener = listen(ANY).await.unwrap();
-            assert_eq!(listener.local_addr().unwrap().ip(), Ipv4Addr::UNSPECIFIED);
-            assert_accepts(&listener, Ipv4Addr::LOCALHOST.into()).await;
-            let error = listen((Ipv6Addr::LOCALHOST, 0).into()).await.unwrap_err();
-            assert_eq!(error.raw_os_error(), Some(libc::EAFNOSUPPORT), "a specific address has no substitute");
-        });
+        tokio::runtime::Builder::new_current_thread()
+            .enable_io()
+            .build()
+            .unwrap()
+            .block_on(async {
+                let listener = listen(ANY).await.unwrap();
+                assert_eq!(listener.local_addr().unwrap().ip(), Ipv4Addr::UNSPECIFIED);
+                assert_accepts(&listener, Ipv4Addr::LOCALHOST.into()).await;
+                let error = listen((Ipv6Addr::LOCALHOST, 0).into()).await.unwrap_err();
+                assert_eq!(
+                    error.raw_os_error(),
+                    Some(libc::EAFNOSUPPORT),
+                    "a specific address has no substitute"
+                );
+            });
     });
     confined.join().unwrap();
 }

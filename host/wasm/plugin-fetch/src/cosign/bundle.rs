@@ -55,12 +55,20 @@ struct SubjectDigest {
 
 pub(super) fn verify(key: &PublicKey, json: &[u8], manifest: Digest) -> Result<(), Mismatch> {
     let bundle: Bundle = serde_json::from_slice(json).map_err(|_| Mismatch::Malformed)?;
-    let envelope = bundle.dsse_envelope.filter(|_| bundle.media_type.starts_with(BUNDLE_TYPE));
-    let Envelope { payload, payload_type, signatures } = envelope.ok_or(Mismatch::Malformed)?;
+    let envelope = bundle
+        .dsse_envelope
+        .filter(|_| bundle.media_type.starts_with(BUNDLE_TYPE));
+    let Envelope {
+        payload,
+        payload_type,
+        signatures,
+    } = envelope.ok_or(Mismatch::Malformed)?;
     let payload = BASE64_STANDARD.decode(payload).map_err(|_| Mismatch::Malformed)?;
     let signed = pre_authentication_encoding(&payload_type, &payload);
     let made_by_key = |signature: &EnvelopeSignature| {
-        BASE64_STANDARD.decode(&signature.sig).is_ok_and(|signature| key.verifies(&signed, &signature))
+        BASE64_STANDARD
+            .decode(&signature.sig)
+            .is_ok_and(|signature| key.verifies(&signed, &signature))
     };
     if !signatures.iter().any(made_by_key) {
         return Err(Mismatch::Signature);
@@ -73,7 +81,10 @@ pub(super) fn verify(key: &PublicKey, json: &[u8], manifest: Digest) -> Result<(
         return Err(Mismatch::OtherStatement(statement.predicate_type));
     }
     let wanted = manifest.to_string();
-    let mut digests = statement.subject.into_iter().filter_map(|subject| subject.digest.sha256);
+    let mut digests = statement
+        .subject
+        .into_iter()
+        .filter_map(|subject| subject.digest.sha256);
     match digests.find(|digest| *digest == wanted) {
         Some(_) => Ok(()),
         None => Err(Mismatch::OtherManifest(format!("other than {wanted}"))),

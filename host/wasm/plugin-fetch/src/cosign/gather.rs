@@ -42,14 +42,23 @@ async fn simple_signatures(
     let Some(found) = manifest_at(repository, image, &format!("sha256-{manifest}.sig")).await? else {
         return Ok(Vec::new());
     };
-    let signed = found.layers.iter().filter(|layer| layer.media_type == SIMPLE_SIGNING_TYPE).filter_map(|layer| {
-        let signature = BASE64_STANDARD.decode(layer.annotations.get(SIGNATURE_ANNOTATION)?).ok()?;
-        Some((digest_within_limit(layer)?, signature))
-    });
+    let signed = found
+        .layers
+        .iter()
+        .filter(|layer| layer.media_type == SIMPLE_SIGNING_TYPE)
+        .filter_map(|layer| {
+            let signature = BASE64_STANDARD
+                .decode(layer.annotations.get(SIGNATURE_ANNOTATION)?)
+                .ok()?;
+            Some((digest_within_limit(layer)?, signature))
+        });
     let mut evidence = Vec::new();
     for (payload, signature) in signed.take(MAX_EVIDENCE) {
         if let Some(payload) = blob(repository, payload).await? {
-            evidence.push(Evidence::SimpleSigning { payload, signature: Base64(signature) });
+            evidence.push(Evidence::SimpleSigning {
+                payload,
+                signature: Base64(signature),
+            });
         }
     }
     Ok(evidence)
@@ -64,13 +73,22 @@ async fn bundles(
     // Some registries omit the artifact type from the referrers list, and cosign 3.0 writes the type of the empty config
     // into the fallback index. The manifest's layers then identify a bundle.
     let other = |referrer: &Descriptor| {
-        referrer.artifact_type.as_ref().is_some_and(|kind| !kind.starts_with(BUNDLE_TYPE) && kind != EMPTY_TYPE)
+        referrer
+            .artifact_type
+            .as_ref()
+            .is_some_and(|kind| !kind.starts_with(BUNDLE_TYPE) && kind != EMPTY_TYPE)
     };
-    let candidates = referrers.manifests.iter().filter(|referrer| !other(referrer)).filter_map(Descriptor::digest);
+    let candidates = referrers
+        .manifests
+        .iter()
+        .filter(|referrer| !other(referrer))
+        .filter_map(Descriptor::digest);
     let mut evidence = Vec::new();
     let mut fetched = 0;
     for digest in candidates.take(MAX_EVIDENCE) {
-        let Some(found) = manifest_at(repository, image, &format!("sha256:{digest}")).await? else { continue };
+        let Some(found) = manifest_at(repository, image, &format!("sha256:{digest}")).await? else {
+            continue;
+        };
         let layers = found
             .layers
             .iter()

@@ -75,7 +75,11 @@ impl PublicKey {
             Kind::Ed25519 => VerifyingKey::try_from(&bytes[..]).is_ok_and(|key| !key.is_weak()),
             Kind::Rsa => bytes.len() > MIN_RSA_KEY_BYTES,
         };
-        if fits { Ok(Self { kind, bytes }) } else { Err(InvalidKey::Kind) }
+        if fits {
+            Ok(Self { kind, bytes })
+        } else {
+            Err(InvalidKey::Kind)
+        }
     }
 
     /// Returns whether `signature` is this key's signature of `message`.
@@ -87,9 +91,11 @@ impl PublicKey {
             Kind::Ed25519 => return verifies_ed25519(&self.bytes, message, signature),
             Kind::Rsa => &[&RSA_PKCS1_2048_8192_SHA256],
         };
-        algorithms
-            .iter()
-            .any(|algorithm| UnparsedPublicKey::new(*algorithm, &self.bytes).verify(message, signature).is_ok())
+        algorithms.iter().any(|algorithm| {
+            UnparsedPublicKey::new(*algorithm, &self.bytes)
+                .verify(message, signature)
+                .is_ok()
+        })
     }
 }
 
@@ -100,7 +106,9 @@ fn verifies_ed25519(key: &[u8], message: &[u8], signature: &[u8]) -> bool {
         return false;
     };
     key.verify_strict(message, &signature).is_ok()
-        || key.verify_prehashed_strict(Sha512::new_with_prefix(message), None, &signature).is_ok()
+        || key
+            .verify_prehashed_strict(Sha512::new_with_prefix(message), None, &signature)
+            .is_ok()
 }
 
 impl fmt::Debug for PublicKey {
@@ -160,7 +168,11 @@ mod tests {
         assert!(key.verifies(b"words", signature.as_ref()));
         assert!(!key.verifies(b"other words", signature.as_ref()));
         let other = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
-        assert!(!PublicKey::from_pem(&pem(&other)).unwrap().verifies(b"words", signature.as_ref()));
+        assert!(
+            !PublicKey::from_pem(&pem(&other))
+                .unwrap()
+                .verifies(b"words", signature.as_ref())
+        );
 
         let key = PublicKey::from_pem(RSA_KEY).unwrap();
         let signature = BASE64_STANDARD.decode(RSA_SIGNATURE_OF_WORDS).unwrap();
@@ -174,7 +186,10 @@ mod tests {
         use ed25519_dalek::{Signer as _, SigningKey};
 
         let signer = SigningKey::from_bytes(&[7; 32]);
-        let key = PublicKey { kind: Kind::Ed25519, bytes: signer.verifying_key().to_bytes().to_vec() };
+        let key = PublicKey {
+            kind: Kind::Ed25519,
+            bytes: signer.verifying_key().to_bytes().to_vec(),
+        };
         let prehashed = signer.sign_prehashed(Sha512::new_with_prefix(b"words"), None).unwrap();
         for signature in [signer.sign(b"words").to_bytes(), prehashed.to_bytes()] {
             assert!(key.verifies(b"words", &signature));
@@ -187,13 +202,22 @@ mod tests {
     fn rejects_invalid_and_unsupported_keys() {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let good = pem(&pair);
-        assert_eq!(PublicKey::from_pem(&pair.serialize_pem()).unwrap_err(), InvalidKey::Private);
-        assert_eq!(PublicKey::from_pem(&format!("{good}{good}")).unwrap_err(), InvalidKey::Several);
+        assert_eq!(
+            PublicKey::from_pem(&pair.serialize_pem()).unwrap_err(),
+            InvalidKey::Private
+        );
+        assert_eq!(
+            PublicKey::from_pem(&format!("{good}{good}")).unwrap_err(),
+            InvalidKey::Several
+        );
         assert_eq!(PublicKey::from_pem(SHORT_RSA_KEY).unwrap_err(), InvalidKey::Kind);
         // An Ed25519 key of small order, for which anyone can forge signatures.
         let mut weak = KeyPair::generate_for(&PKCS_ED25519).unwrap().subject_public_key_info();
         weak[12..].fill(0);
-        let weak = format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", BASE64_STANDARD.encode(weak));
+        let weak = format!(
+            "-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n",
+            BASE64_STANDARD.encode(weak)
+        );
         assert_eq!(PublicKey::from_pem(&weak).unwrap_err(), InvalidKey::Kind);
         for text in ["", "ssh-ed25519 AAAA", &good[..60], &good.replace('M', "N")] {
             assert!(PublicKey::from_pem(text).is_err(), "{text}");

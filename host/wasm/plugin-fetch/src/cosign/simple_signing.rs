@@ -36,5 +36,9 @@ pub(super) fn verify(key: &PublicKey, payload: &[u8], signature: &[u8], manifest
         return Err(Mismatch::OtherStatement(critical.kind));
     }
     let signed = critical.image.docker_manifest_digest;
-    if signed == format!("sha256:{manifest}") { Ok(()) } else { Err(Mismatch::OtherManifest(signed)) }
+    if signed == format!("sha256:{manifest}") {
+        Ok(())
+    } else {
+        Err(Mismatch::OtherManifest(signed))
+    }
 }

@@ -8,7 +8,10 @@ use super::*;
 use crate::{Limits, Source, Transport};
 
 fn modules() -> Arc<Modules> {
-    Modules::new(Fetcher::new(Transport::new(Limits::default()).unwrap(), None), FetchBackoff::default())
+    Modules::new(
+        Fetcher::new(Transport::new(Limits::default()).unwrap(), None),
+        FetchBackoff::default(),
+    )
 }
 
 fn wanted(source: Source) -> ModuleRequest {
@@ -23,7 +26,9 @@ fn wanted(source: Source) -> ModuleRequest {
 
 #[tokio::test(start_paused = true)]
 async fn restarts_task_that_exits_without_the_module() {
-    let wanted = wanted(Source::File { path: "/nonexistent/m.wasm".into() });
+    let wanted = wanted(Source::File {
+        path: "/nonexistent/m.wasm".into(),
+    });
     let modules = modules();
     let key = wanted.key();
     modules.want([wanted]);
@@ -45,18 +50,31 @@ async fn restarts_task_that_exits_without_the_module() {
 /// The runtime has no I/O driver, so every connection attempt panics.
 #[test]
 fn reports_panic_and_keeps_retrying() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     runtime.block_on(async {
-        let wanted =
-            wanted(Source::Http { url: "http://127.0.0.1:1/m.wasm?token=hunter2".to_owned(), authorization: None });
+        let wanted = wanted(Source::Http {
+            url: "http://127.0.0.1:1/m.wasm?token=hunter2".to_owned(),
+            authorization: None,
+        });
         let modules = modules();
         modules.want([wanted.clone()]);
         let mut attempts = Attempts::default();
         attempts.reconcile(&modules);
-        modules.settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_secs(1)).await;
-        let ModuleState::Failed(error) = modules.state(&wanted) else { panic!("{:?}", modules.state(&wanted)) };
+        modules
+            .settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_secs(1))
+            .await;
+        let ModuleState::Failed(error) = modules.state(&wanted) else {
+            panic!("{:?}", modules.state(&wanted))
+        };
         assert_eq!(error.reason, Reason::ServerError);
-        assert!(error.message.contains("panicked") && !error.message.contains("hunter2"), "{error}");
+        assert!(
+            error.message.contains("panicked") && !error.message.contains("hunter2"),
+            "{error}"
+        );
         let task = &attempts.running[&wanted.key()].task;
         assert!(!task.is_finished(), "the task waits to retry");
     });

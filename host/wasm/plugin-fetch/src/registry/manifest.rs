@@ -65,15 +65,22 @@ impl Manifest {
 
     /// Returns the layer that has a digest, whatever its type.
     pub(crate) fn layer(&self, image: &ImageReference, digest: Digest) -> Result<WasmLayer, FetchError> {
-        let layer = self.layers.iter().find(|layer| layer.digest() == Some(digest)).ok_or_else(|| {
-            let message = format!("{image} has no layer with the digest {digest}");
-            FetchError::new(
-                Reason::DigestMismatch,
-                message,
-                "push the file with `haptic plugin push --data`, or correct sha256",
-            )
-        })?;
-        Ok(WasmLayer { digest, size: layer.size })
+        let layer = self
+            .layers
+            .iter()
+            .find(|layer| layer.digest() == Some(digest))
+            .ok_or_else(|| {
+                let message = format!("{image} has no layer with the digest {digest}");
+                FetchError::new(
+                    Reason::DigestMismatch,
+                    message,
+                    "push the file with `haptic plugin push --data`, or correct sha256",
+                )
+            })?;
+        Ok(WasmLayer {
+            digest,
+            size: layer.size,
+        })
     }
 
     /// Returns the image's Wasm layer. Fails unless there is exactly one.
@@ -82,12 +89,25 @@ impl Manifest {
         let mut layers = self.layers.iter().filter(wasm);
         match (layers.next(), layers.next()) {
             (Some(layer), None) => {
-                let digest = layer.digest().ok_or_else(|| not_wasm(image, "its layer has no sha256 digest"))?;
-                Ok(WasmLayer { digest, size: layer.size })
+                let digest = layer
+                    .digest()
+                    .ok_or_else(|| not_wasm(image, "its layer has no sha256 digest"))?;
+                Ok(WasmLayer {
+                    digest,
+                    size: layer.size,
+                })
             }
             (None, _) => {
-                let found: Vec<&str> = self.layers.iter().map(|layer| layer.media_type.as_str()).take(4).collect();
-                Err(not_wasm(image, &format!("its layers are of type [{}]", printable(&found.join(", ")))))
+                let found: Vec<&str> = self
+                    .layers
+                    .iter()
+                    .map(|layer| layer.media_type.as_str())
+                    .take(4)
+                    .collect();
+                Err(not_wasm(
+                    image,
+                    &format!("its layers are of type [{}]", printable(&found.join(", "))),
+                ))
             }
             (Some(_), Some(_)) => Err(not_wasm(image, "it has more than one Wasm layer")),
         }

@@ -55,8 +55,15 @@ pub async fn push(
     credentials: Option<&Credentials>,
 ) -> Result<Pushed, FetchError> {
     if module.len() as u64 > MAX_MODULE_BYTES {
-        let message = format!("the module is {} bytes, which exceeds the limit of {MAX_MODULE_BYTES}", module.len());
-        return Err(FetchError::new(Reason::TooLarge, message, "optimize the plugin for size"));
+        let message = format!(
+            "the module is {} bytes, which exceeds the limit of {MAX_MODULE_BYTES}",
+            module.len()
+        );
+        return Err(FetchError::new(
+            Reason::TooLarge,
+            message,
+            "optimize the plugin for size",
+        ));
     }
     let layer = Descriptor::for_content(WASM_LAYER_TYPE, &module);
     let config = json!({
@@ -74,7 +81,16 @@ pub async fn push(
         layers: vec![layer],
         annotations: names.annotations.clone(),
     };
-    let upload = upload(transport, image, Artifact { manifest, config, layer: module }, credentials);
+    let upload = upload(
+        transport,
+        image,
+        Artifact {
+            manifest,
+            config,
+            layer: module,
+        },
+        credentials,
+    );
     transport.with_timeout(&image.to_string(), upload).await
 }
 
@@ -91,7 +107,10 @@ pub async fn push_data(
     credentials: Option<&Credentials>,
 ) -> Result<Pushed, FetchError> {
     if content.len() as u64 > MAX_DATA_BYTES {
-        let message = format!("the file is {} bytes, which exceeds the limit of {MAX_DATA_BYTES}", content.len());
+        let message = format!(
+            "the file is {} bytes, which exceeds the limit of {MAX_DATA_BYTES}",
+            content.len()
+        );
         return Err(FetchError::new(Reason::TooLarge, message, "use a smaller data file"));
     }
     let config = Bytes::from_static(b"{}");
@@ -101,10 +120,22 @@ pub async fn push_data(
         media_type: Some(MANIFEST_TYPE.to_owned()),
         artifact_type: Some(DATA_ARTIFACT_TYPE.to_owned()),
         config: Descriptor::for_content(EMPTY_CONFIG_TYPE, &config),
-        layers: vec![Descriptor { annotations, ..Descriptor::for_content("application/octet-stream", &content) }],
+        layers: vec![Descriptor {
+            annotations,
+            ..Descriptor::for_content("application/octet-stream", &content)
+        }],
         annotations: BTreeMap::new(),
     };
-    let upload = upload(transport, image, Artifact { manifest, config, layer: content }, credentials);
+    let upload = upload(
+        transport,
+        image,
+        Artifact {
+            manifest,
+            config,
+            layer: content,
+        },
+        credentials,
+    );
     transport.with_timeout(&image.to_string(), upload).await
 }
 
@@ -135,13 +166,22 @@ async fn upload(
         .header(header::CONTENT_TYPE, MANIFEST_TYPE);
     request.body = manifest;
     check_push_response(repository.send(request).await?)?;
-    Ok(Pushed { image: image.at(digest), manifest: digest, module: pushed })
+    Ok(Pushed {
+        image: image.at(digest),
+        manifest: digest,
+        module: pushed,
+    })
 }
 
 impl Repository<'_> {
     async fn put_blob(&self, blob: Bytes) -> Result<(), FetchError> {
         let digest = Digest::compute(&blob);
-        let existing = self.send(FetchRequest::new(Method::HEAD, self.url(&format!("blobs/sha256:{digest}"))?)).await?;
+        let existing = self
+            .send(FetchRequest::new(
+                Method::HEAD,
+                self.url(&format!("blobs/sha256:{digest}"))?,
+            ))
+            .await?;
         if existing.status == StatusCode::OK {
             return Ok(());
         }
@@ -151,7 +191,9 @@ impl Repository<'_> {
         let mut url = self.upload_url(&upload)?;
         url.query_pairs_mut().append_pair("digest", &format!("sha256:{digest}"));
         let mut request = FetchRequest::new(Method::PUT, url).header(header::CONTENT_TYPE, "application/octet-stream");
-        request.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(blob.len()));
+        request
+            .headers
+            .insert(header::CONTENT_LENGTH, HeaderValue::from(blob.len()));
         request.body = blob;
         // The upload URL may be on another host, which must not receive the credentials.
         let same = request.url.origin() == self.url("")?.origin();
@@ -165,7 +207,10 @@ impl Repository<'_> {
 
     fn upload_url(&self, response: &HttpResponse) -> Result<Url, FetchError> {
         let base = self.url("blobs/uploads/")?;
-        let location = response.headers.get(header::LOCATION).and_then(|location| location.to_str().ok());
+        let location = response
+            .headers
+            .get(header::LOCATION)
+            .and_then(|location| location.to_str().ok());
         let url = location.and_then(|location| base.join(location).ok());
         url.filter(|url| url.scheme() == base.scheme()).ok_or_else(|| {
             let message = format!("{} returned no valid upload location", response.redacted());
@@ -177,10 +222,14 @@ impl Repository<'_> {
 /// Checks the response to a write, replacing the hints that are meant for pulls.
 fn check_push_response(response: HttpResponse) -> Result<HttpResponse, FetchError> {
     success(response).map_err(|error| match error.reason {
-        Reason::Unauthorized => {
-            FetchError { next_step: "provide credentials with push access to the repository".into(), ..error }
-        }
-        Reason::NotFound => FetchError { next_step: "create the repository, or correct its name".into(), ..error },
+        Reason::Unauthorized => FetchError {
+            next_step: "provide credentials with push access to the repository".into(),
+            ..error
+        },
+        Reason::NotFound => FetchError {
+            next_step: "create the repository, or correct its name".into(),
+            ..error
+        },
         _ => error,
     })
 }

@@ -66,23 +66,31 @@ impl Challenge {
         let response = transport.send(request).await?;
         // OAuth 2 rejects an expired token with status 400, and a server without OAuth 2 returns 404 or 405.
         if exchanges_token && matches!(response.status.as_u16(), 400 | 401 | 404 | 405) {
-            let message =
-                format!("{} rejected the identity token with status {}", response.redacted(), response.status);
-            let next = format!("log in to {} again for a new token, or use a password", image.registry());
+            let message = format!(
+                "{} rejected the identity token with status {}",
+                response.redacted(),
+                response.status
+            );
+            let next = format!(
+                "log in to {} again for a new token, or use a password",
+                image.registry()
+            );
             return Err(FetchError::new(Reason::Unauthorized, message, next));
         }
         let redacted = response.redacted().to_owned();
         let body = success(response)?.read(MAX_TOKEN_BYTES).await?;
         let parsed: Option<TokenResponse> = serde_json::from_slice(&body).ok();
         let token = parsed.and_then(|response| response.token.or(response.access_token));
-        token.and_then(|token| sensitive(&format!("Bearer {token}"))).ok_or_else(|| {
-            let message = format!("{redacted} returned no usable token");
-            FetchError::new(
-                Reason::ServerError,
-                message,
-                "check the registry's token server; the fetch will be retried",
-            )
-        })
+        token
+            .and_then(|token| sensitive(&format!("Bearer {token}")))
+            .ok_or_else(|| {
+                let message = format!("{redacted} returned no usable token");
+                FetchError::new(
+                    Reason::ServerError,
+                    message,
+                    "check the registry's token server; the fetch will be retried",
+                )
+            })
     }
 
     /// Builds the token request: an OAuth 2 form for an identity token, otherwise a GET.
@@ -104,11 +112,21 @@ impl Challenge {
         };
         // A form has the same encoding as a query.
         let mut form = url.clone();
-        let grant = [("grant_type", "refresh_token"), ("client_id", "haptic"), ("refresh_token", token)];
-        form.query_pairs_mut().clear().extend_pairs(parameters).extend_pairs(grant);
+        let grant = [
+            ("grant_type", "refresh_token"),
+            ("client_id", "haptic"),
+            ("refresh_token", token),
+        ];
+        form.query_pairs_mut()
+            .clear()
+            .extend_pairs(parameters)
+            .extend_pairs(grant);
         let request =
             FetchRequest::new(Method::POST, url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-        Ok(FetchRequest { body: form.query().unwrap_or_default().to_owned().into(), ..request })
+        Ok(FetchRequest {
+            body: form.query().unwrap_or_default().to_owned().into(),
+            ..request
+        })
     }
 
     /// Validates the realm. Credentials stay in the registry's domain, so that they cannot be redirected to a third
@@ -166,8 +184,10 @@ mod tests {
     #[test]
     fn parses_bearer_challenge() {
         let text = r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a:b:pull,push""#;
-        let expected =
-            Challenge { realm: "https://auth.docker.io/token".into(), service: Some("registry.docker.io".into()) };
+        let expected = Challenge {
+            realm: "https://auth.docker.io/token".into(),
+            service: Some("registry.docker.io".into()),
+        };
         assert_eq!(Challenge::parse(text), Some(expected));
         assert_eq!(Challenge::parse(r#"Basic realm="x""#), None);
         assert_eq!(Challenge::parse("Bearer service=x"), None);
@@ -177,7 +197,11 @@ mod tests {
     fn sends_credentials_to_the_registrys_own_domain_only() {
         let url = |realm: &str, image: &str| {
             let credentials = Credentials::new("user", "password");
-            Challenge { realm: realm.to_owned(), service: None }.url(&image.parse().unwrap(), Some(&credentials))
+            Challenge {
+                realm: realm.to_owned(),
+                service: None,
+            }
+            .url(&image.parse().unwrap(), Some(&credentials))
         };
         assert!(url("https://auth.docker.io/token", "acme/p").is_ok());
         assert!(url("https://ghcr.io/token", "ghcr.io/acme/p").is_ok());
@@ -201,13 +225,24 @@ mod tests {
     #[test]
     fn only_anonymous_requests_may_use_a_token_server_in_another_domain() {
         let request = |realm: &str, credentials: Option<&Credentials>| {
-            let challenge = Challenge { realm: realm.to_owned(), service: None };
+            let challenge = Challenge {
+                realm: realm.to_owned(),
+                service: None,
+            };
             challenge.request(&"registry.example/p".parse().unwrap(), credentials, "s")
         };
         let anonymous = request("https://auth.test/token", None).unwrap();
-        assert_eq!((anonymous.url.as_str(), anonymous.authorization), ("https://auth.test/token?scope=s", None));
+        assert_eq!(
+            (anonymous.url.as_str(), anonymous.authorization),
+            ("https://auth.test/token?scope=s", None)
+        );
         assert!(request("https://auth.test/token", Some(&Credentials::identity_token("t"))).is_err());
-        for realm in ["http://auth.test/t", "https://localhost/t", "http://127.0.0.1/t", "https://u:p@auth.test/t"] {
+        for realm in [
+            "http://auth.test/t",
+            "https://localhost/t",
+            "http://127.0.0.1/t",
+            "https://u:p@auth.test/t",
+        ] {
             assert!(request(realm, None).is_err(), "{realm}");
         }
     }
@@ -221,7 +256,10 @@ mod tests {
             ("co.uk", "a.co.uk"),
             ("a.github.io", "b.github.io"),
         ] {
-            assert!(!same_domain(one, other) && !same_domain(other, one), "{one} and {other}");
+            assert!(
+                !same_domain(one, other) && !same_domain(other, one),
+                "{one} and {other}"
+            );
         }
         for (one, other) in [
             ("auth.a.co.uk", "registry.a.co.uk"),

@@ -41,8 +41,14 @@ async fn token_server(headers: HeaderMap, body: String) -> Response {
 
 async fn registry(request: Request) -> Response {
     let headers = request.headers();
-    if headers.get(header::AUTHORIZATION).is_none_or(|value| value != "Bearer granted") {
-        let challenge = format!(r#"Bearer realm="http://{}/token",service="mock""#, headers["host"].to_str().unwrap());
+    if headers
+        .get(header::AUTHORIZATION)
+        .is_none_or(|value| value != "Bearer granted")
+    {
+        let challenge = format!(
+            r#"Bearer realm="http://{}/token",service="mock""#,
+            headers["host"].to_str().unwrap()
+        );
         return (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, challenge)]).into_response();
     }
     match *request.method() {
@@ -60,14 +66,26 @@ async fn push_with(identity_token: &str) -> Result<Pushed, FetchError> {
     let address: SocketAddr = serve(Router::new().route("/token", post(token_server)).fallback(registry)).await;
     let image = format!("{address}/acme/guard:1").parse().unwrap();
     let config = json!({ "auths": { address.to_string(): { "identitytoken": identity_token } } });
-    let credentials = DockerConfig::parse(config.to_string().as_bytes()).unwrap().for_image(&image);
-    push(&transport(), &image, Bytes::from_static(MODULE), &ComponentNames::default(), credentials.first()).await
+    let credentials = DockerConfig::parse(config.to_string().as_bytes())
+        .unwrap()
+        .for_image(&image);
+    push(
+        &transport(),
+        &image,
+        Bytes::from_static(MODULE),
+        &ComponentNames::default(),
+        credentials.first(),
+    )
+    .await
 }
 
 #[tokio::test]
 #[ignore = "make test-tools"]
 async fn pushes_with_an_identity_token_and_a_length_on_every_upload_request() {
-    assert_eq!(push_with(IDENTITY_TOKEN).await.unwrap().module, haptic_model::Digest::compute(MODULE));
+    assert_eq!(
+        push_with(IDENTITY_TOKEN).await.unwrap().module,
+        haptic_model::Digest::compute(MODULE)
+    );
 }
 
 #[tokio::test]
@@ -75,5 +93,8 @@ async fn pushes_with_an_identity_token_and_a_length_on_every_upload_request() {
 async fn rejected_identity_token_is_unauthorized_and_not_printed() {
     let error = push_with("hunter2").await.unwrap_err();
     assert_eq!(error.reason, Reason::Unauthorized, "{error}");
-    assert!(error.message.contains("identity token") && !format!("{error:?}").contains("hunter2"), "{error:?}");
+    assert!(
+        error.message.contains("identity token") && !format!("{error:?}").contains("hunter2"),
+        "{error:?}"
+    );
 }

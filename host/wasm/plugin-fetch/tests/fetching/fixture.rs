@@ -38,12 +38,25 @@ impl Fixture {
     pub(crate) fn stopped(access: RegistryAccess) -> Self {
         let network = Network::claim().unwrap();
         let address = (network.address(1), PORT).into();
-        Self { dir: RegistryStorage::new(address, access).unwrap(), registry: None, address, _network: network }
+        Self {
+            dir: RegistryStorage::new(address, access).unwrap(),
+            registry: None,
+            address,
+            _network: network,
+        }
     }
 
     pub(crate) async fn push(&self, name: &str, module: &'static [u8], credentials: Option<&Credentials>) -> Pushed {
         let image = self.dir.image(name).parse().unwrap();
-        push(&transport(), &image, Bytes::from_static(module), &ComponentNames::default(), credentials).await.unwrap()
+        push(
+            &transport(),
+            &image,
+            Bytes::from_static(module),
+            &ComponentNames::default(),
+            credentials,
+        )
+        .await
+        .unwrap()
     }
 
     /// Reads the manifest or index of a tag from the registry's storage.
@@ -70,11 +83,16 @@ impl Fixture {
     }
 
     fn repository(&self, name: &str) -> PathBuf {
-        self.dir.path().join(format!("data/docker/registry/v2/repositories/{name}/_manifests"))
+        self.dir
+            .path()
+            .join(format!("data/docker/registry/v2/repositories/{name}/_manifests"))
     }
 
     fn blob(&self, digest: &str) -> PathBuf {
-        self.dir.path().join(format!("data/docker/registry/v2/blobs/sha256/{}/{digest}/data", &digest[..2]))
+        self.dir.path().join(format!(
+            "data/docker/registry/v2/blobs/sha256/{}/{digest}/data",
+            &digest[..2]
+        ))
     }
 
     pub(crate) fn image(&self, name: &str) -> ModuleRequest {
@@ -83,7 +101,11 @@ impl Fixture {
 }
 
 pub(crate) fn limits() -> Limits {
-    Limits { module_bytes: 1 << 20, total: Duration::from_secs(20), connect: Duration::from_secs(5) }
+    Limits {
+        module_bytes: 1 << 20,
+        total: Duration::from_secs(20),
+        connect: Duration::from_secs(5),
+    }
 }
 
 pub(crate) fn transport() -> Transport {
@@ -100,11 +122,17 @@ pub(crate) fn caching(dir: &Path) -> Fetcher {
 
 /// Builds an OCI request pinned to [`MODULE`].
 pub(crate) fn oci(image: &str) -> ModuleRequest {
-    wanted(Source::Oci { image: image.to_owned(), pull_secret: None })
+    wanted(Source::Oci {
+        image: image.to_owned(),
+        pull_secret: None,
+    })
 }
 
 pub(crate) fn http(url: &str) -> ModuleRequest {
-    wanted(Source::Http { url: url.to_owned(), authorization: None })
+    wanted(Source::Http {
+        url: url.to_owned(),
+        authorization: None,
+    })
 }
 
 pub(crate) fn wanted(source: Source) -> ModuleRequest {

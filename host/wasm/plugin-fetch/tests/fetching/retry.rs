@@ -12,7 +12,10 @@ use crate::fixture::{Fixture, MODULE, caching, fetcher, wanted};
 
 const QUICK: FetchBackoff = {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(100));
-    FetchBackoff { transient: backoff, permanent: backoff }
+    FetchBackoff {
+        transient: backoff,
+        permanent: backoff,
+    }
 };
 
 fn started(fetcher: Fetcher, backoff: FetchBackoff) -> Arc<Modules> {
@@ -58,9 +61,17 @@ async fn retries_until_the_tag_is_pushed() {
     becomes(&modules, &wanted, "the failure", failed_with(Reason::NotFound)).await;
     fixture.push("acme/guard:1", MODULE, None).await;
     becomes(&modules, &wanted, "the module", |state| *state == ModuleState::Ready).await;
-    assert_eq!(modules.open(&wanted).unwrap(), MODULE, "without a cache, the module is held in memory");
+    assert_eq!(
+        modules.open(&wanted).unwrap(),
+        MODULE,
+        "without a cache, the module is held in memory"
+    );
     modules.want([]);
-    assert_eq!(modules.open(&wanted), None, "a module that is no longer requested is released");
+    assert_eq!(
+        modules.open(&wanted),
+        None,
+        "a module that is no longer requested is released"
+    );
 }
 
 #[tokio::test]
@@ -77,7 +88,10 @@ async fn refetches_corrupted_cache_file() {
     let file = dir.path().join(format!("{}.wasm", Digest::compute(MODULE)));
     fs::write(&file, b"\0asm the mOdule").unwrap();
     assert_eq!(modules.open(&wanted), None);
-    becomes(&modules, &wanted, "the module again", |state| *state == ModuleState::Ready).await;
+    becomes(&modules, &wanted, "the module again", |state| {
+        *state == ModuleState::Ready
+    })
+    .await;
     assert_eq!(modules.open(&wanted).unwrap(), MODULE);
 }
 
@@ -92,7 +106,9 @@ async fn cached_module_needs_no_registry() {
     fixture.registry = None;
     let modules = started(caching(dir.path()), QUICK);
     modules.want([wanted.clone()]);
-    modules.settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_secs(10)).await;
+    modules
+        .settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_secs(10))
+        .await;
     assert_eq!(modules.state(&wanted), ModuleState::Ready);
     assert_eq!(modules.open(&wanted).unwrap(), MODULE);
 }
@@ -107,19 +123,29 @@ async fn backoff_doubles_up_to_five_minutes() {
     let modules = Modules::new(fetcher(), FetchBackoff::default());
     let running = tokio::spawn(modules.clone().run());
     modules.want([wanted.clone()]);
-    modules.settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1)).await;
+    modules
+        .settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1))
+        .await;
     assert!(failed_with(Reason::NotFound)(&modules.state(&wanted)));
     // Attempts run at 0, 1, 3, 7, 15, 31, 63, 127, 255 and 511 s, then every 300 s: 811, 1111.
     let passing = std::future::pending::<()>();
-    tokio::time::timeout(Duration::from_millis(811_500), passing).await.unwrap_err();
+    tokio::time::timeout(Duration::from_millis(811_500), passing)
+        .await
+        .unwrap_err();
     fs::write(&path, MODULE).unwrap();
     let appeared = Instant::now();
     modules.settled(std::slice::from_ref(&wanted), Instant::now()).await;
     let mut changed = modules.changed();
-    tokio::time::timeout(Duration::from_mins(10), changed.changed()).await.unwrap().unwrap();
+    tokio::time::timeout(Duration::from_mins(10), changed.changed())
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(modules.state(&wanted), ModuleState::Ready);
     let waited = appeared.elapsed();
-    assert!((Duration::from_secs(298)..Duration::from_secs(301)).contains(&waited), "{waited:?}");
+    assert!(
+        (Duration::from_secs(298)..Duration::from_secs(301)).contains(&waited),
+        "{waited:?}"
+    );
     running.abort();
 }
 
@@ -132,8 +158,13 @@ async fn permanent_failure_uses_longer_backoff() {
     let wanted = wanted(Source::File { path: path.clone() });
     let modules = started(fetcher(), FetchBackoff::default());
     modules.want([wanted.clone()]);
-    modules.settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1)).await;
-    assert!(failed_with(Reason::DigestMismatch)(&modules.state(&wanted)), "the failure is reported immediately");
+    modules
+        .settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1))
+        .await;
+    assert!(
+        failed_with(Reason::DigestMismatch)(&modules.state(&wanted)),
+        "the failure is reported immediately"
+    );
     fs::write(&path, MODULE).unwrap();
     let begun = Instant::now();
     modules.changed().changed().await.unwrap();
@@ -149,15 +180,21 @@ async fn requesting_a_module_again_resets_backoff() {
     let wanted = wanted(Source::File { path: path.clone() });
     let modules = started(fetcher(), FetchBackoff::default());
     modules.want([wanted.clone()]);
-    modules.settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1)).await;
+    modules
+        .settled(std::slice::from_ref(&wanted), Instant::now() + Duration::from_mins(1))
+        .await;
     // Wait until the backoff reaches its maximum.
-    tokio::time::timeout(Duration::from_millis(811_500), std::future::pending::<()>()).await.unwrap_err();
+    tokio::time::timeout(Duration::from_millis(811_500), std::future::pending::<()>())
+        .await
+        .unwrap_err();
     fs::write(&path, MODULE).unwrap();
     let begun = Instant::now();
     // The worker observes both calls as a single change.
     modules.want([]);
     modules.want([wanted.clone()]);
-    modules.settled(std::slice::from_ref(&wanted), begun + Duration::from_mins(10)).await;
+    modules
+        .settled(std::slice::from_ref(&wanted), begun + Duration::from_mins(10))
+        .await;
     assert_eq!(modules.state(&wanted), ModuleState::Ready);
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }

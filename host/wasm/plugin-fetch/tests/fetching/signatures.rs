@@ -18,7 +18,10 @@ use crate::fixture::{Fixture, MODULE, caching, expect_failure, fetcher, transpor
 const FORMATS: [SignatureFormat; 2] = [SignatureFormat::Tag, SignatureFormat::Bundle];
 
 fn with_key(wanted: &ModuleRequest, cosign: &Cosign) -> ModuleRequest {
-    ModuleRequest { cosign_key: Some(cosign.public_key().unwrap()), ..wanted.clone() }
+    ModuleRequest {
+        cosign_key: Some(cosign.public_key().unwrap()),
+        ..wanted.clone()
+    }
 }
 
 /// Returns the registry's blob files that contain `needle`.
@@ -44,9 +47,11 @@ fn blobs_with(registry: &Path, needle: &str) -> Vec<PathBuf> {
 /// base64-encoded JSON.
 fn signed_values(format: SignatureFormat) -> &'static [&'static [&'static str]] {
     match format {
-        SignatureFormat::Tag => {
-            &[&["/manifest"], &["/evidence/0/simpleSigning/payload"], &["/evidence/0/simpleSigning/signature"]]
-        }
+        SignatureFormat::Tag => &[
+            &["/manifest"],
+            &["/evidence/0/simpleSigning/payload"],
+            &["/evidence/0/simpleSigning/signature"],
+        ],
         SignatureFormat::Bundle => &[
             &["/manifest"],
             &["/evidence/0/bundle/json", "/dsseEnvelope/payload"],
@@ -83,7 +88,9 @@ async fn accepts_image_signed_by_the_key() {
         let signed = with_key(&fixture.image(name), &cosign);
         let error = expect_failure(&fetcher(), &signed, Reason::SignatureMissing).await;
         assert!(
-            error.next_step.contains(&format!("cosign sign --key cosign.key {}", pushed.image)),
+            error
+                .next_step
+                .contains(&format!("cosign sign --key cosign.key {}", pushed.image)),
             "{}",
             error.next_step
         );
@@ -106,7 +113,11 @@ async fn accepts_p384_key() {
     for (format, name) in FORMATS.into_iter().zip(["acme/tag:1", "acme/bundle:1"]) {
         let pushed = fixture.push(name, MODULE, None).await;
         cosign.sign(&pushed.image.to_string(), format).unwrap();
-        assert_eq!(fetcher().fetch(&with_key(&fixture.image(name), &cosign)).await.unwrap(), MODULE, "{format:?}");
+        assert_eq!(
+            fetcher().fetch(&with_key(&fixture.image(name), &cosign)).await.unwrap(),
+            MODULE,
+            "{format:?}"
+        );
     }
 }
 
@@ -118,12 +129,25 @@ async fn accepts_ed25519_key() {
     let cosign = new_key();
     let other = new_key();
     // Only the newer cosign of `make test-long` can sign a bundle with this kind of key.
-    let formats = if haptic_e2e::is_long_run() { &FORMATS[..] } else { &FORMATS[..1] };
+    let formats = if haptic_e2e::is_long_run() {
+        &FORMATS[..]
+    } else {
+        &FORMATS[..1]
+    };
     for (&format, name) in formats.iter().zip(["acme/tag:1", "acme/bundle:1"]) {
         let pushed = fixture.push(name, MODULE, None).await;
         cosign.sign(&pushed.image.to_string(), format).unwrap();
-        assert_eq!(fetcher().fetch(&with_key(&fixture.image(name), &cosign)).await.unwrap(), MODULE, "{format:?}");
-        expect_failure(&fetcher(), &with_key(&fixture.image(name), &other), Reason::SignatureInvalid).await;
+        assert_eq!(
+            fetcher().fetch(&with_key(&fixture.image(name), &cosign)).await.unwrap(),
+            MODULE,
+            "{format:?}"
+        );
+        expect_failure(
+            &fetcher(),
+            &with_key(&fixture.image(name), &other),
+            Reason::SignatureInvalid,
+        )
+        .await;
     }
 }
 
@@ -139,7 +163,13 @@ async fn finds_bundle_that_the_fallback_index_lists_with_the_empty_type() {
     // As cosign 3.0 writes it.
     index["manifests"][0]["artifactType"] = "application/vnd.oci.empty.v1+json".into();
     fixture.put_manifest("acme/guard", &tag, &index);
-    assert_eq!(fetcher().fetch(&with_key(&fixture.image("acme/guard:1"), &cosign)).await.unwrap(), MODULE);
+    assert_eq!(
+        fetcher()
+            .fetch(&with_key(&fixture.image("acme/guard:1"), &cosign))
+            .await
+            .unwrap(),
+        MODULE
+    );
 }
 
 #[tokio::test]
@@ -153,7 +183,10 @@ async fn rejects_signature_of_another_image() {
     }
     let pushed = fixture.push("acme/other:2", MODULE, None).await;
     // Move the other image's signatures to this image's signature tags.
-    let links = fixture.dir.path().join("data/docker/registry/v2/repositories/acme/other/_manifests/tags");
+    let links = fixture
+        .dir
+        .path()
+        .join("data/docker/registry/v2/repositories/acme/other/_manifests/tags");
     let mut moved = 0;
     for entry in fs::read_dir(&links).unwrap() {
         let path = entry.unwrap().path();
@@ -165,8 +198,12 @@ async fn rejects_signature_of_another_image() {
         }
     }
     assert_eq!(moved, 2, "one tag per format");
-    let error =
-        expect_failure(&fetcher(), &with_key(&fixture.image("acme/other:2"), &cosign), Reason::SignatureInvalid).await;
+    let error = expect_failure(
+        &fetcher(),
+        &with_key(&fixture.image("acme/other:2"), &cosign),
+        Reason::SignatureInvalid,
+    )
+    .await;
     assert!(error.to_string().contains("another image"), "{error}");
 }
 
@@ -177,9 +214,12 @@ async fn rejects_attestation_as_signature() {
     let cosign = Cosign::with_new_key().unwrap();
     let pushed = fixture.push("acme/attested:1", MODULE, None).await;
     cosign.attest(&pushed.image.to_string()).unwrap();
-    let error =
-        expect_failure(&fetcher(), &with_key(&fixture.image("acme/attested:1"), &cosign), Reason::SignatureInvalid)
-            .await;
+    let error = expect_failure(
+        &fetcher(),
+        &with_key(&fixture.image("acme/attested:1"), &cosign),
+        Reason::SignatureInvalid,
+    )
+    .await;
     assert!(error.to_string().contains("https://example.com/scan"), "{error}");
 }
 
@@ -193,15 +233,24 @@ async fn signatures_in_a_private_registry_are_read_with_the_pull_secret() {
     for (format, name) in FORMATS.into_iter().zip(["acme/tag:1", "acme/bundle:1"]) {
         let pushed = fixture.push(name, MODULE, Some(&credentials)).await;
         cosign.sign(&pushed.image.to_string(), format).unwrap();
-        let source = Source::Oci { image: fixture.dir.image(name), pull_secret: Some(pull_secret.clone()) };
-        assert_eq!(fetcher().fetch(&with_key(&wanted(source), &cosign)).await.unwrap(), MODULE);
+        let source = Source::Oci {
+            image: fixture.dir.image(name),
+            pull_secret: Some(pull_secret.clone()),
+        };
+        assert_eq!(
+            fetcher().fetch(&with_key(&wanted(source), &cosign)).await.unwrap(),
+            MODULE
+        );
     }
 }
 
 #[tokio::test]
 #[ignore = "make test-tools"]
 async fn detects_modified_payload_or_bundle() {
-    for (format, needle) in FORMATS.into_iter().zip(["cosign container image signature", "dsseEnvelope"]) {
+    for (format, needle) in FORMATS
+        .into_iter()
+        .zip(["cosign container image signature", "dsseEnvelope"])
+    {
         let fixture = Fixture::start(RegistryAccess::Open).await;
         let cosign = Cosign::with_new_key().unwrap();
         let pushed = fixture.push("acme/guard:1", MODULE, None).await;
@@ -213,7 +262,12 @@ async fn detects_modified_payload_or_bundle() {
         bytes[middle] ^= 1;
         fs::write(&blobs[0], bytes).unwrap();
         // The blob's digest check fails before any signature is verified.
-        expect_failure(&fetcher(), &with_key(&fixture.image("acme/guard:1"), &cosign), Reason::DigestMismatch).await;
+        expect_failure(
+            &fetcher(),
+            &with_key(&fixture.image("acme/guard:1"), &cosign),
+            Reason::DigestMismatch,
+        )
+        .await;
     }
 }
 
@@ -230,13 +284,25 @@ async fn cached_signatures_are_verified_on_every_use() {
         let fetcher = caching(dir.path());
         fetcher.fetch(&signed).await.unwrap();
         fixture.registry = None;
-        assert_eq!(fetcher.open(&signed).unwrap(), MODULE, "the cached module verifies without the registry");
+        assert_eq!(
+            fetcher.open(&signed).unwrap(),
+            MODULE,
+            "the cached module verifies without the registry"
+        );
         let other = Cosign::with_new_key().unwrap();
-        assert_eq!(fetcher.open(&with_key(&signed, &other)), None, "the cached signature is rejected for another key");
+        assert_eq!(
+            fetcher.open(&with_key(&signed, &other)),
+            None,
+            "the cached signature is rejected for another key"
+        );
 
         let cached = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
-        let cached: Vec<_> = cached.filter(|path| path.to_string_lossy().ends_with(".signatures.json")).collect();
-        let [cached] = cached.as_slice() else { panic!("expected one signatures file: {cached:?}") };
+        let cached: Vec<_> = cached
+            .filter(|path| path.to_string_lossy().ends_with(".signatures.json"))
+            .collect();
+        let [cached] = cached.as_slice() else {
+            panic!("expected one signatures file: {cached:?}")
+        };
         let good: Value = serde_json::from_slice(&fs::read(cached).unwrap()).unwrap();
         for description in signed_values(format) {
             for place in [0, 1, 2] {
@@ -248,9 +314,17 @@ async fn cached_signatures_are_verified_on_every_use() {
             }
         }
         fs::write(cached, good.to_string()).unwrap();
-        assert_eq!(fetcher.open(&signed).unwrap(), MODULE, "the unmodified file still verifies");
+        assert_eq!(
+            fetcher.open(&signed).unwrap(),
+            MODULE,
+            "the unmodified file still verifies"
+        );
         fs::remove_file(cached).unwrap();
-        assert_eq!(fetcher.open(&signed), None, "a cached module without its signature is a miss");
+        assert_eq!(
+            fetcher.open(&signed),
+            None,
+            "a cached module without its signature is a miss"
+        );
         assert_eq!(
             fetcher.open(&fixture.image("acme/guard:1")).unwrap(),
             MODULE,
@@ -276,7 +350,11 @@ async fn rejects_modified_signature_in_the_registry() {
     fixture.put_manifest("acme/guard", &tag, &bad);
     expect_failure(&fetcher(), &signed, Reason::SignatureInvalid).await;
     fixture.put_manifest("acme/guard", &tag, &good);
-    assert_eq!(fetcher().fetch(&signed).await.unwrap(), MODULE, "the unmodified signature still verifies");
+    assert_eq!(
+        fetcher().fetch(&signed).await.unwrap(),
+        MODULE,
+        "the unmodified signature still verifies"
+    );
 }
 
 /// A way to corrupt a file in the registry's storage.
@@ -320,9 +398,17 @@ async fn damaged_simple_signature_does_not_mask_bundle() {
         cosign.sign(&pushed.image.to_string(), format).unwrap();
     }
     let payloads = blobs_with(fixture.dir.path(), "cosign container image signature");
-    let [payload] = payloads.as_slice() else { panic!("one payload: {payloads:?}") };
+    let [payload] = payloads.as_slice() else {
+        panic!("one payload: {payloads:?}")
+    };
     fs::remove_file(payload).unwrap();
-    assert_eq!(fetcher().fetch(&with_key(&fixture.image("acme/guard:1"), &cosign)).await.unwrap(), MODULE);
+    assert_eq!(
+        fetcher()
+            .fetch(&with_key(&fixture.image("acme/guard:1"), &cosign))
+            .await
+            .unwrap(),
+        MODULE
+    );
 }
 
 #[tokio::test]
@@ -334,7 +420,11 @@ async fn many_referrers_do_not_mask_valid_signature() {
         let other = Cosign::with_new_key().unwrap();
         let pushed = fixture.push("acme/guard:1", MODULE, None).await;
         let tag = format!("sha256-{}", pushed.manifest);
-        let signer = if format == SignatureFormat::Bundle { &cosign } else { &other };
+        let signer = if format == SignatureFormat::Bundle {
+            &cosign
+        } else {
+            &other
+        };
         signer.sign(&pushed.image.to_string(), SignatureFormat::Bundle).unwrap();
         let mut index = fixture.manifest_at("acme/guard", &tag);
         let mut crowd = vec![index["manifests"][0].clone(); 100];
@@ -359,9 +449,16 @@ async fn many_referrers_do_not_mask_valid_signature() {
 #[ignore = "make test-tools"]
 async fn rejects_invalid_key_without_a_request() {
     let fixture = Fixture::stopped(RegistryAccess::Open);
-    let keys = ["", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n", "-----BEGIN PRIVATE KEY-----\n"];
+    let keys = [
+        "",
+        "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n",
+        "-----BEGIN PRIVATE KEY-----\n",
+    ];
     for key in keys {
-        let wanted = ModuleRequest { cosign_key: Some(key.to_owned()), ..fixture.image("acme/guard:1") };
+        let wanted = ModuleRequest {
+            cosign_key: Some(key.to_owned()),
+            ..fixture.image("acme/guard:1")
+        };
         expect_failure(&fetcher(), &wanted, Reason::InvalidKey).await;
     }
 }
@@ -375,9 +472,14 @@ async fn rejects_signed_tag_moved_to_another_module() {
     cosign.sign(&pushed.image.to_string(), SignatureFormat::Bundle).unwrap();
     let image = fixture.dir.image("acme/guard:1").parse().unwrap();
     let moved = Bytes::from_static(b"\0asm moved");
-    push(&transport(), &image, moved.clone(), &ComponentNames::default(), None).await.unwrap();
+    push(&transport(), &image, moved.clone(), &ComponentNames::default(), None)
+        .await
+        .unwrap();
     let signed = with_key(&fixture.image("acme/guard:1"), &cosign);
     expect_failure(&fetcher(), &signed, Reason::DigestMismatch).await;
-    let repinned = ModuleRequest { pin: Some(Digest::compute(&moved)), ..signed };
+    let repinned = ModuleRequest {
+        pin: Some(Digest::compute(&moved)),
+        ..signed
+    };
     expect_failure(&fetcher(), &repinned, Reason::SignatureMissing).await;
 }

@@ -39,7 +39,10 @@ fn endless(chunk: &'static [u8], pace: Duration) -> Body {
 }
 
 fn respond_with(status: u16) -> Router {
-    Router::new().route("/m.wasm", get(move || async move { StatusCode::from_u16(status).unwrap() }))
+    Router::new().route(
+        "/m.wasm",
+        get(move || async move { StatusCode::from_u16(status).unwrap() }),
+    )
 }
 
 #[tokio::test]
@@ -50,11 +53,24 @@ async fn fetches_only_the_pinned_module() {
             .route("/other.wasm", get(|| async { "something else" })),
     )
     .await;
-    assert_eq!(fetcher().fetch(&http(&format!("http://{address}/m.wasm"))).await.unwrap(), MODULE);
-    let error =
-        expect_failure(&fetcher(), &http(&format!("http://{address}/other.wasm")), Reason::DigestMismatch).await;
+    assert_eq!(
+        fetcher()
+            .fetch(&http(&format!("http://{address}/m.wasm")))
+            .await
+            .unwrap(),
+        MODULE
+    );
+    let error = expect_failure(
+        &fetcher(),
+        &http(&format!("http://{address}/other.wasm")),
+        Reason::DigestMismatch,
+    )
+    .await;
     assert!(error.to_string().contains("other.wasm"), "{error}");
-    let unpinned = haptic_plugin_fetch::ModuleRequest { pin: None, ..http(&format!("http://{address}/m.wasm")) };
+    let unpinned = haptic_plugin_fetch::ModuleRequest {
+        pin: None,
+        ..http(&format!("http://{address}/m.wasm"))
+    };
     expect_failure(&fetcher(), &unpinned, Reason::NotPinned).await;
 }
 
@@ -95,7 +111,10 @@ async fn aborts_endless_body_at_the_size_limit() {
     };
     let address = serve(Router::new().route("/m.wasm", get(body))).await;
     expect_failure(&fetcher(), &http(&format!("http://{address}/m.wasm")), Reason::TooLarge).await;
-    assert!(sent.load(Ordering::Relaxed) < 64 << 20, "the connection was closed at the limit");
+    assert!(
+        sent.load(Ordering::Relaxed) < 64 << 20,
+        "the connection was closed at the limit"
+    );
 }
 
 #[tokio::test]
@@ -115,7 +134,11 @@ async fn slow_response_times_out() {
     let slow = || async { endless(b"x", Duration::from_millis(20)) };
     let silent = || async { std::future::pending::<StatusCode>().await };
     let address = serve(Router::new().route("/slow", get(slow)).route("/silent", get(silent))).await;
-    let transport = Transport::new(Limits { total: Duration::from_millis(300), ..limits() }).unwrap();
+    let transport = Transport::new(Limits {
+        total: Duration::from_millis(300),
+        ..limits()
+    })
+    .unwrap();
     let fetcher = Fetcher::new(transport, None);
     for path in ["slow", "silent"] {
         expect_failure(&fetcher, &http(&format!("http://{address}/{path}")), Reason::TimedOut).await;
@@ -126,9 +149,15 @@ async fn slow_response_times_out() {
 async fn follows_limited_redirects_within_the_same_scheme() {
     let target = serve(Router::new().route("/m.wasm", get(|| async { MODULE }))).await;
     let here = Router::new()
-        .route("/there", get(move || async move { Redirect::temporary(&format!("http://{target}/m.wasm")) }))
+        .route(
+            "/there",
+            get(move || async move { Redirect::temporary(&format!("http://{target}/m.wasm")) }),
+        )
         .route("/loop", get(|| async { Redirect::permanent("/loop") }))
-        .route("/tls", get(|| async { Redirect::temporary("https://example.invalid/m.wasm?token=hunter2") }))
+        .route(
+            "/tls",
+            get(|| async { Redirect::temporary("https://example.invalid/m.wasm?token=hunter2") }),
+        )
         .route("/file", get(|| async { Redirect::temporary("file:///etc/passwd") }));
     let address = serve(here).await;
     let url = |path: &str| http(&format!("http://{address}/{path}"));
@@ -168,7 +197,10 @@ async fn credentials_do_not_leak_to_redirects_or_errors() {
     .await;
     let protected = move |headers: HeaderMap| async move {
         // user:pa ss in base64.
-        match headers.get(header::AUTHORIZATION).map(axum::http::HeaderValue::as_bytes) {
+        match headers
+            .get(header::AUTHORIZATION)
+            .map(axum::http::HeaderValue::as_bytes)
+        {
             Some(b"Basic dXNlcjpwYSBzcw==") => Redirect::temporary(&format!("http://{other}/m.wasm")).into_response(),
             _ => StatusCode::UNAUTHORIZED.into_response(),
         }
@@ -176,13 +208,20 @@ async fn credentials_do_not_leak_to_redirects_or_errors() {
     let address = serve(Router::new().route("/m.wasm", get(protected))).await;
     let good = http(&format!("http://user:pa%20ss@{address}/m.wasm?sig=hunter2"));
     assert_eq!(fetcher().fetch(&good).await.unwrap(), MODULE);
-    assert!(!leaked.load(Ordering::Relaxed), "the password was sent to the other server");
+    assert!(
+        !leaked.load(Ordering::Relaxed),
+        "the password was sent to the other server"
+    );
 
     let bad = http(&format!("http://user:hunter2@{address}/m.wasm?sig=hunter2"));
     let error = expect_failure(&fetcher(), &bad, Reason::Unauthorized).await;
     assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
-    let nobody =
-        expect_failure(&fetcher(), &http("http://user:hunter2@127.0.0.1:1/m?sig=hunter2"), Reason::Unreachable).await;
+    let nobody = expect_failure(
+        &fetcher(),
+        &http("http://user:hunter2@127.0.0.1:1/m?sig=hunter2"),
+        Reason::Unreachable,
+    )
+    .await;
     assert!(!format!("{nobody:?}").contains("hunter2"), "{nobody:?}");
     for shown in [format!("{bad:?}"), format!("{:?}", bad.source)] {
         assert!(!shown.contains("hunter2") && !shown.contains("user"), "{shown}");
@@ -197,7 +236,11 @@ async fn rejects_changed_content_but_keeps_cached_module() {
     let address = serve(Router::new().route(
         "/m.wasm",
         get(move || {
-            let body: &[u8] = if now.load(Ordering::Relaxed) { b"changed" } else { MODULE };
+            let body: &[u8] = if now.load(Ordering::Relaxed) {
+                b"changed"
+            } else {
+                MODULE
+            };
             async move { body }
         }),
     ))
@@ -246,7 +289,9 @@ mod tls {
     fn exchange(mut stream: std::net::TcpStream, config: Arc<ServerConfig>, response: &str) {
         use std::io::{Read as _, Write as _};
         let _ = stream.set_nonblocking(false);
-        let Ok(mut connection) = rustls::ServerConnection::new(config) else { return };
+        let Ok(mut connection) = rustls::ServerConnection::new(config) else {
+            return;
+        };
         let mut tls = rustls::Stream::new(&mut connection, &mut stream);
         let mut head = [0; 4096];
         if tls.read(&mut head).is_ok() {

@@ -44,7 +44,8 @@ impl Adapters {
     pub(super) fn add(&mut self, payload: &Payload<'_>) -> Result<(), TooCostly> {
         match payload {
             Payload::Version { encoding, .. } => {
-                self.open.push((*encoding == Encoding::Component).then(OpenComponent::default));
+                self.open
+                    .push((*encoding == Encoding::Component).then(OpenComponent::default));
             }
             Payload::ComponentTypeSection(types) => {
                 let fields = types.clone().into_iter().flatten().map(|ty| count_fields(&ty));
@@ -58,15 +59,18 @@ impl Adapters {
             }
             Payload::ComponentInstanceSection(instances) => {
                 let instantiated = instances.clone().into_iter().flatten();
-                let instantiated =
-                    instantiated.filter(|instance| matches!(instance, ComponentInstance::Instantiate { .. })).count();
+                let instantiated = instantiated
+                    .filter(|instance| matches!(instance, ComponentInstance::Instantiate { .. }))
+                    .count();
                 if let Some(Some(open)) = self.open.last_mut() {
                     open.instances += instantiated as u64;
                 }
             }
             Payload::ComponentCanonicalSection(functions) => {
                 let is_nested = self.open.len() > 1;
-                let Some(Some(open)) = self.open.last_mut() else { return Ok(()) };
+                let Some(Some(open)) = self.open.last_mut() else {
+                    return Ok(());
+                };
                 for function in functions.clone().into_iter().flatten() {
                     match function {
                         CanonicalFunction::Lower { .. } => open.lowered += 1,
@@ -94,7 +98,10 @@ impl Adapters {
             return Err(TooCostly::Instances { instances });
         }
         if self.shared && lowered.saturating_mul(self.fields) > MAX_ADAPTED {
-            return Err(TooCostly::Adapters { adapters: lowered, fields: self.fields });
+            return Err(TooCostly::Adapters {
+                adapters: lowered,
+                fields: self.fields,
+            });
         }
         self.heaviest.instances = self.heaviest.instances.max(instances);
         self.heaviest.lowered = self.heaviest.lowered.max(lowered);
@@ -106,7 +113,10 @@ impl Adapters {
 
 impl Default for Weight {
     fn default() -> Self {
-        Self { instances: 1, lowered: 0 }
+        Self {
+            instances: 1,
+            lowered: 0,
+        }
     }
 }
 

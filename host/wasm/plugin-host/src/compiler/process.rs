@@ -71,15 +71,28 @@ impl CompilerProcess {
     /// Creates a compiler. Running `program` with `arguments` must call [`crate::compile_for_parent`] in the same build
     /// of haptic.
     pub fn new(program: PathBuf, arguments: Vec<OsString>, limits: CompileLimits) -> Self {
-        Self { program, arguments, limits, compile_lock: Mutex::default() }
+        Self {
+            program,
+            arguments,
+            limits,
+            compile_lock: Mutex::default(),
+        }
     }
 
     pub(super) fn image(&self, component: &[u8]) -> Result<Vec<u8>, CompileError> {
         let _guard = self.compile_lock.lock();
-        let memory_bytes = haptic_util::cgroup::memory_budget()
-            .map_or(self.limits.memory_bytes, |remaining| self.limits.memory_bytes.min(remaining));
-        let limits = CompileLimits { memory_bytes, ..self.limits };
-        let mut child_io = ChildIo { remaining: component, stdout: Vec::new(), stderr: Vec::new() };
+        let memory_bytes = haptic_util::cgroup::memory_budget().map_or(self.limits.memory_bytes, |remaining| {
+            self.limits.memory_bytes.min(remaining)
+        });
+        let limits = CompileLimits {
+            memory_bytes,
+            ..self.limits
+        };
+        let mut child_io = ChildIo {
+            remaining: component,
+            stdout: Vec::new(),
+            stderr: Vec::new(),
+        };
         let exit_status = self.run(limits, &mut child_io).map_err(CompileError::Failed)?;
         child_io.into_image(exit_status, limits)
     }
@@ -87,10 +100,16 @@ impl CompilerProcess {
     /// Runs the child and returns its exit status, or `None` if it was killed at the deadline.
     fn run(&self, limits: CompileLimits, child_io: &mut ChildIo<'_>) -> Result<Option<ExitStatus>, CompileFailure> {
         let deadline = Instant::now() + limits.time;
-        let start = |source| CompileFailure::Start { program: self.program.clone(), source };
+        let start = |source| CompileFailure::Start {
+            program: self.program.clone(),
+            source,
+        };
         let mut running = ChildGuard(self.command().spawn().map_err(start)?);
         limit(&running.0, limits).map_err(start)?;
-        if !child_io.exchange(&mut running.0, deadline).map_err(CompileFailure::Pipe)? {
+        if !child_io
+            .exchange(&mut running.0, deadline)
+            .map_err(CompileFailure::Pipe)?
+        {
             return Ok(None);
         }
         running.wait_until(deadline).map_err(CompileFailure::Pipe)
@@ -121,7 +140,10 @@ fn limit(child: &Child, limits: CompileLimits) -> io::Result<()> {
         (Resource::Cpu, seconds, seconds + 1),
     ];
     for (resource, current, maximum) in bounds {
-        let bound = Rlimit { current: Some(current), maximum: Some(maximum) };
+        let bound = Rlimit {
+            current: Some(current),
+            maximum: Some(maximum),
+        };
         prlimit(Some(Pid::from_child(child)), resource, bound)?;
     }
     Ok(())
@@ -131,8 +153,10 @@ fn limit(child: &Child, limits: CompileLimits) -> io::Result<()> {
 fn wait(descriptors: &mut [PollFd<'_>], deadline: Instant) -> io::Result<bool> {
     loop {
         let remaining = deadline.saturating_duration_since(Instant::now());
-        let timeout =
-            Timespec { tv_sec: remaining.as_secs().cast_signed(), tv_nsec: i64::from(remaining.subsec_nanos()) };
+        let timeout = Timespec {
+            tv_sec: remaining.as_secs().cast_signed(),
+            tv_nsec: i64::from(remaining.subsec_nanos()),
+        };
         match poll(descriptors, Some(&timeout)) {
             Err(rustix::io::Errno::INTR) => {}
             ready => return Ok(ready? > 0),
@@ -170,8 +194,11 @@ impl ChildIo<'_> {
         let mut input = child.stdin.take();
         let mut output = child.stdout.take();
         let mut errors = child.stderr.take();
-        let pipes =
-            [input.as_ref().map(AsFd::as_fd), output.as_ref().map(AsFd::as_fd), errors.as_ref().map(AsFd::as_fd)];
+        let pipes = [
+            input.as_ref().map(AsFd::as_fd),
+            output.as_ref().map(AsFd::as_fd),
+            errors.as_ref().map(AsFd::as_fd),
+        ];
         for pipe in pipes.into_iter().flatten() {
             rustix::io::ioctl_fionbio(pipe, true)?;
         }
@@ -194,7 +221,9 @@ impl ChildIo<'_> {
                 output = None;
             }
             if self.stdout.len() == MAX_OUTPUT_BYTES {
-                return Err(io::Error::other(format!("its output reached the limit of {MAX_OUTPUT_BYTES} bytes")));
+                return Err(io::Error::other(format!(
+                    "its output reached the limit of {MAX_OUTPUT_BYTES} bytes"
+                )));
             }
             if let Some(pipe) = &mut errors
                 && !drain(pipe, &mut self.stderr, MAX_STDERR_BYTES)?
@@ -218,9 +247,15 @@ impl ChildIo<'_> {
 
     fn into_image(mut self, exit_status: Option<ExitStatus>, limits: CompileLimits) -> Result<Vec<u8>, CompileError> {
         let Some(status) = exit_status else {
-            return Err(CompileError::Failed(CompileFailure::Time { limit_ms: millis(limits.time) }));
+            return Err(CompileError::Failed(CompileFailure::Time {
+                limit_ms: millis(limits.time),
+            }));
         };
-        let memory = || Err(CompileError::Failed(CompileFailure::Memory { limit_bytes: limits.memory_bytes }));
+        let memory = || {
+            Err(CompileError::Failed(CompileFailure::Memory {
+                limit_bytes: limits.memory_bytes,
+            }))
+        };
         if status.success() {
             let body = self.stdout.split_off(1.min(self.stdout.len()));
             match self.stdout.first().copied().and_then(ResponseTag::from_byte) {
@@ -243,7 +278,11 @@ impl ChildIo<'_> {
             return Err(CompileError::Failed(CompileFailure::ProcessorTime { limit_ms }));
         }
         let stderr = printable(stderr.trim(), MAX_STDERR_BYTES);
-        let how = if stderr.is_empty() { status.to_string() } else { format!("{status}: {stderr}") };
+        let how = if stderr.is_empty() {
+            status.to_string()
+        } else {
+            format!("{status}: {stderr}")
+        };
         Err(CompileError::Failed(CompileFailure::Died { how }))
     }
 }

@@ -54,8 +54,19 @@ fn confine() -> io::Result<()> {
     // Make this process the OOM killer's first choice.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     let _ = apply_landlock();
-    for (resource, max) in [(Resource::Nofile, 3), (Resource::Fsize, 0), (Resource::Core, 0), (Resource::Memlock, 0)] {
-        setrlimit(resource, Rlimit { current: Some(max), maximum: Some(max) })?;
+    for (resource, max) in [
+        (Resource::Nofile, 3),
+        (Resource::Fsize, 0),
+        (Resource::Core, 0),
+        (Resource::Memlock, 0),
+    ] {
+        setrlimit(
+            resource,
+            Rlimit {
+                current: Some(max),
+                maximum: Some(max),
+            },
+        )?;
     }
     Ok(())
 }
@@ -77,6 +88,8 @@ fn apply_landlock() -> Result<(), RulesetError> {
 
 impl ResponseTag {
     pub(super) fn from_byte(byte: u8) -> Option<Self> {
-        [Self::Image, Self::Rejected, Self::OutOfMemory].into_iter().find(|tag| *tag as u8 == byte)
+        [Self::Image, Self::Rejected, Self::OutOfMemory]
+            .into_iter()
+            .find(|tag| *tag as u8 == byte)
     }
 }

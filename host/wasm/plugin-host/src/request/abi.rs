@@ -125,7 +125,10 @@ impl HandlerIndices {
         };
         let interface = find(None, INTERFACE)?;
         let response = match find(None, RESPONSE_INTERFACE) {
-            Ok(within) => Some([find(Some(&within), "is-enabled")?, find(Some(&within), "handle-response")?]),
+            Ok(within) => Some([
+                find(Some(&within), "is-enabled")?,
+                find(Some(&within), "handle-response")?,
+            ]),
             Err(_) => None,
         };
         Ok(Self {
@@ -144,7 +147,11 @@ impl HandlerIndices {
             None => None,
         };
         let configure = instance.get_typed_func(&mut *store, self.configure)?;
-        Ok(Exports { configure, handle: instance.get_typed_func(store, self.handle)?, response })
+        Ok(Exports {
+            configure,
+            handle: instance.get_typed_func(store, self.handle)?,
+            response,
+        })
     }
 
     /// Checks the types of the functions.
@@ -159,12 +166,16 @@ impl From<Decision> for haptic_request_api::Decision {
     fn from(decision: Decision) -> Self {
         let convert = |edits: Vec<HeaderEdit>| edits.into_iter().map(Into::into).collect();
         match decision {
-            Decision::Continue(Edits { request, response }) => {
-                Self::Continue { request_edits: convert(request), response_edits: convert(response), claims: None }
-            }
-            Decision::Respond(Response { status, headers, body }) => {
-                Self::Respond(haptic_request_api::Response { status, headers: with_lower_case_names(headers), body })
-            }
+            Decision::Continue(Edits { request, response }) => Self::Continue {
+                request_edits: convert(request),
+                response_edits: convert(response),
+                claims: None,
+            },
+            Decision::Respond(Response { status, headers, body }) => Self::Respond(haptic_request_api::Response {
+                status,
+                headers: with_lower_case_names(headers),
+                body,
+            }),
         }
     }
 }

@@ -19,7 +19,14 @@ const FIELD_OVERHEAD_BYTES: usize = 4;
 const MAX_NAME_BYTES: usize = 255;
 
 /// The fields that determine a message's destination, length or connection.
-const RESERVED_NAMES: [&str; 6] = ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te"];
+const RESERVED_NAMES: [&str; 6] = [
+    "host",
+    "content-length",
+    "transfer-encoding",
+    "connection",
+    "upgrade",
+    "te",
+];
 const RESERVED_PREFIX: &str = "x-haptic-";
 
 /// The rule that a decision violates. It never quotes a value, which may be a credential.
@@ -47,9 +54,17 @@ pub fn validate_decision(decision: &Decision) -> Result<(), InvalidDecision> {
     let mut response_bytes = 0;
     let mut cookie_bytes = 0;
     match decision {
-        Decision::Continue { request_edits, response_edits, .. } => {
+        Decision::Continue {
+            request_edits,
+            response_edits,
+            ..
+        } => {
             for (name, value) in request_edits.iter().map(field) {
-                let total = if name == "cookie" { &mut cookie_bytes } else { &mut request_bytes };
+                let total = if name == "cookie" {
+                    &mut cookie_bytes
+                } else {
+                    &mut request_bytes
+                };
                 *total += validate_field(name, value)?;
             }
             for (name, value) in response_edits.iter().map(field) {
@@ -83,7 +98,9 @@ pub(super) fn validate_field(name: &str, value: &[u8]) -> Result<usize, InvalidD
     if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(is_token_byte) {
         return Err(InvalidDecision::Name);
     }
-    let has_reserved_prefix = name.get(..RESERVED_PREFIX.len()).is_some_and(|start| spells(start, RESERVED_PREFIX));
+    let has_reserved_prefix = name
+        .get(..RESERVED_PREFIX.len())
+        .is_some_and(|start| spells(start, RESERVED_PREFIX));
     if has_reserved_prefix || RESERVED_NAMES.iter().any(|reserved| spells(name, reserved)) {
         return Err(InvalidDecision::ReservedName(name.to_owned()));
     }
@@ -106,6 +123,8 @@ fn is_token_byte(byte: u8) -> bool {
 
 /// Compares names as edits do: in any case, and with `_` for `-`.
 fn spells(name: &str, canonical: &str) -> bool {
-    let normalized = name.bytes().map(|byte| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() });
+    let normalized = name
+        .bytes()
+        .map(|byte| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() });
     name.len() == canonical.len() && normalized.eq(canonical.bytes())
 }

@@ -62,7 +62,11 @@ const NO_URLS: &str = "no URL is granted; list it in `spec.request.grants.urls` 
 /// Adds the interfaces of request handlers to the linker.
 pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     let get = |mut store: StoreContextMut<'_, Call>, (name,): (String,)| {
-        Ok((store.data_mut().granted.as_mut().and_then(|granted| granted.secret(&name)),))
+        Ok((store
+            .data_mut()
+            .granted
+            .as_mut()
+            .and_then(|granted| granted.secret(&name)),))
     };
     let send = |mut store: StoreContextMut<'_, Call>,
                 (method, url, headers, body): (String, String, Headers, Vec<u8>)| {
@@ -83,11 +87,14 @@ pub(super) fn define<Arguments: ComponentNamedList + Lift + 'static, Output: Low
     name: &str,
     function: fn(&mut GrantedServices, Arguments) -> Result<Output, String>,
 ) -> wasmtime::Result<()> {
-    interface.func_wrap(name, move |mut store: StoreContextMut<'_, Call>, arguments: Arguments| {
-        let granted = store.data_mut().granted.as_mut();
-        let granted = granted.ok_or_else(|| "this is only possible while a request is handled".to_owned());
-        Ok((granted.and_then(|granted| function(granted, arguments)),))
-    })
+    interface.func_wrap(
+        name,
+        move |mut store: StoreContextMut<'_, Call>, arguments: Arguments| {
+            let granted = store.data_mut().granted.as_mut();
+            let granted = granted.ok_or_else(|| "this is only possible while a request is handled".to_owned());
+            Ok((granted.and_then(|granted| function(granted, arguments)),))
+        },
+    )
 }
 
 pub(super) fn require(is_granted: bool, grant: &str) -> Result<(), String> {
@@ -107,7 +114,11 @@ impl GrantedServices {
     fn secret(&mut self, name: &str) -> Option<Vec<u8>> {
         // A check's file is JSON, so it has other bytes than text in Base64. No key of a Secret has a colon.
         let binary = || STANDARD.decode(self.secrets.get(&format!("{name}:base64"))?).ok();
-        let value = self.secrets.get(name).map(|text| text.as_bytes().to_vec()).or_else(binary);
+        let value = self
+            .secrets
+            .get(name)
+            .map(|text| text.as_bytes().to_vec())
+            .or_else(binary);
         if value.is_none() {
             self.usage.missing_secret = Some(printable(name, MAX_SECRET_NAME_BYTES));
         }
@@ -124,7 +135,9 @@ impl GrantedServices {
             validate_field(name, value).map_err(|error| error.to_string())?;
         }
         let result = if Instant::now() < self.deadline {
-            self.http.call(method, url, headers, body, self.deadline).map_err(|error| error.to_string())
+            self.http
+                .call(method, url, headers, body, self.deadline)
+                .map_err(|error| error.to_string())
         } else {
             Err("the request's deadline has passed".to_owned())
         };

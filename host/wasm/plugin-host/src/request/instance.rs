@@ -94,16 +94,31 @@ impl RequestModule {
             data,
         } = options;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let limits = Limits { timeout, memory_bytes, ..Limits::default() };
+        let limits = Limits {
+            timeout,
+            memory_bytes,
+            ..Limits::default()
+        };
         let _in_flight = self.ticker.enter();
         let mut store = call::store(self.pre.engine(), &self.totals.for_plugin(&name), limits);
         store.data_mut().limiter.budget = memory_budget;
         // Language runtimes seed their generators at startup, so these grants apply from the beginning.
-        let clock = if grants.clock { clock } else { Some(ManualClock::default()) };
-        store.data_mut().sources = Sources { clock, real_random: grants.random };
+        let clock = if grants.clock {
+            clock
+        } else {
+            Some(ManualClock::default())
+        };
+        store.data_mut().sources = Sources {
+            clock,
+            real_random: grants.random,
+        };
         let started = with_guest_stack(|| {
             let instance = self.pre.instantiate(&mut store)?;
-            let abi::Exports { configure, handle, response } = self.indices.load(&mut store, &instance)?;
+            let abi::Exports {
+                configure,
+                handle,
+                response,
+            } = self.indices.load(&mut store, &instance)?;
             let configure: abi::Configure<'_> = configure;
             if let (Err(message),) = configure.call(&mut store, (or_empty(&config), or_empty(&settings)))? {
                 return Ok(Err(message));
@@ -135,7 +150,14 @@ impl RequestModule {
         store.data_mut().end_request();
         let ticker = self.ticker.clone();
         let client = String::new();
-        Ok(RequestInstance { store, handle, handle_response, ticker, is_usable: true, client })
+        Ok(RequestInstance {
+            store,
+            handle,
+            handle_response,
+            ticker,
+            is_usable: true,
+            client,
+        })
     }
 }
 
@@ -152,7 +174,9 @@ impl RequestInstance {
     /// [`crate::GUARANTEED_CPU_DIVISOR`].
     pub fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<Decision, PluginFailureKind> {
         if !self.is_usable {
-            return Err(PluginFailureKind::NotLoaded { message: "an earlier call stopped the instance".to_owned() });
+            return Err(PluginFailureKind::NotLoaded {
+                message: "an earlier call stopped the instance".to_owned(),
+            });
         }
         let now = Instant::now();
         if now >= deadline {
@@ -164,7 +188,11 @@ impl RequestInstance {
             granted.deadline = deadline;
             granted.has_timed_out = false;
             granted.effects = Effects::default();
-            granted.phase = if request.response.is_some() { Phase::Response } else { Phase::Request };
+            granted.phase = if request.response.is_some() {
+                Phase::Response
+            } else {
+                Phase::Request
+            };
         }
         // Otherwise, the ticks since the last call would make this one check its deadline, which is a system call.
         self.store.set_epoch_deadline(1);
@@ -175,12 +203,22 @@ impl RequestInstance {
 
     /// Returns the effects of the last call. They count only if it has returned a decision.
     pub fn take_effects(&mut self) -> Effects {
-        self.store.data_mut().granted.as_mut().map(|granted| std::mem::take(&mut granted.effects)).unwrap_or_default()
+        self.store
+            .data_mut()
+            .granted
+            .as_mut()
+            .map(|granted| std::mem::take(&mut granted.effects))
+            .unwrap_or_default()
     }
 
     /// Returns what the plugin has used or lacked since the last call of this function.
     pub(super) fn take_usage(&mut self) -> Usage {
-        self.store.data_mut().granted.as_mut().map(|granted| std::mem::take(&mut granted.usage)).unwrap_or_default()
+        self.store
+            .data_mut()
+            .granted
+            .as_mut()
+            .map(|granted| std::mem::take(&mut granted.usage))
+            .unwrap_or_default()
     }
 
     pub fn has_response_phase(&self) -> bool {
@@ -217,9 +255,13 @@ impl RequestInstance {
             return Err(failure::timeout(call));
         }
         let decision = result
-            .map_err(|error| PluginFailureKind::Reported { message: printable(&error.message, MAX_MESSAGE_BYTES) })?
+            .map_err(|error| PluginFailureKind::Reported {
+                message: printable(&error.message, MAX_MESSAGE_BYTES),
+            })?
             .into();
-        validate_decision(&decision).map_err(|error| PluginFailureKind::Contract { message: error.to_string() })?;
+        validate_decision(&decision).map_err(|error| PluginFailureKind::Contract {
+            message: error.to_string(),
+        })?;
         if request.response.is_some()
             && matches!(&decision, Decision::Continue { request_edits, .. } if !request_edits.is_empty())
         {
@@ -239,7 +281,10 @@ fn call_with_request(
     request: &CheckRequest,
     client: &str,
 ) -> GuestResult {
-    let claims = request.claims.as_deref().map(|claims| serde_json::to_string(claims).expect("claims are JSON values"));
+    let claims = request
+        .claims
+        .as_deref()
+        .map(|claims| serde_json::to_string(claims).expect("claims are JSON values"));
     let request = abi::AbiRequest {
         method: &request.method,
         scheme: &request.scheme,

@@ -61,26 +61,38 @@ impl RequestEngine {
             .thread_name(|_| "plugin-compiler".to_owned())
             .build()
             .map_err(|error| LoadErrorReason::Runtime(wasmtime::Error::new(error)))?;
-        let component =
-            threads.install(|| Component::from_binary(engine, bytes)).map_err(LoadErrorReason::NotAComponent)?;
+        let component = threads
+            .install(|| Component::from_binary(engine, bytes))
+            .map_err(LoadErrorReason::NotAComponent)?;
         self.link(digest, &component)
     }
 
     /// Loads the controller's image of a module. Fails if it is for another CPU or runtime.
     pub fn load_image(&self, module: &[u8], image: &[u8]) -> Result<RequestModule, LoadErrorReason> {
         let component = TrustedImage::assume_trusted(image).component(self.linker.engine());
-        self.link(load::verify(module, None)?, &component.map_err(LoadErrorReason::Runtime)?)
+        self.link(
+            load::verify(module, None)?,
+            &component.map_err(LoadErrorReason::Runtime)?,
+        )
     }
 
     fn link(&self, digest: Digest, component: &Component) -> Result<RequestModule, LoadErrorReason> {
         let shape = ComponentShape::from_component(component, self.linker.engine());
         load::check_shape(&shape, Purity::Wasi)?;
         if !shape.contracts().contains(&Contract::Request) {
-            return Err(LoadErrorReason::Type(wasmtime::Error::msg("it does not export `request-handler`")));
+            return Err(LoadErrorReason::Type(wasmtime::Error::msg(
+                "it does not export `request-handler`",
+            )));
         }
         let pre = self.linker.instantiate_pre(component).map_err(LoadErrorReason::Type)?;
         let indices = HandlerIndices::new(&pre).map_err(LoadErrorReason::Type)?;
-        Ok(RequestModule { digest, pre, indices, ticker: self.ticker.clone(), totals: self.totals.clone() })
+        Ok(RequestModule {
+            digest,
+            pre,
+            indices,
+            ticker: self.ticker.clone(),
+            totals: self.totals.clone(),
+        })
     }
 }
 
@@ -102,6 +114,12 @@ impl LoadedPlugin {
         let pre = self.pre.clone();
         let ticker = self.ticker.clone();
         let totals = self.all_totals.clone();
-        Some(RequestModule { digest: self.digest, pre, indices, ticker, totals })
+        Some(RequestModule {
+            digest: self.digest,
+            pre,
+            indices,
+            ticker,
+            totals,
+        })
     }
 }

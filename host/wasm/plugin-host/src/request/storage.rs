@@ -42,13 +42,25 @@ pub struct ManualState {
 
 pub(super) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     let mut state = linker.instance("haptic:plugin/state@1.2.0")?;
-    define(&mut state, "get", |granted, (key,)| granted.execute(key, StateOperation::Get))?;
-    define(&mut state, "set", |granted, (key, value, ttl)| granted.set(key, value, ttl))?;
-    define(&mut state, "increment", |granted, (key, amount, ttl)| granted.increment(key, amount, ttl))?;
-    define(&mut state, "remove", |granted, (key,)| granted.execute(key, StateOperation::Remove).map(drop))?;
+    define(&mut state, "get", |granted, (key,)| {
+        granted.execute(key, StateOperation::Get)
+    })?;
+    define(&mut state, "set", |granted, (key, value, ttl)| {
+        granted.set(key, value, ttl)
+    })?;
+    define(&mut state, "increment", |granted, (key, amount, ttl)| {
+        granted.increment(key, amount, ttl)
+    })?;
+    define(&mut state, "remove", |granted, (key,)| {
+        granted.execute(key, StateOperation::Remove).map(drop)
+    })?;
     let mut data = linker.instance("haptic:plugin/data@1.2.0")?;
-    define(&mut data, "size", |granted, (name,): (String,)| Ok(granted.file(&name)?.len() as u64))?;
-    define(&mut data, "read", |granted, (name, offset, length): (String, _, _)| granted.read(&name, offset, length))
+    define(&mut data, "size", |granted, (name,): (String,)| {
+        Ok(granted.file(&name)?.len() as u64)
+    })?;
+    define(&mut data, "read", |granted, (name, offset, length): (String, _, _)| {
+        granted.read(&name, offset, length)
+    })
 }
 
 fn lifetime(seconds: u32) -> Result<Duration, String> {
@@ -64,18 +76,33 @@ impl GrantedServices {
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes"));
         }
-        self.state.execute(&key, operation, self.deadline).map_err(|error| error.to_string())
+        self.state
+            .execute(&key, operation, self.deadline)
+            .map_err(|error| error.to_string())
     }
 
     fn set(&mut self, key: String, value: Vec<u8>, ttl: u32) -> Result<(), String> {
         if value.len() > MAX_VALUE_BYTES {
             return Err(format!("a value has at most {MAX_VALUE_BYTES} bytes"));
         }
-        self.execute(key, StateOperation::Set { value, ttl: lifetime(ttl)? }).map(drop)
+        self.execute(
+            key,
+            StateOperation::Set {
+                value,
+                ttl: lifetime(ttl)?,
+            },
+        )
+        .map(drop)
     }
 
     fn increment(&mut self, key: String, amount: i64, ttl: u32) -> Result<i64, String> {
-        let sum = self.execute(key, StateOperation::Increment { amount, ttl: lifetime(ttl)? })?;
+        let sum = self.execute(
+            key,
+            StateOperation::Increment {
+                amount,
+                ttl: lifetime(ttl)?,
+            },
+        )?;
         let number = sum.and_then(|sum| String::from_utf8(sum).ok()?.parse().ok());
         number.ok_or_else(|| "the store has returned no number".to_owned())
     }
@@ -94,7 +121,10 @@ impl GrantedServices {
         if length > MAX_READ_BYTES {
             return Err(format!("a read has at most {MAX_READ_BYTES} bytes"));
         }
-        let rest = self.file(name)?.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
+        let rest = self
+            .file(name)?
+            .get(usize::try_from(offset).unwrap_or(usize::MAX)..)
+            .unwrap_or_default();
         Ok(rest[..rest.len().min(length as usize)].to_vec())
     }
 }
@@ -104,7 +134,10 @@ impl GrantedServices {
 impl ManualState {
     /// Creates a state of at most `bytes` bytes, or of a namespace's size if that is less.
     pub fn new(clock: ManualClock, bytes: usize) -> Self {
-        Self { entries: Mutex::new(LocalState::new(FairBudget::new(bytes.saturating_mul(2)).reserve(""))), clock }
+        Self {
+            entries: Mutex::new(LocalState::new(FairBudget::new(bytes.saturating_mul(2)).reserve(""))),
+            clock,
+        }
     }
 }
 

@@ -79,7 +79,9 @@ impl RequestModule {
             state: Arc::new(ManualState::new(ManualClock::default(), usize::MAX)),
             ..options
         };
-        let mut instance = self.instantiate(options, after(limits.start)).map_err(TrialError::Start)?;
+        let mut instance = self
+            .instantiate(options, after(limits.start))
+            .map_err(TrialError::Start)?;
         match find_error(&mut instance, limits) {
             None => Ok(instance.has_response_phase()),
             Some(TrialError::Unusable(message)) => Err(TrialError::Unusable(redact(message, &secrets))),
@@ -112,7 +114,9 @@ fn find_error(instance: &mut RequestInstance, limits: TrialLimits) -> Option<Tri
         PluginFailureKind::MemoryLimit { .. } => "raise `spec.limits.memory`, or check `spec.request.data`",
         _ => "check `spec.request.data`",
     };
-    Some(TrialError::Unusable(format!("with its data files, it {failure}; {field} of the HAProxyPlugin")))
+    Some(TrialError::Unusable(format!(
+        "with its data files, it {failure}; {field} of the HAProxyPlugin"
+    )))
 }
 
 /// Sends the trial request. If the handler lets it continue, it also gets a response.
@@ -134,13 +138,19 @@ fn exchange(instance: &mut RequestInstance, limits: TrialLimits) -> Result<(), P
         return Ok(());
     }
     let context = instance.take_effects().context;
-    request.response = Some(ResponseHead { status: 200, headers: Vec::new(), context });
+    request.response = Some(ResponseHead {
+        status: 200,
+        headers: Vec::new(),
+        context,
+    });
     instance.handle(&request, after(limits.call)).map(drop)
 }
 
 /// Returns the handler's message if it is marked, or if it passes on the denial of an optional grant.
 fn own_explanation(failure: &PluginFailureKind) -> Option<String> {
-    let PluginFailureKind::Reported { message } = failure else { return None };
+    let PluginFailureKind::Reported { message } = failure else {
+        return None;
+    };
     message
         .strip_prefix(UNUSABLE)
         .or_else(|| message.contains(GRANTS_FIELD).then_some(message.as_str()))
@@ -150,7 +160,9 @@ fn own_explanation(failure: &PluginFailureKind) -> Option<String> {
 /// A finding is public, and a parser's error may quote its input.
 fn redact(message: String, secrets: &BTreeMap<String, String>) -> String {
     let lines = secrets.values().flat_map(|value| value.lines()).map(str::trim);
-    lines.filter(|line| line.len() >= MIN_REDACTED_BYTES).fold(message, |text, line| text.replace(line, "[redacted]"))
+    lines
+        .filter(|line| line.len() >= MIN_REDACTED_BYTES)
+        .fold(message, |text, line| text.replace(line, "[redacted]"))
 }
 
 fn after(limit: Duration) -> Instant {
@@ -172,7 +184,9 @@ impl Usage {
 
 impl HttpCaller for OfflineHttp {
     fn call(&self, _: &str, _: &str, _: &Headers, _: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
-        Err(CheckError::Unavailable("the controller's trial request has no network".to_owned()))
+        Err(CheckError::Unavailable(
+            "the controller's trial request has no network".to_owned(),
+        ))
     }
 }
 
@@ -183,6 +197,9 @@ mod tests {
     #[test]
     fn messages_lose_the_values_of_secrets() {
         let secrets = [("api/token".to_owned(), "hunter2\n".to_owned())].into();
-        assert_eq!(redact("`hunter2` is no key".to_owned(), &secrets), "`[redacted]` is no key");
+        assert_eq!(
+            redact("`hunter2` is no key".to_owned(), &secrets),
+            "`[redacted]` is no key"
+        );
     }
 }

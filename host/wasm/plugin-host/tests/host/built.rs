@@ -20,11 +20,18 @@ use serde_json::Value;
 pub(crate) const NOW: Now = Now(1_700_000_000);
 
 /// A timeout that only an endless loop reaches, even on a busy machine. The other limits are small enough to test.
-pub(crate) const LIMITS: Limits =
-    Limits { timeout: Duration::from_secs(20), memory_bytes: 16 << 20, output_bytes: 1 << 20, input_bytes: 4 << 20 };
+pub(crate) const LIMITS: Limits = Limits {
+    timeout: Duration::from_secs(20),
+    memory_bytes: 16 << 20,
+    output_bytes: 1 << 20,
+    input_bytes: 4 << 20,
+};
 
 /// Limits for guests that never return.
-pub(crate) const SHORT_TIMEOUT: Limits = Limits { timeout: Duration::from_millis(500), ..LIMITS };
+pub(crate) const SHORT_TIMEOUT: Limits = Limits {
+    timeout: Duration::from_millis(500),
+    ..LIMITS
+};
 
 /// The CPU time that a guest may use past its timeout before it is stopped.
 pub(crate) const SLACK: Duration = Duration::from_secs(3);
@@ -32,7 +39,9 @@ pub(crate) const SLACK: Duration = Duration::from_secs(3);
 /// A host shared by all tests that do not test the host itself, so that `fault` is compiled once.
 static SHARED: LazyLock<(PluginHost, Arc<LoadedPlugin>)> = LazyLock::new(|| {
     let host = host();
-    let fault = host.load("shared", &guest("fault"), None, &settings(Value::Null)).unwrap();
+    let fault = host
+        .load("shared", &guest("fault"), None, &settings(Value::Null))
+        .unwrap();
     (host, fault)
 });
 
@@ -62,21 +71,37 @@ pub(crate) fn unique(name: &str) -> String {
 
 /// Loads the `fault` guest under a unique name.
 pub(crate) fn load_fault(name: &str, settings: &PluginSettings) -> Arc<LoadedPlugin> {
-    shared_host().load(&unique(name), &guest("fault"), None, settings).unwrap()
+    shared_host()
+        .load(&unique(name), &guest("fault"), None, settings)
+        .unwrap()
 }
 
 pub(crate) fn short_timeout(config: Value) -> PluginSettings {
-    PluginSettings { config, limits: SHORT_TIMEOUT, ..PluginSettings::default() }
+    PluginSettings {
+        config,
+        limits: SHORT_TIMEOUT,
+        ..PluginSettings::default()
+    }
 }
 
 pub(crate) fn settings(config: Value) -> PluginSettings {
-    PluginSettings { config, limits: LIMITS, ..PluginSettings::default() }
+    PluginSettings {
+        config,
+        limits: LIMITS,
+        ..PluginSettings::default()
+    }
 }
 
 /// Builds a set in which each plugin validates every file.
 pub(crate) fn plugin_set(plugins: impl IntoIterator<Item = Arc<LoadedPlugin>>) -> PluginSet {
-    let everything = || ValidatorScope { files: vec!["**".to_owned()], ..ValidatorScope::default() };
-    let uses = plugins.into_iter().map(|plugin| PluginUse { plugin, validators: vec![everything()] });
+    let everything = || ValidatorScope {
+        files: vec!["**".to_owned()],
+        ..ValidatorScope::default()
+    };
+    let uses = plugins.into_iter().map(|plugin| PluginUse {
+        plugin,
+        validators: vec![everything()],
+    });
     PluginSet::new(uses.collect()).unwrap()
 }
 
@@ -85,7 +110,11 @@ pub(crate) fn files<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>) -> 
         .into_iter()
         .map(|(path, content)| {
             let path = FilePath::new(path).unwrap();
-            let kind = if path.as_str() == "haproxy.cfg" { FileKind::Config } else { FileKind::General };
+            let kind = if path.as_str() == "haproxy.cfg" {
+                FileKind::Config
+            } else {
+                FileKind::General
+            };
             (path.clone(), haptic_model::File::new(path, kind, content.to_owned()))
         })
         .collect()

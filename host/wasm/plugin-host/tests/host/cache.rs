@@ -16,10 +16,21 @@ use crate::built::{plugin, settings};
 /// Loads the plugin in a new host and checks that it works. Returns whether it came from the cache.
 fn load(cache: &TempDir) -> bool {
     let host = PluginHost::new(Some(cache.path().to_owned())).unwrap();
-    let loaded = host.load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
+    let loaded = host
+        .load("network", &plugin("network"), None, &settings(json!({})))
+        .unwrap();
     let from_cache = loaded.from_cache();
-    let set = PluginSet::new(vec![PluginUse { plugin: loaded, validators: Vec::new() }]).unwrap();
-    let call = FilterCall { filter: "ip_version", value: "\"::1\"", positional: &[], named: &[] };
+    let set = PluginSet::new(vec![PluginUse {
+        plugin: loaded,
+        validators: Vec::new(),
+    }])
+    .unwrap();
+    let call = FilterCall {
+        filter: "ip_version",
+        value: "\"::1\"",
+        positional: &[],
+        named: &[],
+    };
     assert_eq!(set.session().call(call).unwrap(), "6");
     from_cache
 }
@@ -90,7 +101,8 @@ fn ignores_image_written_with_another_key() {
 fn ignores_image_of_another_module() {
     let (cache, network) = filled();
     let host = PluginHost::new(Some(cache.path().to_owned())).unwrap();
-    host.load("policy", &plugin("policy"), None, &settings(json!({}))).unwrap();
+    host.load("policy", &plugin("policy"), None, &settings(json!({})))
+        .unwrap();
     let policy = fs::read_dir(cache.path().join("compiled"))
         .unwrap()
         .map(|entry| entry.unwrap().path())

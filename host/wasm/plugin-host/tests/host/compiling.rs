@@ -8,8 +8,11 @@ use serde_json::Value;
 
 use crate::built::{plugin, settings};
 
-const LIMITS: CompileLimits =
-    CompileLimits { memory_bytes: 64 << 20, processor_time: Duration::from_secs(20), time: Duration::from_mins(1) };
+const LIMITS: CompileLimits = CompileLimits {
+    memory_bytes: 64 << 20,
+    processor_time: Duration::from_secs(20),
+    time: Duration::from_mins(1),
+};
 
 fn host(script: &str, limits: CompileLimits) -> PluginHost {
     let arguments = vec!["-c".into(), script.into()];
@@ -19,7 +22,10 @@ fn host(script: &str, limits: CompileLimits) -> PluginHost {
 
 /// Returns the load error that results from using `script` as the compiler.
 fn load_error(script: &str, limits: CompileLimits) -> LoadErrorReason {
-    let error = host(script, limits).load("network", &plugin("network"), None, &settings(Value::Null)).err().unwrap();
+    let error = host(script, limits)
+        .load("network", &plugin("network"), None, &settings(Value::Null))
+        .err()
+        .unwrap();
     assert_eq!(&*error.plugin, "network");
     error.reason
 }
@@ -43,8 +49,14 @@ fn crash_description(script: &str) -> String {
 fn reports_compiler_crash_with_its_stderr() {
     let how = crash_description("cat > /dev/null; echo out of ideas >&2; kill -SEGV $$");
     assert!(how.contains("signal: 11") && how.contains("out of ideas"), "{how}");
-    assert!(crash_description("exit 3").contains("exit status: 3"), "exit before reading any input");
-    assert!(crash_description("cat > /dev/null").contains("exit status: 0"), "exit without output");
+    assert!(
+        crash_description("exit 3").contains("exit status: 3"),
+        "exit before reading any input"
+    );
+    assert!(
+        crash_description("cat > /dev/null").contains("exit status: 0"),
+        "exit without output"
+    );
     assert!(
         crash_description("cat > /dev/null; printf ?what").contains("exit status: 0"),
         "output with an unknown tag"
@@ -53,23 +65,38 @@ fn reports_compiler_crash_with_its_stderr() {
 
 #[test]
 fn reports_allocation_failure_as_memory_limit() {
-    let error = failure("cat > /dev/null; echo memory allocation of 8 bytes failed >&2; kill -ABRT $$", LIMITS);
+    let error = failure(
+        "cat > /dev/null; echo memory allocation of 8 bytes failed >&2; kill -ABRT $$",
+        LIMITS,
+    );
     assert!(matches!(error, CompileFailure::Memory { limit_bytes } if limit_bytes <= LIMITS.memory_bytes));
 }
 
 #[test]
 fn cpu_limit_stops_spinning_compiler() {
-    let limits = CompileLimits { processor_time: Duration::from_secs(1), ..LIMITS };
+    let limits = CompileLimits {
+        processor_time: Duration::from_secs(1),
+        ..LIMITS
+    };
     let error = failure("cat > /dev/null; while :; do :; done", limits);
-    assert!(matches!(error, CompileFailure::ProcessorTime { limit_ms: 1000 }), "{error:?}");
+    assert!(
+        matches!(error, CompileFailure::ProcessorTime { limit_ms: 1000 }),
+        "{error:?}"
+    );
 }
 
 #[test]
 fn timeout_stops_blocked_compiler() {
-    let limits = CompileLimits { time: Duration::from_millis(100), ..LIMITS };
+    let limits = CompileLimits {
+        time: Duration::from_millis(100),
+        ..LIMITS
+    };
     for script in ["exec tail -f /dev/null", "exec >&- 2>&- <&-; kill -STOP $$"] {
         let error = failure(script, limits);
-        assert!(matches!(error, CompileFailure::Time { limit_ms: 100 }), "{script}: {error:?}");
+        assert!(
+            matches!(error, CompileFailure::Time { limit_ms: 100 }),
+            "{script}: {error:?}"
+        );
     }
 }
 
@@ -81,9 +108,16 @@ fn rejects_endless_compiler_output() {
 
 #[test]
 fn rejects_invalid_image() {
-    for script in ["cat > /dev/null; printf I", "cat > /dev/null; printf Imachine-code", "printf I; cat"] {
+    for script in [
+        "cat > /dev/null; printf I",
+        "cat > /dev/null; printf Imachine-code",
+        "printf I; cat",
+    ] {
         let error = load_error(script, LIMITS);
-        assert!(matches!(error, LoadErrorReason::NotAComponent(_)), "{script}: {error:?}");
+        assert!(
+            matches!(error, LoadErrorReason::NotAComponent(_)),
+            "{script}: {error:?}"
+        );
     }
 }
 
@@ -99,7 +133,13 @@ fn compiler_runs_with_limits_and_an_empty_environment() {
         "cat > /dev/null; echo data $(ulimit -d) time $(ulimit -t) >&2; tr '\\0' ' ' < /proc/$$/environ >&2; exit 1",
     );
     assert!(how.contains("time 20") && how.contains("RAYON_NUM_THREADS="), "{how}");
-    let data: u64 = how.split(' ').skip_while(|word| *word != "data").nth(1).unwrap().parse().unwrap();
+    let data: u64 = how
+        .split(' ')
+        .skip_while(|word| *word != "data")
+        .nth(1)
+        .unwrap()
+        .parse()
+        .unwrap();
     assert!(data << 10 <= LIMITS.memory_bytes, "{how}");
     assert!(!how.contains("HOME="), "{how}");
 }
@@ -108,8 +148,14 @@ fn compiler_runs_with_limits_and_an_empty_environment() {
 fn error_names_the_missing_compiler() {
     let process = CompilerProcess::new("/no/such/haptic".into(), Vec::new(), LIMITS);
     let host = PluginHost::with_compiler(None, Compiler::Process(process)).unwrap();
-    let error = host.load("network", &plugin("network"), None, &settings(Value::Null)).err().unwrap();
-    assert!(matches!(error.reason, LoadErrorReason::Compile(CompileFailure::Start { .. })), "{error}");
+    let error = host
+        .load("network", &plugin("network"), None, &settings(Value::Null))
+        .err()
+        .unwrap();
+    assert!(
+        matches!(error.reason, LoadErrorReason::Compile(CompileFailure::Start { .. })),
+        "{error}"
+    );
     assert!(error.to_string().contains("/no/such/haptic"), "{error}");
 }
 

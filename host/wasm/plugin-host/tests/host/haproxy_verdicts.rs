@@ -59,23 +59,45 @@ fn recorded_verdicts_match_haproxy() {
     let (_, verdict_cases) = cases();
     let check = |version: &str| -> Vec<String> {
         let binary = tools::haproxy(version);
-        verdict_cases.iter().filter_map(|case| case.differs(version, &binary)).collect()
+        verdict_cases
+            .iter()
+            .filter_map(|case| case.differs(version, &binary))
+            .collect()
     };
     let mismatches: Vec<String> = thread::scope(|scope| {
         let runs = VERSIONS.map(|version| scope.spawn(move || check(version)));
         runs.into_iter().flat_map(|run| run.join().unwrap()).collect()
     });
-    assert!(mismatches.is_empty(), "{} verdicts differ:\n{}", mismatches.len(), mismatches.join("\n"));
+    assert!(
+        mismatches.is_empty(),
+        "{} verdicts differ:\n{}",
+        mismatches.len(),
+        mismatches.join("\n")
+    );
 }
 
 #[test]
 fn every_validator_finds_something_that_haproxy_accepts() {
     let (validators, verdict_cases) = cases();
-    let accepted =
-        |case: &&VerdictCase| case.finds && VERSIONS.iter().all(|version| *case.verdict.accepts.for_version(version));
-    let covered: BTreeSet<&str> = verdict_cases.iter().filter(accepted).map(|case| case.plugin.as_str()).collect();
-    let missing: Vec<&String> = validators.iter().filter(|plugin| !covered.contains(plugin.as_str())).collect();
-    assert!(missing.is_empty(), "{missing:?} have no case with a finding in files that HAProxy accepts");
+    let accepted = |case: &&VerdictCase| {
+        case.finds
+            && VERSIONS
+                .iter()
+                .all(|version| *case.verdict.accepts.for_version(version))
+    };
+    let covered: BTreeSet<&str> = verdict_cases
+        .iter()
+        .filter(accepted)
+        .map(|case| case.plugin.as_str())
+        .collect();
+    let missing: Vec<&String> = validators
+        .iter()
+        .filter(|plugin| !covered.contains(plugin.as_str()))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "{missing:?} have no case with a finding in files that HAProxy accepts"
+    );
 }
 
 /// Returns the names of all plugins with validator cases, and the cases that record HAProxy's verdict.
@@ -83,7 +105,10 @@ fn cases() -> (BTreeSet<String>, Vec<VerdictCase>) {
     let root = repository_path("plugins/validators");
     let mut validators = BTreeSet::new();
     let mut verdict_cases = Vec::new();
-    for plugin in subdirs(&root).into_iter().filter(|plugin| plugin.join("cases").is_dir()) {
+    for plugin in subdirs(&root)
+        .into_iter()
+        .filter(|plugin| plugin.join("cases").is_dir())
+    {
         let name = plugin.file_name().unwrap().to_str().unwrap().to_owned();
         for dir in subdirs(&plugin.join("cases")) {
             let path = dir.join("case.json");
@@ -96,7 +121,12 @@ fn cases() -> (BTreeSet<String>, Vec<VerdictCase>) {
             validators.insert(name.clone());
             if let Some(verdict) = case.haproxy {
                 let finds = expect["result"] != "valid";
-                verdict_cases.push(VerdictCase { plugin: name.clone(), dir, verdict, finds });
+                verdict_cases.push(VerdictCase {
+                    plugin: name.clone(),
+                    dir,
+                    verdict,
+                    finds,
+                });
             }
         }
     }
@@ -105,7 +135,10 @@ fn cases() -> (BTreeSet<String>, Vec<VerdictCase>) {
 
 fn subdirs(parent: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(parent).unwrap_or_else(|error| panic!("{}: {error}", parent.display()));
-    let mut subdirs: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
+    let mut subdirs: Vec<PathBuf> = entries
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_dir())
+        .collect();
     subdirs.sort();
     subdirs
 }
@@ -144,7 +177,11 @@ impl VerdictCase {
             .unwrap_or_else(|error| panic!("running {}: {error}", haproxy.display()));
         let stderr = String::from_utf8_lossy(&output.stderr);
         let accepts = output.status.success();
-        let ExpectedVerdict { accepts: expected, says, silent } = &self.verdict;
+        let ExpectedVerdict {
+            accepts: expected,
+            says,
+            silent,
+        } = &self.verdict;
         let expected = *expected.for_version(version);
         let expected_text = says.for_version(version);
         let silent = *silent.for_version(version);
@@ -172,9 +209,9 @@ impl<T> PerVersion<T> {
     fn for_version(&self, version: &str) -> &T {
         match self {
             Self::All(value) => value,
-            Self::Each(values) => {
-                values.get(version).unwrap_or_else(|| panic!("the case has no verdict for HAProxy {version}"))
-            }
+            Self::Each(values) => values
+                .get(version)
+                .unwrap_or_else(|| panic!("the case has no verdict for HAProxy {version}")),
         }
     }
 }

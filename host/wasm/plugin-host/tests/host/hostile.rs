@@ -41,7 +41,10 @@ fn assert_timeout(fault: &str) {
     let report = check_file(&plugin_set([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
     let elapsed = started.elapsed();
     let cpu = thread_cpu_time().saturating_sub(cpu_before);
-    assert!(elapsed >= SHORT_TIMEOUT.timeout && cpu < SHORT_TIMEOUT.timeout + SLACK, "{fault}: {elapsed:?}, {cpu:?}");
+    assert!(
+        elapsed >= SHORT_TIMEOUT.timeout && cpu < SHORT_TIMEOUT.timeout + SLACK,
+        "{fault}: {elapsed:?}, {cpu:?}"
+    );
     let (kind, plugin) = expect_failure(fault, (report, plugin));
     assert_eq!(kind, TIMEOUT, "{fault}");
     assert_eq!(plugin.counter().timeouts, 1);
@@ -51,7 +54,10 @@ fn expect_failure(
     fault: &str,
     (report, plugin): (PluginReport, Arc<LoadedPlugin>),
 ) -> (PluginFailureKind, Arc<LoadedPlugin>) {
-    let failure = report.failure.clone().unwrap_or_else(|| panic!("{fault} did not fail: {report:?}"));
+    let failure = report
+        .failure
+        .clone()
+        .unwrap_or_else(|| panic!("{fault} did not fail: {report:?}"));
     assert_eq!(&failure.plugin, plugin.name());
     assert!(report.is_blocking() && report.errors.is_empty() && report.warnings.is_empty());
     let counter = plugin.counter();
@@ -96,20 +102,35 @@ fn rejects_every_verdict_that_contradicts_the_findings() {
     for (verdict, warnings, errors) in [("valid", none, none), ("warning", one, none), ("error", one, one)] {
         let report = report_with(json!({ "verdict": verdict, "warnings": warnings, "errors": errors }));
         assert_eq!(report.failure, None, "{verdict}");
-        assert_eq!((report.warnings.len(), report.errors.len()), (warnings.len(), errors.len()));
+        assert_eq!(
+            (report.warnings.len(), report.errors.len()),
+            (warnings.len(), errors.len())
+        );
     }
 }
 
 #[test]
 fn rejects_invalid_positions_in_warnings_and_errors() {
-    for position in [[0, 1], [0, u32::MAX], [1, 5], [3, 2], [4, 0], [u32::MAX, 0], [u32::MAX, u32::MAX]] {
+    for position in [
+        [0, 1],
+        [0, u32::MAX],
+        [1, 5],
+        [3, 2],
+        [4, 0],
+        [u32::MAX, 0],
+        [u32::MAX, u32::MAX],
+    ] {
         let actual = contract_failure(json!({ "verdict": "error", "errors": [position] }));
         assert!(actual.contains("`general/a`"), "{position:?}: {actual}");
         let actual = contract_failure(json!({ "verdict": "warning", "warnings": [position] }));
         assert!(actual.contains("`general/a`"), "{position:?}: {actual}");
     }
     for position in [[0, 0], [1, 0], [1, 4], [3, 0], [3, 1]] {
-        assert_eq!(report_with(json!({ "verdict": "error", "errors": [position] })).failure, None, "{position:?}");
+        assert_eq!(
+            report_with(json!({ "verdict": "error", "errors": [position] })).failure,
+            None,
+            "{position:?}"
+        );
     }
 }
 
@@ -118,7 +139,10 @@ fn output_limit_stops_flood_of_findings() {
     let flood =
         |times: usize| report_with(json!({ "verdict": "error", "errors": [[1, 1]], "times": times, "message": "x" }));
     let report = flood(40_000);
-    assert_eq!(report.failure.unwrap().kind, PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 });
+    assert_eq!(
+        report.failure.unwrap().kind,
+        PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 }
+    );
     let report = flood(10_000);
     assert_eq!((report.failure, report.errors.len()), (None, 10_000));
 }
@@ -126,11 +150,19 @@ fn output_limit_stops_flood_of_findings() {
 /// Makes the guest return the given report for `one\ntwo\n`, and returns the host's result.
 fn report_with(response: serde_json::Value) -> PluginReport {
     let config = json!({ "on_call": "answer", "answer": response });
-    check_file(&plugin_set([load_fault("answer", &settings(config))]), "general/a", "one\ntwo\n")
+    check_file(
+        &plugin_set([load_fault("answer", &settings(config))]),
+        "general/a",
+        "one\ntwo\n",
+    )
 }
 
 fn contract_failure(spec: serde_json::Value) -> String {
-    match report_with(spec.clone()).failure.unwrap_or_else(|| panic!("{spec} was accepted")).kind {
+    match report_with(spec.clone())
+        .failure
+        .unwrap_or_else(|| panic!("{spec} was accepted"))
+        .kind
+    {
         PluginFailureKind::Contract { message } => message,
         other => panic!("{spec}: {other:?}"),
     }
@@ -144,7 +176,12 @@ fn timeout_stops_stdout_and_stderr_floods() {
 
 #[test]
 fn plugins_that_share_a_module_share_nothing_else() {
-    let load = |tag: &str| load_fault(tag, &settings(json!({ "on_call": "tag", "tag": tag, "filters": [tag] })));
+    let load = |tag: &str| {
+        load_fault(
+            tag,
+            &settings(json!({ "on_call": "tag", "tag": tag, "filters": [tag] })),
+        )
+    };
     let red = load("red");
     let blue = load("blue");
     assert_eq!(red.digest(), blue.digest());
@@ -157,8 +194,16 @@ fn plugins_that_share_a_module_share_nothing_else() {
         assert_eq!(actual, ["red 1", "red 1", "blue 1", "blue 1"]);
     }
     let mut session = set.session();
-    let mut call =
-        |filter: &str, value: &str| session.call(FilterCall { filter, value, positional: &[], named: &[] }).unwrap();
+    let mut call = |filter: &str, value: &str| {
+        session
+            .call(FilterCall {
+                filter,
+                value,
+                positional: &[],
+                named: &[],
+            })
+            .unwrap()
+    };
     // A filter instance lives for the whole render, but is not shared between plugins.
     assert_eq!(call("red", "\"now\""), "\"red 1\"");
     assert_eq!(call("blue", "\"now\""), "\"blue 1\"");
@@ -195,26 +240,38 @@ fn assert_contract(fault: &str, expected_text: &str) {
 
 #[test]
 fn output_limit_stops_huge_result() {
-    assert_eq!(failure("huge-output").0, PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 });
+    assert_eq!(
+        failure("huge-output").0,
+        PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 }
+    );
 }
 
 #[test]
 fn trap_includes_the_panic_message() {
     let (kind, plugin) = failure("panic");
-    assert!(matches!(&kind, PluginFailureKind::Trap { message } if message.contains("I give up")), "{kind:?}");
+    assert!(
+        matches!(&kind, PluginFailureKind::Trap { message } if message.contains("I give up")),
+        "{kind:?}"
+    );
     assert_eq!(plugin.counter().traps, 1);
 }
 
 #[test]
 fn exit_aborts_only_the_call() {
     let (kind, _) = failure("exit");
-    assert!(matches!(&kind, PluginFailureKind::Trap { message } if message.contains("exit")), "{kind:?}");
+    assert!(
+        matches!(&kind, PluginFailureKind::Trap { message } if message.contains("exit")),
+        "{kind:?}"
+    );
 }
 
 #[test]
 fn endless_recursion_is_stopped() {
     let (kind, _) = failure("recursion");
-    assert!(matches!(kind, PluginFailureKind::Trap { .. } | PluginFailureKind::StackLimit), "{kind:?}");
+    assert!(
+        matches!(kind, PluginFailureKind::Trap { .. } | PluginFailureKind::StackLimit),
+        "{kind:?}"
+    );
 }
 
 #[test]
@@ -236,7 +293,13 @@ fn input_limit_stops_endless_reads() {
     let report = check_file(&plugin_set([plugin]), "general/a", &content);
     let kind = report.failure.unwrap().kind;
     // The fifth 1 MiB read exceeds the limit.
-    assert_eq!(kind, PluginFailureKind::InputLimit { limit_bytes: 4 << 20, bytes: 5 << 20 });
+    assert_eq!(
+        kind,
+        PluginFailureKind::InputLimit {
+            limit_bytes: 4 << 20,
+            bytes: 5 << 20
+        }
+    );
 }
 
 #[test]
@@ -275,11 +338,19 @@ fn hostile_guests_do_not_affect_other_plugins() {
         let config = json!({ "on_call": fault, "filters": [] });
         host.load(fault, &guest("fault"), None, &short_timeout(config)).unwrap()
     };
-    let honest = host.load("honest", &guest("fault"), None, &settings(json!({}))).unwrap();
+    let honest = host
+        .load("honest", &guest("fault"), None, &settings(json!({})))
+        .unwrap();
     let set = plugin_set([load("loop"), load("memory-hog"), honest, load("panic")]);
     let reports = set.validate_auxiliary(&files([("general/a", "one\n")]), NOW);
-    let failed: Vec<_> = reports.iter().map(|report| (&*report.plugin, report.failure.is_some())).collect();
-    assert_eq!(failed, [("loop", true), ("memory-hog", true), ("honest", false), ("panic", true)]);
+    let failed: Vec<_> = reports
+        .iter()
+        .map(|report| (&*report.plugin, report.failure.is_some()))
+        .collect();
+    assert_eq!(
+        failed,
+        [("loop", true), ("memory-hog", true), ("honest", false), ("panic", true)]
+    );
     let counters = set.counters();
     assert_eq!(counters["loop"].timeouts, 1);
     assert_eq!(counters["honest"].failures, 0);
@@ -287,9 +358,16 @@ fn hostile_guests_do_not_affect_other_plugins() {
 
 #[test]
 fn limits_apply_during_configure() {
-    for (fault, limit) in [("loop", TIMEOUT), ("memory-hog", PluginFailureKind::MemoryLimit { limit_bytes: 16 << 20 })]
-    {
-        let loaded = shared_host().load("p", &guest("fault"), None, &short_timeout(json!({ "on_configure": fault })));
+    for (fault, limit) in [
+        ("loop", TIMEOUT),
+        ("memory-hog", PluginFailureKind::MemoryLimit { limit_bytes: 16 << 20 }),
+    ] {
+        let loaded = shared_host().load(
+            "p",
+            &guest("fault"),
+            None,
+            &short_timeout(json!({ "on_configure": fault })),
+        );
         match loaded.unwrap_err().reason {
             LoadErrorReason::Start(kind) => assert_eq!(kind, limit),
             other => panic!("{fault}: {other:?}"),
@@ -299,16 +377,31 @@ fn limits_apply_during_configure() {
 
 #[test]
 fn initial_memory_above_the_limit_is_a_memory_limit_failure() {
-    let limits = Limits { memory_bytes: 64 << 10, ..LIMITS };
-    let settings = PluginSettings { limits, ..PluginSettings::default() };
-    match shared_host().load("p", &guest("fault"), None, &settings).unwrap_err().reason {
+    let limits = Limits {
+        memory_bytes: 64 << 10,
+        ..LIMITS
+    };
+    let settings = PluginSettings {
+        limits,
+        ..PluginSettings::default()
+    };
+    match shared_host()
+        .load("p", &guest("fault"), None, &settings)
+        .unwrap_err()
+        .reason
+    {
         LoadErrorReason::Start(kind) => assert_eq!(kind, PluginFailureKind::MemoryLimit { limit_bytes: 64 << 10 }),
         other => panic!("{other:?}"),
     }
 }
 
 fn echo(session: &mut dyn FilterSession, value: &str) -> Result<String, FilterError> {
-    session.call(FilterCall { filter: "echo", value, positional: &[], named: &[] })
+    session.call(FilterCall {
+        filter: "echo",
+        value,
+        positional: &[],
+        named: &[],
+    })
 }
 
 fn filter_failure(fault: &str) -> PluginFailureKind {
@@ -336,12 +429,24 @@ fn filter_failure_under(fault: &str, settings: &PluginSettings) -> PluginFailure
 
 #[test]
 fn session_continues_after_a_hostile_filter_is_stopped() {
-    assert_eq!(filter_failure_under("loop", &short_timeout(json!({ "on_call": "loop" }))), TIMEOUT);
-    assert_eq!(filter_failure("memory-hog"), PluginFailureKind::MemoryLimit { limit_bytes: 16 << 20 });
-    assert_eq!(filter_failure("huge-output"), PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 });
+    assert_eq!(
+        filter_failure_under("loop", &short_timeout(json!({ "on_call": "loop" }))),
+        TIMEOUT
+    );
+    assert_eq!(
+        filter_failure("memory-hog"),
+        PluginFailureKind::MemoryLimit { limit_bytes: 16 << 20 }
+    );
+    assert_eq!(
+        filter_failure("huge-output"),
+        PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 }
+    );
     assert!(matches!(filter_failure("panic"), PluginFailureKind::Trap { .. }));
     assert!(matches!(filter_failure("not-json"), PluginFailureKind::Contract { .. }));
-    assert!(matches!(filter_failure("invalid-utf8"), PluginFailureKind::Contract { .. }));
+    assert!(matches!(
+        filter_failure("invalid-utf8"),
+        PluginFailureKind::Contract { .. }
+    ));
     assert!(matches!(filter_failure("error"), PluginFailureKind::Reported { .. }));
 }
 
@@ -352,7 +457,13 @@ fn arguments_over_the_input_limit_never_reach_a_filter() {
     match echo(&mut *set.session(), &value).unwrap_err() {
         FilterError::Failed(failure) => {
             let bytes = value.len() as u64;
-            assert_eq!(failure.kind, PluginFailureKind::InputLimit { limit_bytes: 4 << 20, bytes });
+            assert_eq!(
+                failure.kind,
+                PluginFailureKind::InputLimit {
+                    limit_bytes: 4 << 20,
+                    bytes
+                }
+            );
         }
         FilterError::Rejected { .. } => panic!("an exceeded limit must be a failure, not a rejection of the input"),
     }

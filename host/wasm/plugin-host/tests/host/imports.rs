@@ -8,8 +8,16 @@ use crate::{
 };
 
 fn load_error(component: &str) -> LoadErrorReason {
-    let loaded = shared_host().load(&unique("imports"), &wat::parse(component), None, &PluginSettings::default());
-    loaded.err().unwrap_or_else(|| panic!("the component should not load: {component}")).reason
+    let loaded = shared_host().load(
+        &unique("imports"),
+        &wat::parse(component),
+        None,
+        &PluginSettings::default(),
+    );
+    loaded
+        .err()
+        .unwrap_or_else(|| panic!("the component should not load: {component}"))
+        .reason
 }
 
 /// Builds a component with one import and a plugin-like export.
@@ -57,18 +65,37 @@ fn rejects_unsupported_imports_by_name() {
 #[test]
 fn sanitizes_import_names_in_errors() {
     // A URL import can have any characters and any length.
-    let address = |index: usize| format!("url=<https://a.example/{index}{}\\1b[2J\\0alie>", "x".repeat(90_000 / 20));
-    let imports: String = (0..20).map(|index| format!("(import \"{}\" (func))", address(index))).collect();
-    let error = load_error(&format!("(component {imports} {})", exporting("1.0.0", "(param \"config\" string)")));
-    assert!(matches!(&error, LoadErrorReason::ForeignImports(names) if names.len() == 20), "{error:?}");
+    let address = |index: usize| {
+        format!(
+            "url=<https://a.example/{index}{}\\1b[2J\\0alie>",
+            "x".repeat(90_000 / 20)
+        )
+    };
+    let imports: String = (0..20)
+        .map(|index| format!("(import \"{}\" (func))", address(index)))
+        .collect();
+    let error = load_error(&format!(
+        "(component {imports} {})",
+        exporting("1.0.0", "(param \"config\" string)")
+    ));
+    assert!(
+        matches!(&error, LoadErrorReason::ForeignImports(names) if names.len() == 20),
+        "{error:?}"
+    );
     let message = error.to_string();
-    assert!(message.contains("`url=<https://a.example/0xx") && message.contains(" and 12 more"), "{message}");
+    assert!(
+        message.contains("`url=<https://a.example/0xx") && message.contains(" and 12 more"),
+        "{message}"
+    );
     assert_sanitized(&message);
 
     // Short enough not to be truncated.
     let import = "(import \"url=<\\1b[2J\\0alie>\" (func))";
-    let message =
-        load_error(&format!("(component {import} {})", exporting("1.0.0", "(param \"config\" string)"))).to_string();
+    let message = load_error(&format!(
+        "(component {import} {})",
+        exporting("1.0.0", "(param \"config\" string)")
+    ))
+    .to_string();
     assert!(message.contains("`url=< [2J lie>`"), "{message}");
     assert_sanitized(&message);
 }
@@ -77,8 +104,11 @@ fn sanitizes_import_names_in_errors() {
 fn truncates_runtime_errors() {
     let long = "x".repeat(90_000);
     // A mistyped import of a supported interface, which the runtime quotes.
-    let message =
-        load_error(&importing("haptic:plugin/logging@1.0.0", &format!("(export \"{long}\" (func))"))).to_string();
+    let message = load_error(&importing(
+        "haptic:plugin/logging@1.0.0",
+        &format!("(export \"{long}\" (func))"),
+    ))
+    .to_string();
     assert!(message.contains("generation 1.2.0"), "{message}");
     assert_sanitized(&message);
     // A component that is invalid because of a name in it.
@@ -86,7 +116,10 @@ fn truncates_runtime_errors() {
     assert!(message.contains("not a valid component"), "{message}");
     assert_sanitized(&message);
     // A very long version.
-    let component = format!("(component {})", exporting(&format!("2.0.0-{long}"), "(param \"config\" string)"));
+    let component = format!(
+        "(component {})",
+        exporting(&format!("2.0.0-{long}"), "(param \"config\" string)")
+    );
     let message = load_error(&component).to_string();
     assert!(message.contains("generation 2.0.0-xx"), "{message}");
     assert_sanitized(&message);
@@ -101,7 +134,10 @@ fn assert_sanitized(message: &str) {
 #[test]
 fn rejects_bare_function_imports() {
     // Core modules built for a browser or another host import from `env`.
-    let component = format!("(component (import \"env\" (func)) {})", exporting("1.0.0", "(param \"config\" string)"));
+    let component = format!(
+        "(component (import \"env\" (func)) {})",
+        exporting("1.0.0", "(param \"config\" string)")
+    );
     match load_error(&component) {
         LoadErrorReason::ForeignImports(names) => assert_eq!(names, ["env"]),
         other => panic!("{other:?}"),
@@ -111,9 +147,15 @@ fn rejects_bare_function_imports() {
 #[test]
 fn error_names_unknown_function_of_a_supported_interface() {
     let message = load_error(&importing("haptic:plugin/logging@1.0.0", "(export \"shred\" (func))")).to_string();
-    assert!(message.contains("haptic:plugin/logging@1.0.0") && message.contains("shred"), "{message}");
+    assert!(
+        message.contains("haptic:plugin/logging@1.0.0") && message.contains("shred"),
+        "{message}"
+    );
     let message = load_error(&importing("wasi:cli/exit@0.2.6", "(export \"restart\" (func))")).to_string();
-    assert!(message.contains("wasi:cli/exit@0.2.6") && message.contains("restart"), "{message}");
+    assert!(
+        message.contains("wasi:cli/exit@0.2.6") && message.contains("restart"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -135,5 +177,8 @@ fn rejects_supported_generation_with_wrong_type() {
     // `validate` is missing.
     let component = format!("(component {})", exporting("1.0.0", "(param \"config\" string)"));
     let message = load_error(&component).to_string();
-    assert!(message.contains("generation 1.2.0") && message.contains("validate"), "{message}");
+    assert!(
+        message.contains("generation 1.2.0") && message.contains("validate"),
+        "{message}"
+    );
 }

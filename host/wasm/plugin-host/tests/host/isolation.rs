@@ -32,12 +32,24 @@ fn resident_bytes() -> u64 {
 
 #[test]
 fn honest_calls_succeed_and_memory_is_bounded_and_released() {
-    let mut hostile: Vec<_> = ["loop", "memory-hog", "panic", "huge-output", "log-flood", "error-flood", "recursion"]
-        .map(|fault| load_fault(fault, &short_timeout(json!({ "on_call": fault }))))
-        .into();
-    hostile.extend(["handle-flood", "resource-flood", "table-bomb", "loop-in-post-return"].map(|name| {
-        shared_host().load(&unique(name), &wat::component(name), None, &short_timeout(json!({}))).unwrap()
-    }));
+    let mut hostile: Vec<_> = [
+        "loop",
+        "memory-hog",
+        "panic",
+        "huge-output",
+        "log-flood",
+        "error-flood",
+        "recursion",
+    ]
+    .map(|fault| load_fault(fault, &short_timeout(json!({ "on_call": fault }))))
+    .into();
+    hostile.extend(
+        ["handle-flood", "resource-flood", "table-bomb", "loop-in-post-return"].map(|name| {
+            shared_host()
+                .load(&unique(name), &wat::component(name), None, &short_timeout(json!({})))
+                .unwrap()
+        }),
+    );
     let honest = plugin_set([load_fault("honest", &settings(json!({})))]);
     let request = files([("general/a", "one\ntwo\n")]);
     let before = resident_bytes();
@@ -76,7 +88,11 @@ fn honest_calls_succeed_and_memory_is_bounded_and_released() {
     });
     for plugin in &hostile {
         let counter = plugin.counter();
-        assert!(counter.calls > 0 && counter.failures == counter.calls, "{}: {counter:?}", plugin.name());
+        assert!(
+            counter.calls > 0 && counter.failures == counter.calls,
+            "{}: {counter:?}",
+            plugin.name()
+        );
     }
 
     // Two concurrent hostile calls within their limits, plus headroom for copies and for other tests' calls.

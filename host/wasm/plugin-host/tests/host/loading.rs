@@ -22,7 +22,14 @@ fn detects_contracts_from_the_component_type() {
         assert_eq!(loaded.contracts(), [contract], "{name}");
     }
     let all = host.load("fault", &guest("fault"), None, &settings(json!({}))).unwrap();
-    assert_eq!(all.contracts(), [Contract::AuxiliaryFile, Contract::RenderedOutput, Contract::TemplateFilter]);
+    assert_eq!(
+        all.contracts(),
+        [
+            Contract::AuxiliaryFile,
+            Contract::RenderedOutput,
+            Contract::TemplateFilter
+        ]
+    );
     assert_eq!(all.filters()[0].name, "echo");
 }
 
@@ -30,9 +37,15 @@ fn detects_contracts_from_the_component_type() {
 fn rejects_module_that_does_not_match_the_pin() {
     let bytes = plugin("network");
     let pinned = Digest::compute(b"another module");
-    let error = host().load("p", &bytes, Some(pinned), &PluginSettings::default()).unwrap_err();
+    let error = host()
+        .load("p", &bytes, Some(pinned), &PluginSettings::default())
+        .unwrap_err();
     assert!(matches!(error.reason, LoadErrorReason::Digest { expected, .. } if expected == pinned));
-    assert!(host().load("p", &bytes, Some(Digest::compute(&bytes)), &PluginSettings::default()).is_ok());
+    assert!(
+        host()
+            .load("p", &bytes, Some(Digest::compute(&bytes)), &PluginSettings::default())
+            .is_ok()
+    );
 }
 
 #[test]
@@ -40,7 +53,10 @@ fn config_error_includes_the_plugin_message() {
     let error = load_error(&plugin("policy"), &settings(json!({ "forbiden": [] })));
     assert!(error.to_string().contains("unknown field `forbiden`"), "{error}");
     let error = load_error(&guest("fault"), &settings(json!({ "on_configure": "error" })));
-    assert_eq!(error.to_string(), "the plugin rejected its config: `size` must be larger");
+    assert_eq!(
+        error.to_string(),
+        "the plugin rejected its config: `size` must be larger"
+    );
 }
 
 #[test]
@@ -53,7 +69,10 @@ fn rejects_foreign_imports_by_name() {
 
 #[test]
 fn pure_setting_rejects_wasi_imports() {
-    let pure = PluginSettings { purity: Purity::Pure, ..PluginSettings::default() };
+    let pure = PluginSettings {
+        purity: Purity::Pure,
+        ..PluginSettings::default()
+    };
     match load_error(&plugin("network"), &pure) {
         LoadErrorReason::NotPure(names) => assert!(names.iter().all(|name| name.starts_with("wasi:")), "{names:?}"),
         other => panic!("{other:?}"),
@@ -63,11 +82,20 @@ fn pure_setting_rejects_wasi_imports() {
 #[test]
 fn rejects_non_components() {
     let settings = PluginSettings::default();
-    assert!(matches!(load_error(b"\0asm\x01\0\0\0", &settings), LoadErrorReason::CoreModule));
+    assert!(matches!(
+        load_error(b"\0asm\x01\0\0\0", &settings),
+        LoadErrorReason::CoreModule
+    ));
     assert!(matches!(load_error(b"", &settings), LoadErrorReason::NotAComponent(_)));
-    assert!(matches!(load_error(b"#!/bin/sh\n", &settings), LoadErrorReason::NotAComponent(_)));
+    assert!(matches!(
+        load_error(b"#!/bin/sh\n", &settings),
+        LoadErrorReason::NotAComponent(_)
+    ));
     let whole = plugin("network");
-    assert!(matches!(load_error(&whole[..whole.len() / 2], &settings), LoadErrorReason::NotAComponent(_)));
+    assert!(matches!(
+        load_error(&whole[..whole.len() / 2], &settings),
+        LoadErrorReason::NotAComponent(_)
+    ));
     // An empty component is valid, but is not a plugin.
     assert!(
         matches!(load_error(b"\0asm\x0d\0\x01\0", &settings), LoadErrorReason::NoContract(names) if names.is_empty())
@@ -76,7 +104,13 @@ fn rejects_non_components() {
 
 #[test]
 fn rejects_invalid_filter_names() {
-    for names in [json!(["Echo"]), json!(["1st"]), json!([""]), json!(["a", "a"]), json!(["a-b"])] {
+    for names in [
+        json!(["Echo"]),
+        json!(["1st"]),
+        json!([""]),
+        json!(["a", "a"]),
+        json!(["a-b"]),
+    ] {
         let error = load_error(&guest("fault"), &settings(json!({ "filters": names })));
         assert!(matches!(error, LoadErrorReason::Declaration { .. }), "{error:?}");
     }
@@ -100,11 +134,20 @@ fn inspect_describes_the_module() {
     assert_eq!(inspected.generation.as_deref(), Some("1.2.0"));
     assert_eq!(inspected.contracts, [Contract::AuxiliaryFile]);
     assert!(!inspected.pure && inspected.refused_imports.is_empty());
-    assert!(inspected.imports.contains(&"haptic:plugin/files@1.2.0".to_owned()), "{:?}", inspected.imports);
     assert!(
-        inspected.functions.contains(&"haptic:plugin/auxiliary-file-validator#validate".to_owned()),
+        inspected.imports.contains(&"haptic:plugin/files@1.2.0".to_owned()),
+        "{:?}",
+        inspected.imports
+    );
+    assert!(
+        inspected
+            .functions
+            .contains(&"haptic:plugin/auxiliary-file-validator#validate".to_owned()),
         "{:?}",
         inspected.functions
     );
-    assert_eq!(inspect(&guest("foreign-import")).unwrap().refused_imports, ["evil:plugin/backdoor@0.1.0"]);
+    assert_eq!(
+        inspect(&guest("foreign-import")).unwrap().refused_imports,
+        ["evil:plugin/backdoor@0.1.0"]
+    );
 }

@@ -61,7 +61,10 @@ fn load_failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKi
     let error = shared_host().load(&unique(guest), &wat::component(guest), None, settings);
     let elapsed = thread_cpu_time().saturating_sub(started);
     // A plugin with two contracts gets two trial runs.
-    assert!(elapsed < 2 * settings.limits.timeout + SLACK, "{guest} took {elapsed:?}");
+    assert!(
+        elapsed < 2 * settings.limits.timeout + SLACK,
+        "{guest} took {elapsed:?}"
+    );
     let error = error.err().unwrap_or_else(|| panic!("{guest} was loaded"));
     assert!(error.plugin.starts_with(guest));
     match error.reason {
@@ -72,7 +75,12 @@ fn load_failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKi
 
 fn filter_failure(guest: &str, settings: &PluginSettings) -> PluginFailureKind {
     let set = plugin_set([load_under(guest, settings)]);
-    let call = FilterCall { filter: "echo", value: "1", positional: &[], named: &[] };
+    let call = FilterCall {
+        filter: "echo",
+        value: "1",
+        positional: &[],
+        named: &[],
+    };
     match set.session().call(call).unwrap_err() {
         FilterError::Failed(failure) => failure.kind,
         FilterError::Rejected { .. } => {
@@ -100,14 +108,28 @@ fn honest_guest_succeeds() {
     let set = plugin_set([load("honest")]);
     let report = check_file(&set, "general/a", "one\n");
     assert!(report.failure.is_none() && !report.is_blocking(), "{report:?}");
-    let call = FilterCall { filter: "echo", value: "[1]", positional: &[], named: &[] };
+    let call = FilterCall {
+        filter: "echo",
+        value: "[1]",
+        positional: &[],
+        named: &[],
+    };
     assert_eq!(set.session().call(call).unwrap(), "[1]");
 }
 
 #[test]
 fn loops_before_the_first_call_are_stopped_by_the_timeout_at_load() {
-    for guest in ["loop-in-start", "loop-in-configure", "loop-in-declarations", "loop-in-realloc"] {
-        assert_eq!(load_failure_under(guest, &short_timeout(Value::Null)), TIMEOUT, "{guest}");
+    for guest in [
+        "loop-in-start",
+        "loop-in-configure",
+        "loop-in-declarations",
+        "loop-in-realloc",
+    ] {
+        assert_eq!(
+            load_failure_under(guest, &short_timeout(Value::Null)),
+            TIMEOUT,
+            "{guest}"
+        );
     }
 }
 
@@ -161,7 +183,10 @@ fn rejects_too_many_instances_or_memories() {
 #[test]
 fn recursion_is_stopped_by_the_depth_limit() {
     assert_eq!(failure("deep-recursion"), PluginFailureKind::StackLimit);
-    assert_eq!(filter_failure("deep-recursion", &settings(Value::Null)), PluginFailureKind::StackLimit);
+    assert_eq!(
+        filter_failure("deep-recursion", &settings(Value::Null)),
+        PluginFailureKind::StackLimit
+    );
     assert_eq!(failure("deep-recursion-into-the-host"), PluginFailureKind::StackLimit);
 }
 
@@ -226,7 +251,10 @@ fn input_files_do_not_count_against_the_handle_limit() {
         data_files: vec!["general/?*[1-9]".to_owned(), "general/?*0".to_owned()],
         ..Default::default()
     };
-    let used = haptic_plugin_host::PluginUse { plugin, validators: vec![scope] };
+    let used = haptic_plugin_host::PluginUse {
+        plugin,
+        validators: vec![scope],
+    };
     let set = haptic_plugin_host::PluginSet::new(vec![used]).unwrap();
     let reports = set.validate_auxiliary(&files.collect(), NOW);
     assert_eq!(reports.iter().filter(|report| report.path == "general/0").count(), 1);
@@ -242,7 +270,10 @@ fn leaked_handles_are_released_after_the_call() {
     for _ in 0..50 {
         assert_eq!(set.validate_auxiliary(&files, NOW)[0].failure, None);
     }
-    assert!(files[&path].content.bytes().is_unique(), "the host still references a file that the guest leaked");
+    assert!(
+        files[&path].content.bytes().is_unique(),
+        "the host still references a file that the guest leaked"
+    );
 }
 
 #[test]
@@ -259,12 +290,18 @@ fn rejects_oversized_random_request() {
 
 #[test]
 fn rejects_log_message_over_the_output_limit() {
-    assert_eq!(failure("huge-note"), PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 });
+    assert_eq!(
+        failure("huge-note"),
+        PluginFailureKind::OutputLimit { limit_bytes: 1 << 20 }
+    );
 }
 
 #[test]
 fn timeout_covers_the_start_function() {
     let started = Instant::now();
-    assert_eq!(load_failure_under("loop-in-start", &short_timeout(Value::Null)), TIMEOUT);
+    assert_eq!(
+        load_failure_under("loop-in-start", &short_timeout(Value::Null)),
+        TIMEOUT
+    );
     assert!(started.elapsed() >= SHORT_TIMEOUT.timeout, "{:?}", started.elapsed());
 }

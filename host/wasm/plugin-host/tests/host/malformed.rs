@@ -15,11 +15,20 @@ use crate::{
 
 /// Loads and calls a module with a short timeout, because a corrupted guest may loop.
 fn load(bytes: &[u8]) -> Result<(), LoadError> {
-    let limits = haptic_plugin_host::Limits { timeout: Duration::from_millis(50), ..LIMITS };
-    let settings = PluginSettings { limits, ..PluginSettings::default() };
+    let limits = haptic_plugin_host::Limits {
+        timeout: Duration::from_millis(50),
+        ..LIMITS
+    };
+    let settings = PluginSettings {
+        limits,
+        ..PluginSettings::default()
+    };
     let plugin = shared_host().load("malformed", bytes, None, &settings)?;
     // If it loads, any result is acceptable.
-    if plugin.contracts().contains(&haptic_model::traits::Contract::AuxiliaryFile) {
+    if plugin
+        .contracts()
+        .contains(&haptic_model::traits::Contract::AuxiliaryFile)
+    {
         check_file(&plugin_set([plugin]), "general/a", "one\n");
     }
     Ok(())
@@ -75,7 +84,10 @@ fn rejects_truncated_component() {
     for end in (0..whole.len()).step_by(7) {
         let rejected = load_error(&whole[..end]);
         assert!(
-            matches!(rejected, LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)),
+            matches!(
+                rejected,
+                LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)
+            ),
             "after {end} bytes: {rejected:?}"
         );
     }
@@ -89,10 +101,16 @@ fn rejects_component_truncated_inside_a_section() {
     let step = sections.len().div_ceil(12);
     for section in sections.iter().step_by(step) {
         // Avoid section boundaries, where the prefix could be a complete component.
-        for end in [section.start, section.end - 1].into_iter().filter(|end| *end < section.end) {
+        for end in [section.start, section.end - 1]
+            .into_iter()
+            .filter(|end| *end < section.end)
+        {
             let rejected = load_error(&whole[..end]);
             assert!(
-                matches!(rejected, LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)),
+                matches!(
+                    rejected,
+                    LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)
+                ),
                 "after {end} bytes: {rejected:?}"
             );
         }
@@ -158,11 +176,18 @@ fn rejects_function_with_too_many_joins() {
     let blocks = 8000;
     let uses: String = (0..locals).map(|index| format!("local.get {index} drop ")).collect();
     let joins = |start: &str| {
-        format!("{start} {} {uses} i32.const 1 br_if 0 {})", "loop ".repeat(blocks), "end ".repeat(blocks))
+        format!(
+            "{start} {} {uses} i32.const 1 br_if 0 {})",
+            "loop ".repeat(blocks),
+            "end ".repeat(blocks)
+        )
     };
     let declared = "i64 ".repeat(locals);
     let rejected = rejected_before_compiling(&joins(&format!("(func (local {declared})")));
-    assert!(matches!(rejected, TooCostly::FunctionJoins { joins } if joins == 16_002_000), "{rejected}");
+    assert!(
+        matches!(rejected, TooCostly::FunctionJoins { joins } if joins == 16_002_000),
+        "{rejected}"
+    );
 
     // The same cost, spread over functions that are each within the limit.
     let one = joins(&format!("(func (local {declared})")).replace(&"loop ".repeat(blocks), &"loop ".repeat(800));
@@ -174,7 +199,10 @@ fn rejects_function_with_too_many_joins() {
     let values = "i64 ".repeat(900);
     let blocks = "unreachable block (type $t) unreachable end ".repeat(3000);
     let rejected = rejected_before_compiling(&format!("(type $t (func (param {values}))) (func {blocks})"));
-    assert!(matches!(rejected, TooCostly::FunctionJoins { joins: 2_700_000 }), "{rejected}");
+    assert!(
+        matches!(rejected, TooCostly::FunctionJoins { joins: 2_700_000 }),
+        "{rejected}"
+    );
 }
 
 #[test]
@@ -183,16 +211,23 @@ fn rejects_function_with_too_many_branches() {
     let locals = 1000;
     let branches = 4000;
     let declared = "i64 ".repeat(locals);
-    let changes: String =
-        (1..=locals).map(|index| format!("local.get {index} i64.const 1 i64.add local.set {index} ")).collect();
+    let changes: String = (1..=locals)
+        .map(|index| format!("local.get {index} i64.const 1 i64.add local.set {index} "))
+        .collect();
     let function = |branches: &str| format!("(func (param i32) (local {declared}) loop {changes} {branches} end)");
     let rejected = rejected_before_compiling(&function(&"local.get 0 br_if 0 ".repeat(branches)));
-    assert!(matches!(rejected, TooCostly::FunctionJoins { joins: 4_005_001 }), "{rejected}");
+    assert!(
+        matches!(rejected, TooCostly::FunctionJoins { joins: 4_005_001 }),
+        "{rejected}"
+    );
 
     // The same edges in one `br_table`.
     let table = format!("local.get 0 br_table {}", "0 ".repeat(branches));
     let rejected = rejected_before_compiling(&function(&table));
-    assert!(matches!(rejected, TooCostly::FunctionJoins { joins: 4_005_001 }), "{rejected}");
+    assert!(
+        matches!(rejected, TooCostly::FunctionJoins { joins: 4_005_001 }),
+        "{rejected}"
+    );
 
     // The same cost, using stack values instead of locals.
     let parameters = "i64 ".repeat(900);
@@ -201,14 +236,23 @@ fn rejects_function_with_too_many_branches() {
     let rejected = rejected_before_compiling(&format!(
         "(type $t (func (param {parameters}))) (func (param i32) {values} loop (type $t) {branches} unreachable end)"
     ));
-    assert!(matches!(rejected, TooCostly::FunctionJoins { joins: 3_604_901 }), "{rejected}");
+    assert!(
+        matches!(rejected, TooCostly::FunctionJoins { joins: 3_604_901 }),
+        "{rejected}"
+    );
 }
 
 #[test]
 fn rejects_too_many_adapters() {
     let rejected = load_error(&wat::parse(&sharing(400, 1000)));
     assert!(
-        matches!(rejected, LoadErrorReason::TooCostly(TooCostly::Adapters { adapters: 400, fields: 3600 })),
+        matches!(
+            rejected,
+            LoadErrorReason::TooCostly(TooCostly::Adapters {
+                adapters: 400,
+                fields: 3600
+            })
+        ),
         "{rejected:?}"
     );
     // A composition of realistic size compiles.
@@ -255,10 +299,20 @@ fn rejects_exponential_instantiation() {
         );
     }
     let rejected = load_error(&wat::parse(&text));
-    assert!(matches!(rejected, LoadErrorReason::TooCostly(TooCostly::Instances { instances: 16_383 })), "{rejected:?}");
-    let rejected =
-        load_error(&wat::parse(r#"(component (component (import "c" (component)) (instance (instantiate 0))))"#));
-    assert!(matches!(rejected, LoadErrorReason::TooCostly(TooCostly::ComponentImport)), "{rejected:?}");
+    assert!(
+        matches!(
+            rejected,
+            LoadErrorReason::TooCostly(TooCostly::Instances { instances: 16_383 })
+        ),
+        "{rejected:?}"
+    );
+    let rejected = load_error(&wat::parse(
+        r#"(component (component (import "c" (component)) (instance (instantiate 0))))"#,
+    ));
+    assert!(
+        matches!(rejected, LoadErrorReason::TooCostly(TooCostly::ComponentImport)),
+        "{rejected:?}"
+    );
 }
 
 #[test]
@@ -289,23 +343,38 @@ fn rejects_deeply_nested_components() {
         bytes = outer;
     }
     let rejected = load_error(&bytes);
-    assert!(matches!(rejected, LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)), "{rejected:?}");
+    assert!(
+        matches!(
+            rejected,
+            LoadErrorReason::NotAComponent(_) | LoadErrorReason::NoContract(_)
+        ),
+        "{rejected:?}"
+    );
 }
 
 #[test]
 fn rejects_exponentially_large_types() {
-    let types: String = (0..64).map(|index| format!("(type $t{} (tuple $t{index} $t{index}))", index + 1)).collect();
+    let types: String = (0..64)
+        .map(|index| format!("(type $t{} (tuple $t{index} $t{index}))", index + 1))
+        .collect();
     let rejected = load_error(&wat::parse(&format!("(component (type $t0 (tuple u8 u8)) {types})")));
     assert!(matches!(rejected, LoadErrorReason::NotAComponent(_)), "{rejected:?}");
 }
 
 #[test]
 fn handles_very_many_types_quickly() {
-    let types: String =
-        (0..10_000).map(|index| format!("(type (list (tuple u{} s8)))", [8, 16, 32, 64][index % 4])).collect();
+    let types: String = (0..10_000)
+        .map(|index| format!("(type (list (tuple u{} s8)))", [8, 16, 32, 64][index % 4]))
+        .collect();
     let bytes = wat::parse(&format!("(component {types})"));
     let started = Instant::now();
     let rejected = load_error(&bytes);
-    assert!(matches!(rejected, LoadErrorReason::NoContract(_) | LoadErrorReason::NotAComponent(_)), "{rejected:?}");
+    assert!(
+        matches!(
+            rejected,
+            LoadErrorReason::NoContract(_) | LoadErrorReason::NotAComponent(_)
+        ),
+        "{rejected:?}"
+    );
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 }

@@ -20,7 +20,9 @@ fn scrape(registry: &Registry) -> String {
 
 /// Returns the value of the only line that starts with `series`.
 fn value<T: FromStr<Err: Debug>>(scraped: &str, series: &str) -> T {
-    let mut lines = scraped.lines().filter_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+    let mut lines = scraped
+        .lines()
+        .filter_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     let value = lines.next().unwrap_or_else(|| panic!("no `{series}` in\n{scraped}"));
     assert_eq!(lines.next(), None, "{series} appears twice");
     value.parse().unwrap()
@@ -31,7 +33,10 @@ fn exports_calls_failures_and_costs_per_plugin() {
     let host = host();
     let mut registry = Registry::default();
     registry.register_collector(Box::new(host.metrics()));
-    assert_eq!(scrape(&registry).lines().filter(|line| !line.starts_with('#')).count(), 0);
+    assert_eq!(
+        scrape(&registry).lines().filter(|line| !line.starts_with('#')).count(),
+        0
+    );
 
     let load = |name: &str, config| host.load(name, &guest("fault"), None, &settings(config)).unwrap();
     let hog = load("hog", json!({ "on_call": "memory-hog", "filters": ["hog"] }));
@@ -44,29 +49,82 @@ fn exports_calls_failures_and_costs_per_plugin() {
     check_all(&set);
     let mut session = set.session();
     for (filter, value) in [("talk", "1"), ("talk", "2"), ("hog", "\"now\"")] {
-        let _ = session.call(FilterCall { filter, value, positional: &[], named: &[] });
+        let _ = session.call(FilterCall {
+            filter,
+            value,
+            positional: &[],
+            named: &[],
+        });
     }
 
     let scraped = scrape(&registry);
     let auxiliary = |plugin: &str| format!("plugin=\"{plugin}\",contract=\"auxiliary-file\"");
     let calls = |plugin: &str, verdict: &str| {
-        value::<u64>(&scraped, &format!("haptic_plugin_calls_total{{{},verdict=\"{verdict}\"}}", auxiliary(plugin)))
+        value::<u64>(
+            &scraped,
+            &format!(
+                "haptic_plugin_calls_total{{{},verdict=\"{verdict}\"}}",
+                auxiliary(plugin)
+            ),
+        )
     };
-    assert_eq!((calls("hog", "failed"), calls("talker", "valid"), calls("judge", "error")), (1, 1, 1));
+    assert_eq!(
+        (
+            calls("hog", "failed"),
+            calls("talker", "valid"),
+            calls("judge", "error")
+        ),
+        (1, 1, 1)
+    );
     let filters = "plugin=\"talker\",contract=\"template-filter\"";
-    assert_eq!(value::<u64>(&scraped, &format!("haptic_plugin_calls_total{{{filters},verdict=\"answered\"}}")), 2);
-    let failures = format!("haptic_plugin_failures_total{{{},reason=\"memory_limit\"}}", auxiliary("hog"));
+    assert_eq!(
+        value::<u64>(
+            &scraped,
+            &format!("haptic_plugin_calls_total{{{filters},verdict=\"answered\"}}")
+        ),
+        2
+    );
+    let failures = format!(
+        "haptic_plugin_failures_total{{{},reason=\"memory_limit\"}}",
+        auxiliary("hog")
+    );
     assert_eq!(value::<u64>(&scraped, &failures), 1);
-    assert_eq!(value::<u64>(&scraped, &format!("haptic_plugin_call_duration_seconds_count{{{filters}}}")), 2);
+    assert_eq!(
+        value::<u64>(
+            &scraped,
+            &format!("haptic_plugin_call_duration_seconds_count{{{filters}}}")
+        ),
+        2
+    );
     let last = format!("haptic_plugin_call_duration_seconds_bucket{{le=\"+Inf\",{filters}}}");
     assert_eq!(value::<u64>(&scraped, &last), 2);
-    assert!(value::<f64>(&scraped, &format!("haptic_plugin_call_duration_seconds_sum{{{filters}}}")) > 0.0);
+    assert!(
+        value::<f64>(
+            &scraped,
+            &format!("haptic_plugin_call_duration_seconds_sum{{{filters}}}")
+        ) > 0.0
+    );
     let peak: u64 = value(&scraped, "haptic_plugin_memory_peak_bytes{plugin=\"hog\"}");
     assert!((8 << 20..=LIMITS.memory_bytes).contains(&peak), "{peak}");
     // Only 20 of the call's 5000 log messages are written.
-    assert_eq!(value::<u64>(&scraped, "haptic_plugin_notes_dropped_total{plugin=\"talker\"}"), 4980);
-    assert_eq!(value::<u64>(&scraped, "haptic_plugin_loads_total{plugin=\"hog\",module=\"compiled\"}"), 1);
-    assert_eq!(value::<u64>(&scraped, "haptic_plugin_loads_total{plugin=\"talker\",module=\"shared\"}"), 1);
+    assert_eq!(
+        value::<u64>(&scraped, "haptic_plugin_notes_dropped_total{plugin=\"talker\"}"),
+        4980
+    );
+    assert_eq!(
+        value::<u64>(
+            &scraped,
+            "haptic_plugin_loads_total{plugin=\"hog\",module=\"compiled\"}"
+        ),
+        1
+    );
+    assert_eq!(
+        value::<u64>(
+            &scraped,
+            "haptic_plugin_loads_total{plugin=\"talker\",module=\"shared\"}"
+        ),
+        1
+    );
     assert!(value::<f64>(&scraped, "haptic_plugin_load_seconds{plugin=\"hog\"}") > 0.0);
 }
 
@@ -102,7 +160,8 @@ fn exports_load_failures_by_reason() {
 fn counts_cache_loads_and_keeps_counters_across_reloads() {
     let cache = TempDir::new().unwrap();
     let load = |host: &haptic_plugin_host::PluginHost| {
-        host.load("honest", &wat::component("honest"), None, &settings(json!({}))).unwrap()
+        host.load("honest", &wat::component("honest"), None, &settings(json!({})))
+            .unwrap()
     };
     load(&haptic_plugin_host::PluginHost::new(Some(cache.path().to_owned())).unwrap());
     let host = haptic_plugin_host::PluginHost::new(Some(cache.path().to_owned())).unwrap();
@@ -112,7 +171,13 @@ fn counts_cache_loads_and_keeps_counters_across_reloads() {
         check_file(&plugin_set([load(&host)]), "general/a", "one\n");
     }
     let scraped = scrape(&registry);
-    assert_eq!(value::<u64>(&scraped, "haptic_plugin_loads_total{plugin=\"honest\",module=\"cache\"}"), 2);
+    assert_eq!(
+        value::<u64>(
+            &scraped,
+            "haptic_plugin_loads_total{plugin=\"honest\",module=\"cache\"}"
+        ),
+        2
+    );
     let calls = "haptic_plugin_calls_total{plugin=\"honest\",contract=\"auxiliary-file\",verdict=\"valid\"}";
     assert_eq!(value::<u64>(&scraped, calls), 2);
 }

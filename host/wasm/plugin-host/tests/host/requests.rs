@@ -26,7 +26,11 @@ use crate::{
     wat,
 };
 
-const TRIAL: TrialLimits = TrialLimits { start: LIMITS.timeout, call: LIMITS.timeout, body_bytes: 0 };
+const TRIAL: TrialLimits = TrialLimits {
+    start: LIMITS.timeout,
+    call: LIMITS.timeout,
+    body_bytes: 0,
+};
 
 static ENGINE: LazyLock<RequestEngine> = LazyLock::new(|| RequestEngine::new().unwrap());
 static MODULE: LazyLock<RequestModule> = LazyLock::new(|| ENGINE.compile(&guest("request")).unwrap());
@@ -41,16 +45,24 @@ impl HttpCaller for Server {
     fn call(&self, method: &str, url: &str, _: &Headers, _: Vec<u8>, end: Instant) -> Result<Response, CheckError> {
         if url.ends_with("/slow") {
             let (_sender, receiver) = mpsc::sync_channel::<()>(0);
-            let error = receiver.recv_timeout(end.saturating_duration_since(Instant::now())).unwrap_err();
+            let error = receiver
+                .recv_timeout(end.saturating_duration_since(Instant::now()))
+                .unwrap_err();
             return Err(CheckError::Unavailable(error.to_string()));
         }
-        Ok(Response { status: 404, headers: vec![("a".to_owned(), b"b".into())], body: [method, url].join(" ").into() })
+        Ok(Response {
+            status: 404,
+            headers: vec![("a".to_owned(), b"b".into())],
+            body: [method, url].join(" ").into(),
+        })
     }
 }
 
 impl MemoryBudget for Budget {
     fn reserve(&self, bytes: u64) -> bool {
-        self.0.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(bytes)).is_ok()
+        self.0
+            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(bytes))
+            .is_ok()
     }
 
     fn release(&self, bytes: u64) {
@@ -60,7 +72,11 @@ impl MemoryBudget for Budget {
 
 fn options(settings: Value) -> InstanceOptions {
     let settings = settings.to_string();
-    InstanceOptions { settings, memory_bytes: LIMITS.memory_bytes, ..InstanceOptions::new(unique("request")) }
+    InstanceOptions {
+        settings,
+        memory_bytes: LIMITS.memory_bytes,
+        ..InstanceOptions::new(unique("request"))
+    }
 }
 
 fn granted(settings: Value) -> InstanceOptions {
@@ -95,7 +111,10 @@ fn get(target: &str) -> CheckRequest {
         scheme: "https".to_owned(),
         authority: "shop.example:8443".to_owned(),
         target: target.to_owned(),
-        headers: vec![("accept".to_owned(), b"a".into()), ("accept".to_owned(), b"\xff".into())],
+        headers: vec![
+            ("accept".to_owned(), b"a".into()),
+            ("accept".to_owned(), b"\xff".into()),
+        ],
         client: "2001:db8::1".parse().unwrap(),
         route: "shop/web".to_owned(),
         body: Vec::new(),
@@ -119,10 +138,20 @@ fn observe(instance: &mut RequestInstance) -> Vec<String> {
 
 #[test]
 fn passes_the_whole_request_and_the_config() {
-    let mut instance = start(InstanceOptions { config: r#"{"a":1}"#.to_owned(), ..options(json!({ "echo": true })) });
+    let mut instance = start(InstanceOptions {
+        config: r#"{"a":1}"#.to_owned(),
+        ..options(json!({ "echo": true }))
+    });
     let claims = json!({ "sub": "ann" }).as_object().cloned().map(Arc::new);
-    let request = CheckRequest { body: b"start".into(), is_body_complete: false, claims, ..get("/a%20b?c") };
-    let Ok(Decision::Respond(response)) = instance.handle(&request, far()) else { panic!("the guest should respond") };
+    let request = CheckRequest {
+        body: b"start".into(),
+        is_body_complete: false,
+        claims,
+        ..get("/a%20b?c")
+    };
+    let Ok(Decision::Respond(response)) = instance.handle(&request, far()) else {
+        panic!("the guest should respond")
+    };
     let expected = json!({
         "method": "GET", "scheme": "https", "authority": "shop.example:8443", "target": "/a%20b?c",
         "headers": [["accept", "a"], ["accept", "\u{fffd}"]], "client": "2001:db8::1", "route": "shop/web",
@@ -140,7 +169,10 @@ fn returns_decisions_with_names_in_lower_case() {
             json!({ "request": [{ "set": ["X-A", "1"] }, { "remove": "X-B" }], "response": [{ "add": ["X-C", ""] }] })
         ),
         Decision::Continue {
-            request_edits: vec![HeaderEdit::Set("x-a".to_owned(), b"1".into()), HeaderEdit::Remove("x-b".to_owned())],
+            request_edits: vec![
+                HeaderEdit::Set("x-a".to_owned(), b"1".into()),
+                HeaderEdit::Remove("x-b".to_owned())
+            ],
             response_edits: vec![HeaderEdit::Add("x-c".to_owned(), Vec::new())],
             claims: None,
         }
@@ -173,11 +205,29 @@ fn instance_survives_errors_that_do_not_stop_it() {
         assert_eq!(instance.handle(&get("/"), far()), Ok(Decision::UNCHANGED));
         failure.reason()
     };
-    assert_eq!(fail(options(json!({ "when": "/fail", "fault": "error" })), far), "reported");
-    assert_eq!(fail(options(json!({ "when": "/fail", "request": [{ "remove": "host" }] })), far), "contract");
-    assert_eq!(fail(options(json!({ "when": "/fail", "respond": { "status": 101 } })), far), "contract");
+    assert_eq!(
+        fail(options(json!({ "when": "/fail", "fault": "error" })), far),
+        "reported"
+    );
+    assert_eq!(
+        fail(
+            options(json!({ "when": "/fail", "request": [{ "remove": "host" }] })),
+            far
+        ),
+        "contract"
+    );
+    assert_eq!(
+        fail(options(json!({ "when": "/fail", "respond": { "status": 101 } })), far),
+        "contract"
+    );
     assert_eq!(fail(options(json!({})), Instant::now), "timeout");
-    assert_eq!(fail(granted(json!({ "when": "/fail", "fetch": "https://api.example/slow" })), soon), "timeout");
+    assert_eq!(
+        fail(
+            granted(json!({ "when": "/fail", "fetch": "https://api.example/slow" })),
+            soon
+        ),
+        "timeout"
+    );
 }
 
 #[test]
@@ -192,10 +242,16 @@ fn stopped_instance_is_not_called_again() {
     };
     assert_eq!(fail(json!({ "fault": "loop" }), soon).reason(), "timeout");
     assert_eq!(fail(json!({ "leak": 32 << 20 }), far).reason(), "memory_limit");
-    assert!(matches!(fail(json!({ "fault": "recurse" }), far).reason(), "stack_limit" | "trap"));
+    assert!(matches!(
+        fail(json!({ "fault": "recurse" }), far).reason(),
+        "stack_limit" | "trap"
+    ));
     // The panic is reported even after the plugin has used up its log messages.
     let trap = fail(json!({ "fault": "trap", "log": 200 }), far);
-    assert!(matches!(&trap, PluginFailureKind::Trap { message } if message.contains("ask for a trap")), "{trap}");
+    assert!(
+        matches!(&trap, PluginFailureKind::Trap { message } if message.contains("ask for a trap")),
+        "{trap}"
+    );
 }
 
 #[test]
@@ -204,25 +260,38 @@ fn memory_limit_covers_all_calls_of_an_instance() {
     let results: Vec<_> = (0..16).map(|_| instance.handle(&get("/"), far())).collect();
     assert!(results[..8].iter().all(Result::is_ok));
     let failure = results.into_iter().find_map(Result::err);
-    assert_eq!(failure, Some(PluginFailureKind::MemoryLimit { limit_bytes: LIMITS.memory_bytes }));
+    assert_eq!(
+        failure,
+        Some(PluginFailureKind::MemoryLimit {
+            limit_bytes: LIMITS.memory_bytes
+        })
+    );
 }
 
 #[test]
 fn instances_share_a_memory_budget_and_release_it() {
     let budget = Arc::new(Budget(AtomicU64::new(12 << 20)));
-    let options = InstanceOptions { memory_budget: Some(budget.clone()), ..options(json!({ "leak": 6 << 20 })) };
+    let options = InstanceOptions {
+        memory_budget: Some(budget.clone()),
+        ..options(json!({ "leak": 6 << 20 }))
+    };
     let mut first = start(options.clone());
     let mut second = start(options);
     assert!(first.handle(&get("/"), far()).is_ok());
     assert_eq!(second.handle(&get("/"), far()).unwrap_err().reason(), "memory_limit");
-    assert_eq!(budget.0.load(SeqCst) + first.memory_bytes() + second.memory_bytes(), 12 << 20);
+    assert_eq!(
+        budget.0.load(SeqCst) + first.memory_bytes() + second.memory_bytes(),
+        12 << 20
+    );
     drop((first, second));
     assert_eq!(budget.0.load(SeqCst), 12 << 20);
 }
 
 #[test]
 fn memory_is_flat_over_many_calls() {
-    let mut instance = start(granted(json!({ "count": true, "clock": true, "secret": "api/token", "fault": "sleep" })));
+    let mut instance = start(granted(
+        json!({ "count": true, "clock": true, "secret": "api/token", "fault": "sleep" }),
+    ));
     observe(&mut instance);
     let before = instance.memory_bytes();
     // More calls than an instance has handles.
@@ -241,13 +310,23 @@ fn runs_a_thousand_instances() {
 #[test]
 fn clock_and_random_numbers_are_real_only_if_granted() {
     let twice = |clock, random| {
-        let grants = Grants { clock, random, ..Grants::default() };
-        let options = InstanceOptions { grants, ..options(json!({ "clock": true, "random": true })) };
+        let grants = Grants {
+            clock,
+            random,
+            ..Grants::default()
+        };
+        let options = InstanceOptions {
+            grants,
+            ..options(json!({ "clock": true, "random": true }))
+        };
         [options.clone(), options].map(|options| observe(&mut start(options)))
     };
     let before = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let [first, second] = twice(true, false);
-    assert!(first[0].parse::<u64>().unwrap() >= before && first[1] == second[1], "{first:?} {second:?}");
+    assert!(
+        first[0].parse::<u64>().unwrap() >= before && first[1] == second[1],
+        "{first:?} {second:?}"
+    );
     let [first, second] = twice(false, true);
     assert!(first[0] == "0" && first[1] != second[1], "{first:?} {second:?}");
 }
@@ -259,8 +338,14 @@ fn secrets_and_http_work_only_if_granted_and_only_for_a_request() {
     assert_eq!(seen[..3], ["abc", "404 GET https://api.example/a", "none"]);
     assert!(seen[3].starts_with("error:"), "{seen:?}");
 
-    let seen = observe(&mut start(InstanceOptions { http: Arc::new(Server), ..options(settings) }));
-    assert!(seen[0] == "none" && seen[1].contains("spec.request.grants.urls"), "{seen:?}");
+    let seen = observe(&mut start(InstanceOptions {
+        http: Arc::new(Server),
+        ..options(settings)
+    }));
+    assert!(
+        seen[0] == "none" && seen[1].contains("spec.request.grants.urls"),
+        "{seen:?}"
+    );
 
     let settings =
         json!({ "secret": "api/other", "fetch": "https://api.example/", "fetch_headers": [["Host", "b.example"]] });
@@ -273,11 +358,26 @@ fn start_reports_rejected_settings_and_failures() {
     LazyLock::force(&MODULE);
     let error = |options, deadline| MODULE.instantiate(options, deadline).err().unwrap();
     let rejected = error(options(json!({ "typo": 1 })), far());
-    assert!(matches!(&rejected, StartError::Settings(message) if message.contains("`typo`")), "{rejected}");
+    assert!(
+        matches!(&rejected, StartError::Settings(message) if message.contains("`typo`")),
+        "{rejected}"
+    );
     let looping = error(options(json!({ "on_configure": "loop" })), soon());
-    assert!(matches!(looping, StartError::Failed(PluginFailureKind::Timeout { .. })), "{looping}");
-    let small = error(InstanceOptions { memory_bytes: 1 << 16, ..options(json!({})) }, far());
-    assert!(matches!(small, StartError::Failed(PluginFailureKind::MemoryLimit { .. })), "{small}");
+    assert!(
+        matches!(looping, StartError::Failed(PluginFailureKind::Timeout { .. })),
+        "{looping}"
+    );
+    let small = error(
+        InstanceOptions {
+            memory_bytes: 1 << 16,
+            ..options(json!({}))
+        },
+        far(),
+    );
+    assert!(
+        matches!(small, StartError::Failed(PluginFailureKind::MemoryLimit { .. })),
+        "{small}"
+    );
 }
 
 #[test]
@@ -289,7 +389,10 @@ fn compiles_only_request_handlers() {
     assert!(matches!(error(&wat::component("honest")), LoadErrorReason::Type(_)));
     let foreign = wat::parse(r#"(component (import "wasi:sockets/tcp@0.2.6" (instance (export "open" (func)))))"#);
     assert!(matches!(error(&foreign), LoadErrorReason::ForeignImports(_)));
-    let costly = wat::parse(&format!("(component (core module (type (func (result {})))))", "i32 ".repeat(17)));
+    let costly = wat::parse(&format!(
+        "(component (core module (type (func (result {})))))",
+        "i32 ".repeat(17)
+    ));
     assert!(matches!(error(&costly), LoadErrorReason::TooCostly(_)));
 }
 
@@ -303,20 +406,36 @@ fn load_rejects_a_handler_with_the_wrong_types() {
             (instance $handler (export "configure" (func $f)) (export "handle" (func $f)))
             (export "haptic:plugin/request-handler@1.1.0" (instance $handler)))"#,
     );
-    let error = shared_host().load(&unique("mistyped"), &component, None, &PluginSettings::default()).unwrap_err();
-    assert!(matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Contract { .. })), "{error}");
+    let error = shared_host()
+        .load(&unique("mistyped"), &component, None, &PluginSettings::default())
+        .unwrap_err();
+    assert!(
+        matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Contract { .. })),
+        "{error}"
+    );
 }
 
 #[test]
 fn loaded_plugin_has_the_contract_and_limits_its_log() {
     let bytes = guest("request");
-    let plugin = shared_host().load(&unique("request"), &bytes, None, &built::settings(json!({ "a": 1 }))).unwrap();
-    assert_eq!((plugin.contracts(), plugin.generation()), (vec![Contract::Request], "1.2.0"));
+    let plugin = shared_host()
+        .load(&unique("request"), &bytes, None, &built::settings(json!({ "a": 1 })))
+        .unwrap();
+    assert_eq!(
+        (plugin.contracts(), plugin.generation()),
+        (vec![Contract::Request], "1.2.0")
+    );
     let inspection = shared_host().inspect(&bytes).unwrap();
-    assert_eq!((inspection.contracts, inspection.refused_imports), (vec![Contract::Request], Vec::new()));
+    assert_eq!(
+        (inspection.contracts, inspection.refused_imports),
+        (vec![Contract::Request], Vec::new())
+    );
 
     // Log messages are limited for each request, and for all requests of a name together.
-    let options = InstanceOptions { name: plugin.name().clone(), ..options(json!({ "log": 25 })) };
+    let options = InstanceOptions {
+        name: plugin.name().clone(),
+        ..options(json!({ "log": 25 }))
+    };
     let dropped = plugin.counter().dropped_notes;
     let started = Instant::now();
     let mut instance = plugin.request_module().unwrap().instantiate(options, far()).unwrap();
@@ -333,10 +452,19 @@ fn trial_reports_errors_of_the_start_and_the_response_phase() {
     let trial = |options| MODULE.trial(options, TRIAL);
     assert_eq!(trial(options(json!({ "echo": true }))), Ok(false));
     let responds = options(json!({ "on_response": {} }));
-    assert_eq!(trial(responds.clone()), Err(TrialError::Start(StartError::ResponsesNotGranted)));
-    let grants = Grants { responses: true, ..Grants::default() };
+    assert_eq!(
+        trial(responds.clone()),
+        Err(TrialError::Start(StartError::ResponsesNotGranted))
+    );
+    let grants = Grants {
+        responses: true,
+        ..Grants::default()
+    };
     assert_eq!(trial(InstanceOptions { grants, ..responds }), Ok(true));
-    assert!(matches!(trial(options(json!({ "echo": 1 }))), Err(TrialError::Start(StartError::Settings(_)))));
+    assert!(matches!(
+        trial(options(json!({ "echo": 1 }))),
+        Err(TrialError::Start(StartError::Settings(_)))
+    ));
     let traps = options(json!({ "on_configure": "trap" }));
     assert!(matches!(trial(traps), Err(TrialError::Start(StartError::Failed(_)))));
 }
@@ -344,7 +472,11 @@ fn trial_reports_errors_of_the_start_and_the_response_phase() {
 #[test]
 fn trial_passes_a_failure_that_the_request_may_have_caused() {
     for fault in ["error", "trap"] {
-        assert_eq!(MODULE.trial(options(json!({ "fault": fault })), TRIAL), Ok(false), "{fault}");
+        assert_eq!(
+            MODULE.trial(options(json!({ "fault": fault })), TRIAL),
+            Ok(false),
+            "{fault}"
+        );
     }
 }
 
@@ -358,11 +490,25 @@ fn trial_passes_a_handler_that_works_without_what_it_lacks() {
 fn trial_names_the_missing_secret_or_grant_but_not_an_unavailable_service() {
     let module = ENGINE.compile(&guest("fallible-request")).unwrap();
     let trial = |secrets, urls| {
-        let grants = Grants { responses: true, urls, ..Grants::default() };
-        module.trial(InstanceOptions { secrets, grants, ..granted(json!({})) }, TRIAL)
+        let grants = Grants {
+            responses: true,
+            urls,
+            ..Grants::default()
+        };
+        module.trial(
+            InstanceOptions {
+                secrets,
+                grants,
+                ..granted(json!({}))
+            },
+            TRIAL,
+        )
     };
     let InstanceOptions { secrets, grants, .. } = granted(json!({}));
-    assert_eq!(trial(Arc::default(), Vec::new()), Err(TrialError::MissingSecret("api/token".to_owned())));
+    assert_eq!(
+        trial(Arc::default(), Vec::new()),
+        Err(TrialError::MissingSecret("api/token".to_owned()))
+    );
     let error = trial(Arc::clone(&secrets), Vec::new()).unwrap_err();
     assert!(error.to_string().contains("spec.request.grants.urls"), "{error}");
     // The guest fails without its service, which says nothing about the handler.

@@ -9,12 +9,18 @@ use serde_json::json;
 use crate::built::{NOW, files, guest, plugin, settings, shared_host};
 
 fn named(name: &str, config: serde_json::Value) -> Arc<LoadedPlugin> {
-    shared_host().load(name, &guest("fault"), None, &settings(config)).unwrap()
+    shared_host()
+        .load(name, &guest("fault"), None, &settings(config))
+        .unwrap()
 }
 
 fn scope(files: &[&str], data_files: &[&str]) -> ValidatorScope {
     let owned = |globs: &[&str]| globs.iter().map(|glob| (*glob).to_owned()).collect();
-    ValidatorScope { files: owned(files), data_files: owned(data_files), ..ValidatorScope::default() }
+    ValidatorScope {
+        files: owned(files),
+        data_files: owned(data_files),
+        ..ValidatorScope::default()
+    }
 }
 
 fn validated_files(set: &PluginSet) -> Vec<(String, String)> {
@@ -27,7 +33,10 @@ fn validated_files(set: &PluginSet) -> Vec<(String, String)> {
     ]);
     let reports = set.validate_auxiliary(&files, NOW);
     assert!(reports.iter().all(|report| report.failure.is_none()), "{reports:?}");
-    reports.into_iter().map(|report| (report.plugin.to_string(), report.path)).collect()
+    reports
+        .into_iter()
+        .map(|report| (report.plugin.to_string(), report.path))
+        .collect()
 }
 
 #[test]
@@ -37,7 +46,10 @@ fn orders_reports_by_plugin_then_scope_then_path() {
             plugin: named("z", json!({ "filters": [] })),
             validators: vec![scope(&["maps/*"], &[]), scope(&["general/*.http"], &[])],
         },
-        PluginUse { plugin: named("a", json!({ "filters": [] })), validators: vec![scope(&["general/**"], &[])] },
+        PluginUse {
+            plugin: named("a", json!({ "filters": [] })),
+            validators: vec![scope(&["general/**"], &[])],
+        },
     ])
     .unwrap();
     let expected = [
@@ -50,20 +62,32 @@ fn orders_reports_by_plugin_then_scope_then_path() {
     ];
     let expected = expected.map(|(plugin, path)| (plugin.to_owned(), path.to_owned()));
     assert_eq!(validated_files(&set), expected);
-    assert_eq!(validated_files(&set), expected, "an identical request is validated again");
+    assert_eq!(
+        validated_files(&set),
+        expected,
+        "an identical request is validated again"
+    );
     assert_eq!(set.counters()["z"].calls, 6);
 }
 
 #[test]
 fn data_glob_takes_precedence_and_haproxy_cfg_is_never_auxiliary() {
     let used = vec![scope(&["**"], &["general/**"])];
-    let set = PluginSet::new(vec![PluginUse { plugin: named("a", json!({})), validators: used }]).unwrap();
+    let set = PluginSet::new(vec![PluginUse {
+        plugin: named("a", json!({})),
+        validators: used,
+    }])
+    .unwrap();
     assert_eq!(validated_files(&set), [("a".to_owned(), "maps/d.map".to_owned())]);
 }
 
 #[test]
 fn plugin_without_a_scope_provides_only_filters() {
-    let set = PluginSet::new(vec![PluginUse { plugin: named("a", json!({})), validators: Vec::new() }]).unwrap();
+    let set = PluginSet::new(vec![PluginUse {
+        plugin: named("a", json!({})),
+        validators: Vec::new(),
+    }])
+    .unwrap();
     assert_eq!(validated_files(&set), []);
     assert!(set.validate_output(&files([("haproxy.cfg", "")]), NOW).is_empty());
     assert_eq!(set.declared()[0].name, "echo");
@@ -76,12 +100,25 @@ fn an_audit_blocks_nothing() {
         json!({ "on_call": "panic" }),
     ] {
         for is_audit in [false, true] {
-            let validators = vec![ValidatorScope { enforcement: enforcement(is_audit), ..scope(&["general/*"], &[]) }];
-            let set = PluginSet::new(vec![PluginUse { plugin: named("a", fault.clone()), validators }]).unwrap();
+            let validators = vec![ValidatorScope {
+                enforcement: enforcement(is_audit),
+                ..scope(&["general/*"], &[])
+            }];
+            let set = PluginSet::new(vec![PluginUse {
+                plugin: named("a", fault.clone()),
+                validators,
+            }])
+            .unwrap();
             let files = files([("haproxy.cfg", "global\n"), ("general/a", "one\n")]);
-            for report in [set.validate_auxiliary(&files, NOW).remove(0), set.validate_output(&files, NOW).remove(0)] {
+            for report in [
+                set.validate_auxiliary(&files, NOW).remove(0),
+                set.validate_output(&files, NOW).remove(0),
+            ] {
                 assert_eq!(report.is_blocking(), !is_audit, "{report:?}");
-                assert!(!is_audit || report.failure.is_some() || !report.warnings.is_empty(), "{report:?}");
+                assert!(
+                    !is_audit || report.failure.is_some() || !report.warnings.is_empty(),
+                    "{report:?}"
+                );
             }
         }
     }
@@ -89,12 +126,27 @@ fn an_audit_blocks_nothing() {
 
 #[test]
 fn only_a_validator_that_reads_routes_gets_their_list() {
-    let plugin = shared_host().load("login", &guest("require-login"), None, &settings(json!({}))).unwrap();
+    let plugin = shared_host()
+        .load("login", &guest("require-login"), None, &settings(json!({})))
+        .unwrap();
     for reads_routes in [false, true] {
-        let validators = vec![ValidatorScope { reads_routes, ..ValidatorScope::default() }];
-        let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(&plugin), validators }]).unwrap();
-        let report = set.validate_output(&files([("haproxy.cfg", ""), (haptic_model::ROUTES_PATH, "")]), NOW).remove(0);
-        assert_eq!((set.reads_routes(), report.failure.is_none()), (reads_routes, reads_routes), "{report:?}");
+        let validators = vec![ValidatorScope {
+            reads_routes,
+            ..ValidatorScope::default()
+        }];
+        let set = PluginSet::new(vec![PluginUse {
+            plugin: Arc::clone(&plugin),
+            validators,
+        }])
+        .unwrap();
+        let report = set
+            .validate_output(&files([("haproxy.cfg", ""), (haptic_model::ROUTES_PATH, "")]), NOW)
+            .remove(0);
+        assert_eq!(
+            (set.reads_routes(), report.failure.is_none()),
+            (reads_routes, reads_routes),
+            "{report:?}"
+        );
     }
 }
 
@@ -106,24 +158,38 @@ fn rejects_invalid_sets() {
         validators: validators.to_vec(),
     };
     let set_error = |uses| PluginSet::new(uses).err().unwrap();
-    assert!(matches!(set_error(vec![plugin_use(&fault, &[scope(&["["], &[])])]), InvalidPluginSet::Glob { .. }));
+    assert!(matches!(
+        set_error(vec![plugin_use(&fault, &[scope(&["["], &[])])]),
+        InvalidPluginSet::Glob { .. }
+    ));
     assert!(matches!(
         set_error(vec![plugin_use(&fault, &[]), plugin_use(&fault, &[])]),
         InvalidPluginSet::DuplicatePlugin { .. }
     ));
-    let modes = [false, true]
-        .map(|is_audit| ValidatorScope { enforcement: enforcement(is_audit), ..ValidatorScope::default() });
-    assert!(matches!(set_error(vec![plugin_use(&fault, &modes)]), InvalidPluginSet::MixedModes { .. }));
+    let modes = [false, true].map(|is_audit| ValidatorScope {
+        enforcement: enforcement(is_audit),
+        ..ValidatorScope::default()
+    });
+    assert!(matches!(
+        set_error(vec![plugin_use(&fault, &modes)]),
+        InvalidPluginSet::MixedModes { .. }
+    ));
     let other = named("b", json!({}));
     assert!(matches!(
         set_error(vec![plugin_use(&fault, &[]), plugin_use(&other, &[])]),
         InvalidPluginSet::DuplicateFilter { .. }
     ));
-    let network = shared_host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
+    let network = shared_host()
+        .load("network", &plugin("network"), None, &settings(json!({})))
+        .unwrap();
     let error = set_error(vec![plugin_use(&network, &[scope(&["**"], &[])])]);
     assert!(matches!(error, InvalidPluginSet::NoValidator { .. }), "{error}");
 }
 
 fn enforcement(is_audit: bool) -> haptic_model::traits::Enforcement {
-    if is_audit { haptic_model::traits::Enforcement::Audit } else { haptic_model::traits::Enforcement::Enforce }
+    if is_audit {
+        haptic_model::traits::Enforcement::Audit
+    } else {
+        haptic_model::traits::Enforcement::Enforce
+    }
 }

@@ -11,10 +11,20 @@ const FUNCTIONS: [&str; 5] = ["configure", "validate", "declarations", "call", "
 pub(crate) fn component(name: &str) -> Vec<u8> {
     let guest = text(name);
     let mut whole = text("frame");
-    let own = if guest.contains("$guest-libc") { "$guest-libc" } else { "$honest-libc" };
-    whole = whole.replace("  @guest@", &guest).replace("instantiate @libc@", &format!("instantiate {own}"));
+    let own = if guest.contains("$guest-libc") {
+        "$guest-libc"
+    } else {
+        "$honest-libc"
+    };
+    whole = whole
+        .replace("  @guest@", &guest)
+        .replace("instantiate @libc@", &format!("instantiate {own}"));
     for function in FUNCTIONS {
-        let instance = if guest.contains(&format!("(export \"{function}\")")) { "$the-guest" } else { "$the-honest" };
+        let instance = if guest.contains(&format!("(export \"{function}\")")) {
+            "$the-guest"
+        } else {
+            "$the-honest"
+        };
         whole = whole.replace(&format!("@{function}@ "), &format!("{instance} "));
     }
     parse(&whole)

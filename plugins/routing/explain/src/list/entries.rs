@@ -28,7 +28,12 @@ pub(crate) fn decode<'a>(
     let mut routes = Vec::new();
     for entry in entries.iter().filter(|entry| !is_implied(entry)) {
         if entry.map == ROUTES {
-            routes.extend(entry.value.split('^').filter_map(|candidate| listener_route(entry, candidate, listeners)));
+            routes.extend(
+                entry
+                    .value
+                    .split('^')
+                    .filter_map(|candidate| listener_route(entry, candidate, listeners)),
+            );
         } else if entry.value.split('|').next() != Some(MOVED_BACKEND) {
             // An entry that passes a path to a Gateway is skipped, because its route has an entry on the listener.
             routes.extend(default_port_route(entry, listeners));
@@ -49,9 +54,12 @@ fn implied_entries(entry: &DeclaredEntry) -> Vec<(String, String, String)> {
     match entry.map.as_str() {
         PREFIX => vec![with(PREFIX_ITSELF, entry.key.trim_end_matches('/'), &entry.value)],
         PATTERNS => {
-            let Some((host, matching)) = pattern(&entry.key) else { return Vec::new() };
+            let Some((host, matching)) = pattern(&entry.key) else {
+                return Vec::new();
+            };
             let keys = matching.lookup().keys().into_iter();
-            keys.map(|(map, path)| with(&format!("maps/{map}"), &format!("{host}{path}"), &entry.value)).collect()
+            keys.map(|(map, path)| with(&format!("maps/{map}"), &format!("{host}{path}"), &entry.value))
+                .collect()
         }
         // The HTTP route of a host with TLS passthrough only redirects.
         TLS_HOSTS => entry
@@ -79,20 +87,32 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
             None => (PathType::Begin, rest.replace('\\', "")),
         },
     };
-    Some((host, Match { kind, path, ignore_case, tests: Vec::new() }))
+    Some((
+        host,
+        Match {
+            kind,
+            path,
+            ignore_case,
+            tests: Vec::new(),
+        },
+    ))
 }
 
 fn default_port_route<'a>(entry: &'a DeclaredEntry, listeners: &BTreeMap<&str, Listener>) -> Option<DecodedRoute<'a>> {
     let (host, path) = split_host(&entry.key);
     let mut decoded = match entry.map.as_str() {
         EXACT | PREFIX_ITSELF => new_route(entry, host, MatchType::Exact, path),
-        PREFIX if path.ends_with('/') => {
-            DecodedRoute { literal_path: path.to_owned(), ..new_route(entry, host, MatchType::Prefix, stem(path)) }
-        }
+        PREFIX if path.ends_with('/') => DecodedRoute {
+            literal_path: path.to_owned(),
+            ..new_route(entry, host, MatchType::Prefix, stem(path))
+        },
         PREFIX => new_route(entry, host, MatchType::Begin, path),
         HOST_DEFAULT => {
             let host = if host == "*" { "" } else { host };
-            DecodedRoute { literal_path: "/".to_owned(), ..new_route(entry, host, MatchType::Any, "") }
+            DecodedRoute {
+                literal_path: "/".to_owned(),
+                ..new_route(entry, host, MatchType::Any, "")
+            }
         }
         PATTERNS => pattern_route(entry)?,
         TLS_HOSTS if entry.value != "haptic-terminate" => {
@@ -164,9 +184,17 @@ fn listener_route<'a>(
 
 /// Returns an HTTP route without a listener, certificates or targets.
 fn new_route<'a>(entry: &'a DeclaredEntry, host: &str, kind: MatchType, path: &str) -> DecodedRoute<'a> {
-    let matching = route_list::Match { kind, path: path.to_owned(), ..route_list::Match::default() };
+    let matching = route_list::Match {
+        kind,
+        path: path.to_owned(),
+        ..route_list::Match::default()
+    };
     DecodedRoute {
-        route: Route { host: host.to_owned(), matching, ..Route::default() },
+        route: Route {
+            host: host.to_owned(),
+            matching,
+            ..Route::default()
+        },
         targets: Vec::new(),
         certificates: Vec::new(),
         is_passthrough: false,
@@ -181,5 +209,8 @@ fn split_host(key: &str) -> (&str, &str) {
 }
 
 fn stem(prefix: &str) -> &str {
-    prefix.strip_suffix('/').filter(|stem| !stem.is_empty()).unwrap_or(prefix)
+    prefix
+        .strip_suffix('/')
+        .filter(|stem| !stem.is_empty())
+        .unwrap_or(prefix)
 }

@@ -6,8 +6,14 @@ use crate::words::printable;
 
 pub(super) fn describe(target: &Target) -> Vec<String> {
     let own = AccessControl::from(target.policy.clone());
-    let mut labels: Vec<_> =
-        target.policy.guards.iter().chain([&own]).flat_map(access_control_labels).map(str::to_owned).collect();
+    let mut labels: Vec<_> = target
+        .policy
+        .guards
+        .iter()
+        .chain([&own])
+        .flat_map(access_control_labels)
+        .map(str::to_owned)
+        .collect();
     labels.extend(target.checks.iter().map(|check| match check.name.as_str() {
         "jwt" => "JWT".to_owned(),
         "oidc" => "OIDC".to_owned(),
@@ -27,13 +33,22 @@ fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<>
     let edits_request = filters.request_add.is_some() || filters.request_remove.is_some() || !policy.request.is_empty();
     let edits_response =
         filters.response_add.is_some() || filters.response_remove.is_some() || !policy.response.is_empty();
-    let timeouts =
-        [&filters.timeout, &filters.tunnel, &filters.connect, &filters.queue, &filters.deadline, &filters.attempt];
+    let timeouts = [
+        &filters.timeout,
+        &filters.tunnel,
+        &filters.connect,
+        &filters.queue,
+        &filters.deadline,
+        &filters.attempt,
+    ];
 
     select_labels([
         (target.guard && !target.backend.starts_with("haptic-"), "access rule"),
         (filters.https.is_some_and(|status| status > 0), "HTTPS redirect"),
-        (filters.hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
+        (
+            filters.hsts.as_ref().is_some_and(|value| value.contains("max-age")),
+            "HSTS",
+        ),
         (filters.redirect.is_some(), "redirect"),
         (rewrites && filters.redirect.is_none(), "rewrite"),
         (responds(target), "rules"),
@@ -53,7 +68,10 @@ fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<>
 /// Returns whether the target has rules that may respond to a request.
 pub(super) fn responds(target: &Target) -> bool {
     let policy = &target.policy;
-    !policy.rules.is_empty() || [&policy.server, &policy.location].iter().any(|block| **block != Block::default())
+    !policy.rules.is_empty()
+        || [&policy.server, &policy.location]
+            .iter()
+            .any(|block| **block != Block::default())
 }
 
 fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {
@@ -79,5 +97,7 @@ fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'stati
 }
 
 fn select_labels<const N: usize>(labels: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
-    labels.into_iter().filter_map(|(applies, label)| applies.then_some(label))
+    labels
+        .into_iter()
+        .filter_map(|(applies, label)| applies.then_some(label))
 }

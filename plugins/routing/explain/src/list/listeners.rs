@@ -39,7 +39,10 @@ impl Listener {
     pub(super) fn attach<'a>(&self, mut decoded: DecodedRoute<'a>) -> DecodedRoute<'a> {
         let route = &mut decoded.route;
         route.listener = Some(self.address.clone());
-        let covers_listener = route.host.strip_prefix('*').is_some_and(|domain| self.host.ends_with(domain));
+        let covers_listener = route
+            .host
+            .strip_prefix('*')
+            .is_some_and(|domain| self.host.ends_with(domain));
         if route.host.is_empty() || covers_listener {
             route.host.clone_from(&self.host);
         }
@@ -48,17 +51,30 @@ impl Listener {
             route.matching.kind = MatchType::Any;
         }
 
-        DecodedRoute { certificates: self.certificates.clone(), is_passthrough: self.is_passthrough, ..decoded }
+        DecodedRoute {
+            certificates: self.certificates.clone(),
+            is_passthrough: self.is_passthrough,
+            ..decoded
+        }
     }
 
     fn find(render: &mut RenderLookups<'_>, name: &str) -> Self {
         let entries = render.with_value("maps/listeners.map", name);
-        let (socket, host) = entries.first().and_then(|entry| entry.key.split_once('|')).unwrap_or_default();
-        let mut listener = Self { host: host.to_owned(), ..Self::default() };
+        let (socket, host) = entries
+            .first()
+            .and_then(|entry| entry.key.split_once('|'))
+            .unwrap_or_default();
+        let mut listener = Self {
+            host: host.to_owned(),
+            ..Self::default()
+        };
         name.clone_into(&mut listener.address.name);
 
         // The socket of a Gateway is `routes:NAMESPACE/NAME:PORT`, and a suffix names its hop.
-        let Some((gateway, rest)) = socket.strip_prefix("routes:").and_then(|address| address.split_once(':')) else {
+        let Some((gateway, rest)) = socket
+            .strip_prefix("routes:")
+            .and_then(|address| address.split_once(':'))
+        else {
             return listener;
         };
         let (port, hop) = rest.split_once('/').unwrap_or((rest, ""));

@@ -79,7 +79,10 @@ struct OptionalMaps {
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::translation::Result<RowSources> {
     let services = super::tcp_services(&mut RenderLookups(translation));
-    Ok(RowSources { maps: ROUTE_MAPS.into(), routes: services.iter().map(RouteRow::from_route).collect() })
+    Ok(RowSources {
+        maps: ROUTE_MAPS.into(),
+        routes: services.iter().map(RouteRow::from_route).collect(),
+    })
 }
 
 pub(crate) fn routes(
@@ -107,13 +110,18 @@ fn is_grpc_fallback(decoded: &DecodedRoute<'_>, routes: &[DecodedRoute<'_>]) -> 
         return false;
     }
 
-    routes.iter().filter(|calls| calls.entry.key == decoded.entry.key).any(|calls| {
-        let Some((last, rest)) = calls.route.matching.conditions.split_last() else { return false };
-        let backends = decoded.targets.iter().map(WeightedTarget::backends);
-        last == "header content-type"
-            && rest == decoded.route.matching.conditions.as_slice()
-            && calls.targets.iter().map(WeightedTarget::backends).eq(backends)
-    })
+    routes
+        .iter()
+        .filter(|calls| calls.entry.key == decoded.entry.key)
+        .any(|calls| {
+            let Some((last, rest)) = calls.route.matching.conditions.split_last() else {
+                return false;
+            };
+            let backends = decoded.targets.iter().map(WeightedTarget::backends);
+            last == "header content-type"
+                && rest == decoded.route.matching.conditions.as_slice()
+                && calls.targets.iter().map(WeightedTarget::backends).eq(backends)
+        })
 }
 
 // === impl RouteRow ===
@@ -126,7 +134,11 @@ impl RouteRow {
             matching: describe_match(route),
             listener: route.listener.as_ref().map(describe_listener),
             conditions: route.matching.conditions.clone(),
-            targets: route.backends.iter().map(|backend| RowTarget::new(&backend.name, backend.weight)).collect(),
+            targets: route
+                .backends
+                .iter()
+                .map(|backend| RowTarget::new(&backend.name, backend.weight))
+                .collect(),
             ..Self::default()
         }
     }
@@ -136,7 +148,10 @@ impl RouteRow {
         row.entry = decoded.entry.number;
         row.certificates.clone_from(&decoded.certificates);
         let has_tests = decoded.value.starts_with('?')
-            && decoded.value.split_once('>').is_some_and(|(tests, _)| tests.contains('&'));
+            && decoded
+                .value
+                .split_once('>')
+                .is_some_and(|(tests, _)| tests.contains('&'));
         row.is_final = decoded.entry.map == ROUTES && !has_tests;
         if decoded.is_passthrough {
             row.matching.push_str(" passthrough");
@@ -146,12 +161,18 @@ impl RouteRow {
 
         for weighted in &decoded.targets {
             row.add_policies(render, maps, weighted);
-            row.add_target(weighted, maps.closed_paths && is_under_closed_path(render, decoded, weighted));
+            row.add_target(
+                weighted,
+                maps.closed_paths && is_under_closed_path(render, decoded, weighted),
+            );
         }
         row.policies = crate::translation::distinct(row.policies);
 
         for target in row.targets.iter_mut().filter(|_| maps.nearby) {
-            let copies = target.backend.iter().flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
+            let copies = target
+                .backend
+                .iter()
+                .flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
             target.copies = crate::translation::distinct(copies.map(|entry| entry.value).collect());
         }
         row
@@ -163,7 +184,11 @@ impl RouteRow {
         }
         self.policies.extend(labels::describe(&weighted.target));
         for ((map, label), is_used) in POLICY_MAPS.into_iter().zip(maps.policies) {
-            if is_used && render.entry(map, &weighted.target.backend).is_some_and(|entry| entry.value != "false") {
+            if is_used
+                && render
+                    .entry(map, &weighted.target.backend)
+                    .is_some_and(|entry| entry.value != "false")
+            {
                 self.policies.push(label.to_owned());
             }
         }
@@ -183,9 +208,18 @@ impl RouteRow {
 
         self.state = state;
         if status.is_some() {
-            self.targets.push(RowTarget { status, weight: weighted.weight, ..RowTarget::default() });
+            self.targets.push(RowTarget {
+                status,
+                weight: weighted.weight,
+                ..RowTarget::default()
+            });
         } else {
-            self.targets.extend(weighted.backends().into_iter().map(|(name, weight)| RowTarget::new(name, weight)));
+            self.targets.extend(
+                weighted
+                    .backends()
+                    .into_iter()
+                    .map(|(name, weight)| RowTarget::new(name, weight)),
+            );
         }
     }
 }
@@ -200,7 +234,11 @@ fn describe_match(route: &Route) -> String {
         (_, MatchType::Regex) => "regex",
         (_, MatchType::Any) => "any other path",
     };
-    if route.matching.ignore_case { format!("{comparison}, any case") } else { comparison.to_owned() }
+    if route.matching.ignore_case {
+        format!("{comparison}, any case")
+    } else {
+        comparison.to_owned()
+    }
 }
 
 fn describe_listener(Listener { name, gateway, port }: &Listener) -> String {
@@ -221,8 +259,17 @@ fn is_under_closed_path(render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'
     let listener = route.listener.as_ref().map(|listener| listener.name.as_str());
     let path = text::encode_path(&decoded.literal_path);
     let route_namespace = weighted.route_name.as_deref().unwrap_or_default().split('/').nth(1);
-    let namespaces = weighted.target.backend.split('_').next().into_iter().chain(listener.and(route_namespace));
-    namespaces.filter(|namespace| is_closed_for(render, namespace, listener, &route.host, &path)).count() > 0
+    let namespaces = weighted
+        .target
+        .backend
+        .split('_')
+        .next()
+        .into_iter()
+        .chain(listener.and(route_namespace));
+    namespaces
+        .filter(|namespace| is_closed_for(render, namespace, listener, &route.host, &path))
+        .count()
+        > 0
 }
 
 fn is_closed_for(
@@ -233,7 +280,10 @@ fn is_closed_for(
     path: &str,
 ) -> bool {
     let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
-    let scopes = [format!("{host}{path}")].into_iter().chain(wildcard).chain(listener.map(|name| format!("{name}|")));
+    let scopes = [format!("{host}{path}")]
+        .into_iter()
+        .chain(wildcard)
+        .chain(listener.map(|name| format!("{name}|")));
     let keys = scopes.map(|scope| format!("{namespace}|{scope}").to_lowercase());
     render.entry("maps/closed-namespaces.map", namespace).is_some()
         && keys.flat_map(|key| render.prefixes(CLOSED_PATHS, &key)).count() > 0
@@ -241,7 +291,11 @@ fn is_closed_for(
 
 impl RowTarget {
     fn new(backend: &str, weight: Option<u64>) -> Self {
-        Self { backend: Some(backend.to_owned()), weight, ..Self::default() }
+        Self {
+            backend: Some(backend.to_owned()),
+            weight,
+            ..Self::default()
+        }
     }
 }
 

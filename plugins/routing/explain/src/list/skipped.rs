@@ -39,10 +39,20 @@ impl ObjectWithFindings {
         let items = |field: &str| self.spec[field].as_array().into_iter().flatten();
         let rule_hosts = items("rules").map(|rule| &rule["host"]);
         let all = rule_hosts.chain(items("hostnames")).chain(items("hosts"));
-        let names = all.chain([&self.spec["host"], &self.spec["hostname"]]).filter_map(Value::as_str);
+        let names = all
+            .chain([&self.spec["host"], &self.spec["hostname"]])
+            .filter_map(Value::as_str);
         let hosts = crate::translation::distinct(
-            names.filter(|name| !name.is_empty()).take(MAX_HOSTS).map(printable).collect(),
+            names
+                .filter(|name| !name.is_empty())
+                .take(MAX_HOSTS)
+                .map(printable)
+                .collect(),
         );
-        if hosts.is_empty() && ROUTE_KINDS.contains(&self.kind.as_str()) { vec![String::new()] } else { hosts }
+        if hosts.is_empty() && ROUTE_KINDS.contains(&self.kind.as_str()) {
+            vec![String::new()]
+        } else {
+            hosts
+        }
     }
 }

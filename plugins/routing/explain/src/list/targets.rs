@@ -37,7 +37,12 @@ pub(super) fn read(render: &mut RenderLookups<'_>, matching: &mut Match, value: 
         if target.backend == NO_ROUTE && matching.path.is_empty() && !labels::responds(&target) {
             continue;
         }
-        targets.push(WeightedTarget { target, weight: weight.filter(|_| is_split), text, route_name });
+        targets.push(WeightedTarget {
+            target,
+            weight: weight.filter(|_| is_split),
+            text,
+            route_name,
+        });
     }
     targets
 }
@@ -53,9 +58,17 @@ fn split(render: &mut RenderLookups<'_>, matching: &mut Match, value: &str) -> O
         add_test(matching, &expand(render, test));
     }
 
-    let list = if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.into() };
+    let list = if targets.starts_with('@') {
+        expand(render, targets.split('|').next()?)
+    } else {
+        targets.into()
+    };
     let pairs = list.split('!').filter_map(|text| text.split_once('*'));
-    Some(pairs.map(|(weight, target)| (weight.parse().ok(), expand(render, target))).collect())
+    Some(
+        pairs
+            .map(|(weight, target)| (weight.parse().ok(), expand(render, target)))
+            .collect(),
+    )
 }
 
 /// Describes a test. The values of headers and query parameters are omitted, because they may be credentials.
@@ -78,8 +91,13 @@ impl WeightedTarget {
     /// Returns the names and the weights of its own backend and of its canary.
     pub(crate) fn backends(&self) -> Vec<(&str, Option<u64>)> {
         let own = self.target.backend.as_str();
-        let Some(canary) = &self.target.policy.canary else { return vec![(own, self.weight)] };
+        let Some(canary) = &self.target.policy.canary else {
+            return vec![(own, self.weight)];
+        };
         let rest = canary.total.saturating_sub(canary.weight);
-        vec![(own, self.weight.or(Some(rest))), (canary.backend.as_str(), Some(canary.weight))]
+        vec![
+            (own, self.weight.or(Some(rest))),
+            (canary.backend.as_str(), Some(canary.weight)),
+        ]
     }
 }

@@ -35,7 +35,13 @@ impl TargetPolicy {
         let mut fragment = |digest: &str| render.entry(ROUTES, &format!("@{digest}")).map(|entry| entry.value);
         let protection = Protection::from_parameters(parameters, path_start, trusted_peers, &mut fragment);
 
-        let levels: Vec<_> = target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
+        let levels: Vec<_> = target
+            .policy
+            .guards
+            .iter()
+            .cloned()
+            .chain([target.policy.clone().into()])
+            .collect();
         let methods = login_methods(target, &levels);
         let admits_nobody = protection == Protection::Networks(Vec::new()) && methods.is_empty();
         let action = if admits_nobody { Action::Closed } else { action(target) };
@@ -43,7 +49,11 @@ impl TargetPolicy {
             action,
             access: access(target, protection, methods),
             limits: limits(target, &levels),
-            rewrites: if action == Action::Forward { rewrites(target) } else { Vec::new() },
+            rewrites: if action == Action::Forward {
+                rewrites(target)
+            } else {
+                Vec::new()
+            },
             redirects_to_https: target.filters.https.map(|status| status > 0),
         }
     }
@@ -61,19 +71,41 @@ impl TargetPolicy {
 /// Returns the target's own backend, its canary and its mirrors.
 pub(super) fn backends(weighted: &WeightedTarget) -> Vec<Backend> {
     let mirrors = mirrors(&weighted.target).map(|name| (name, Some(0)));
-    weighted.backends().into_iter().chain(mirrors).map(|(name, weight)| backend(name, weight)).collect()
+    weighted
+        .backends()
+        .into_iter()
+        .chain(mirrors)
+        .map(|(name, weight)| backend(name, weight))
+        .collect()
 }
 
 /// Reads the Service from a name of the form `NAMESPACE_OBJECT_SERVICE_PORT`, which may have a suffix after `:`.
 fn backend(name: &str, weight: Option<u64>) -> Backend {
     let parts: Vec<_> = name.split(':').next().unwrap_or_default().split('_').collect();
     let [namespace, _, service, port] = parts.try_into().unwrap_or([""; 4]);
-    Backend { name: name.into(), namespace: namespace.into(), service: service.into(), port: port.into(), weight }
+    Backend {
+        name: name.into(),
+        namespace: namespace.into(),
+        service: service.into(),
+        port: port.into(),
+        weight,
+    }
 }
 
 fn mirrors(target: &Target) -> impl Iterator<Item = &str> {
-    let filter_mirrors = target.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
-    filter_mirrors.chain(target.policy.mirror.iter().map(|destination| destination.backend.as_str()))
+    let filter_mirrors = target
+        .filters
+        .mirror
+        .iter()
+        .flatten()
+        .filter_map(|mirror| Some(mirror.split_once(':')?.1));
+    filter_mirrors.chain(
+        target
+            .policy
+            .mirror
+            .iter()
+            .map(|destination| destination.backend.as_str()),
+    )
 }
 
 fn action(target: &Target) -> Action {
@@ -97,7 +129,14 @@ fn action(target: &Target) -> Action {
 fn action_from_rules(policy: &Policy) -> Option<Action> {
     // A server snippet may select another location, which has other rules.
     let has_other_locations = policy.server != Block::default() || !policy.location.locations.is_empty();
-    match policy.location.rules.iter().chain(&policy.rules).next().filter(|_| !has_other_locations)? {
+    match policy
+        .location
+        .rules
+        .iter()
+        .chain(&policy.rules)
+        .next()
+        .filter(|_| !has_other_locations)?
+    {
         Rule::Return { status: 300..400, .. } => Some(Action::Redirect),
         Rule::Return { .. } => Some(Action::Respond),
         _ => None,
@@ -183,7 +222,9 @@ fn rewrites(target: &Target) -> Vec<Rewrite> {
     let rewrites_path = has_path_filter || path.is_some() || !replace_path.is_empty() || mirror.is_some();
     let rewrites_host = host.is_some() || request.iter().any(|[name, _]| name.eq_ignore_ascii_case("host"));
     let all = [(Rewrite::Path, rewrites_path), (Rewrite::Host, rewrites_host)];
-    all.into_iter().filter_map(|(part, is_rewritten)| (is_rewritten || has_snippet).then_some(part)).collect()
+    all.into_iter()
+        .filter_map(|(part, is_rewritten)| (is_rewritten || has_snippet).then_some(part))
+        .collect()
 }
 
 fn access(target: &Target, protection: Protection, methods: Vec<LoginMethod>) -> Access {
@@ -197,32 +238,53 @@ fn access(target: &Target, protection: Protection, methods: Vec<LoginMethod>) ->
         login,
         networks,
         methods,
-        plugins: checks().filter_map(|check| check.name.strip_prefix("plugin:")).map(str::to_owned).collect(),
-        firewalls: checks().filter(|check| check.is_firewall()).map(|check| check.id.clone()).collect(),
+        plugins: checks()
+            .filter_map(|check| check.name.strip_prefix("plugin:"))
+            .map(str::to_owned)
+            .collect(),
+        firewalls: checks()
+            .filter(|check| check.is_firewall())
+            .map(|check| check.id.clone())
+            .collect(),
     }
 }
 
 fn login_methods(target: &Target, levels: &[AccessControl]) -> Vec<LoginMethod> {
-    let has_check = |name: &str| target.checks.iter().any(|check| check.name == name || check.name == "jwt-or-oidc");
+    let has_check = |name: &str| {
+        target
+            .checks
+            .iter()
+            .any(|check| check.name == name || check.name == "jwt-or-oidc")
+    };
     let all = [
         (LoginMethod::Password, levels.iter().any(|level| level.basic.is_some())),
         (LoginMethod::ApiKey, levels.iter().any(|level| level.api_key.is_some())),
         (LoginMethod::Jwt, has_check("jwt")),
         (LoginMethod::Oidc, has_check("oidc")),
         (LoginMethod::External, levels.iter().any(|level| level.auth.is_some())),
-        (LoginMethod::ClientCertificate, levels.iter().any(|level| level.certificate.is_some())),
+        (
+            LoginMethod::ClientCertificate,
+            levels.iter().any(|level| level.certificate.is_some()),
+        ),
     ];
-    all.into_iter().filter_map(|(method, is_used)| is_used.then_some(method)).collect()
+    all.into_iter()
+        .filter_map(|(method, is_used)| is_used.then_some(method))
+        .collect()
 }
 
 fn limits(target: &Target, levels: &[AccessControl]) -> Limits {
     let limits = || levels.iter().filter_map(|level| level.limits.as_ref());
-    let rates = limits().flat_map(|limits| &limits.rates).flat_map(|rates| rates.split(','));
+    let rates = limits()
+        .flat_map(|limits| &limits.rates)
+        .flat_map(|rates| rates.split(','));
     let outer_bodies = target.levels.iter().filter_map(|level| level.decode()?.filters.body);
     Limits {
         rates: rates.filter_map(parse_rate).collect(),
         shared_rate: target.checks.iter().any(|check| check.name == "rate-limit"),
-        connections: limits().map(|limits| limits.connections).filter(|limit| *limit > 0).min(),
+        connections: limits()
+            .map(|limits| limits.connections)
+            .filter(|limit| *limit > 0)
+            .min(),
         body_bytes: outer_bodies.chain(target.filters.body).filter(|limit| *limit > 0).min(),
         bytes_per_second: Some(target.policy.bandwidth).filter(|limit| *limit > 0),
     }
@@ -232,5 +294,8 @@ fn limits(target: &Target, levels: &[AccessControl]) -> Limits {
 fn parse_rate(text: &str) -> Option<Rate> {
     let (interval, burst) = text.split_once(':')?;
     let interval = interval.parse::<f64>().ok()?.max(1.0);
-    Some(Rate { per_second: MICROSECONDS_PER_SECOND / interval, burst: burst.parse::<u64>().ok()?.saturating_add(1) })
+    Some(Rate {
+        per_second: MICROSECONDS_PER_SECOND / interval,
+        burst: burst.parse::<u64>().ok()?.saturating_add(1),
+    })
 }

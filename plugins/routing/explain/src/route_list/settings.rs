@@ -47,24 +47,37 @@ impl RouteListSettings {
     }
 
     pub(super) fn gateway_class(&self, gateway: &str) -> &str {
-        self.other_gateway_classes.get(gateway).unwrap_or(&self.usual_gateway_class)
+        self.other_gateway_classes
+            .get(gateway)
+            .unwrap_or(&self.usual_gateway_class)
     }
 
     /// Returns whether the bind of a route requires a client certificate. A port's TLSRoutes have binds of their own.
     pub(super) fn requires_client_certificate(&self, decoded: &DecodedRoute<'_>) -> bool {
-        let Some(listener) = &decoded.route.listener else { return false };
+        let Some(listener) = &decoded.route.listener else {
+            return false;
+        };
         if decoded.is_passthrough || decoded.route.protocol == Protocol::Tcp || listener.gateway.is_empty() {
             return false;
         }
 
-        let suffix = if decoded.route.protocol == Protocol::Tls { "/tls" } else { "" };
-        self.verified_sockets.contains(&format!("{}:{}{suffix}", listener.gateway, listener.port))
+        let suffix = if decoded.route.protocol == Protocol::Tls {
+            "/tls"
+        } else {
+            ""
+        };
+        self.verified_sockets
+            .contains(&format!("{}:{}{suffix}", listener.gateway, listener.port))
     }
 }
 
 fn verified_sockets(render: &mut RenderLookups<'_>) -> Vec<String> {
     let entries = render.with_value(CLIENT_VALIDATION, "required");
-    entries.iter().filter_map(|entry| entry.key.strip_prefix("routes:")).map(str::to_owned).collect()
+    entries
+        .iter()
+        .filter_map(|entry| entry.key.strip_prefix("routes:"))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn most_frequent<'a>(names: impl Iterator<Item = &'a String>) -> String {
@@ -72,5 +85,9 @@ fn most_frequent<'a>(names: impl Iterator<Item = &'a String>) -> String {
     for name in names {
         *counts.entry(name).or_default() += 1;
     }
-    counts.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name.clone()).unwrap_or_default()
+    counts
+        .into_iter()
+        .max_by_key(|(_, count)| *count)
+        .map(|(name, _)| name.clone())
+        .unwrap_or_default()
 }

@@ -32,9 +32,13 @@ impl Default for Config {
 impl Filters {
     fn shorten(&self, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
         let [length] = arguments.bind(["length"])?;
-        let length = length.map_or(Some(DEFAULT_LENGTH), |length| length.as_u64()).filter(|length| *length > 0);
+        let length = length
+            .map_or(Some(DEFAULT_LENGTH), |length| length.as_u64())
+            .filter(|length| *length > 0);
         let (Some(text), Some(length)) = (value.as_str(), length) else {
-            return Err(FilterError::refused("the value must be a string and `length` a positive integer"));
+            return Err(FilterError::refused(
+                "the value must be a string and `length` a positive integer",
+            ));
         };
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         Ok(match text.char_indices().nth(length) {
@@ -46,8 +50,11 @@ impl Filters {
 
 impl TemplateFilters for Filters {
     type Config = Config;
-    const FILTERS: &'static [Filter<Self>] =
-        &[Filter::new("shorten", "Truncates a string to `length` characters (default 20).", Self::shorten)];
+    const FILTERS: &'static [Filter<Self>] = &[Filter::new(
+        "shorten",
+        "Truncates a string to `length` characters (default 20).",
+        Self::shorten,
+    )];
 
     fn new(config: Config) -> Result<Self, String> {
         Ok(Self { config })

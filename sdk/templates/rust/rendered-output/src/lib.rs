@@ -24,7 +24,9 @@ pub struct Config {
 
 impl Default for Config {
     fn default() -> Self {
-        Self { forbidden: vec!["debug".to_owned()] }
+        Self {
+            forbidden: vec!["debug".to_owned()],
+        }
     }
 }
 
@@ -46,10 +48,22 @@ impl RenderedOutputValidator for Validator {
             && let Some(line) = lines.next_line()
         {
             let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r');
-            let start = line.text.iter().position(|byte| !is_space(byte)).unwrap_or(line.text.len());
+            let start = line
+                .text
+                .iter()
+                .position(|byte| !is_space(byte))
+                .unwrap_or(line.text.len());
             let word = line.text[start..].split(is_space).next().unwrap_or_default();
-            if let Some(word) = self.config.forbidden.iter().find(|forbidden| forbidden.as_bytes() == word) {
-                report.error(line.at(start).of(file), format!("`{word}` must not be used here; remove the line"));
+            if let Some(word) = self
+                .config
+                .forbidden
+                .iter()
+                .find(|forbidden| forbidden.as_bytes() == word)
+            {
+                report.error(
+                    line.at(start).of(file),
+                    format!("`{word}` must not be used here; remove the line"),
+                );
             }
         }
         Ok(report)

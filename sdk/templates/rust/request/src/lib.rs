@@ -33,16 +33,28 @@ impl RequestHandler for Handler {
     type Settings = Settings;
 
     fn new(config: Config, settings: Settings) -> Result<Self, String> {
-        let header = config.header.as_deref().unwrap_or("x-client-version").to_ascii_lowercase();
-        Ok(Self { header, min_version: settings.min_version.unwrap_or(1) })
+        let header = config
+            .header
+            .as_deref()
+            .unwrap_or("x-client-version")
+            .to_ascii_lowercase();
+        Ok(Self {
+            header,
+            min_version: settings.min_version.unwrap_or(1),
+        })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
         let Self { header, min_version } = self;
-        let Some(version) = request.header(header).and_then(parse_version).filter(|version| version >= min_version)
+        let Some(version) = request
+            .header(header)
+            .and_then(parse_version)
+            .filter(|version| version >= min_version)
         else {
             let response = Response::new(400).with_header("content-type", "text/plain");
-            return Ok(response.with_body(format!("{header} must be at least {min_version}\n")).into());
+            return Ok(response
+                .with_body(format!("{header} must be at least {min_version}\n"))
+                .into());
         };
         Ok(Decision::Continue(Edits {
             request: vec![HeaderEdit::set("x-verified-version", version.to_string())],

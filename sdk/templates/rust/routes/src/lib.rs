@@ -20,7 +20,10 @@ impl RenderedOutputValidator for Validator {
             // A route without an owner, such as a TCP service, is the operator's own and can have no label.
             let is_exempt = is_challenge || route.owner.is_none();
             if route.is_public() && !is_exempt && !route.has_label("example.com/public", "true")? {
-                report.error(route.position(), format!("{route} needs a login, or the label example.com/public=true"));
+                report.error(
+                    route.position(),
+                    format!("{route} needs a login, or the label example.com/public=true"),
+                );
             }
         }
         Ok(report)

@@ -20,6 +20,11 @@ fn cases() {
 
 #[test]
 fn only_a_public_route_without_an_exemption_is_reported() {
-    let report = Validator.validate(&testing::routes(ROUTE_LIST)).expect("the list is valid");
-    assert_eq!(report.errors().iter().map(|error| error.line).collect::<Vec<_>>(), [5, 6]);
+    let report = Validator
+        .validate(&testing::routes(ROUTE_LIST))
+        .expect("the list is valid");
+    assert_eq!(
+        report.errors().iter().map(|error| error.line).collect::<Vec<_>>(),
+        [5, 6]
+    );
 }

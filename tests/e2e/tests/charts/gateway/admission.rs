@@ -37,18 +37,36 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
         let authorities = json!([{ "group": "", "kind": "ConfigMap", "name": "absent" }]);
         let validation = json!({ "hostname": hostname, "caCertificateRefs": authorities });
         let targets = json!([{ "group": "", "kind": "Service", "name": "web" }]);
-        ("BackendTLSPolicy", json!({ "targetRefs": targets, "validation": validation }))
+        (
+            "BackendTLSPolicy",
+            json!({ "targetRefs": targets, "validation": validation }),
+        )
     };
     let listeners = json!([{ "name": "http", "protocol": "HTTP", "port": 80 }]);
     let ungranted = json!({ "backendRefs": [{ "namespace": "default", "name": "kubernetes", "port": 443 }] });
     let writes = [
         ("regex", route(&edge, &regex), Denied),
         ("valid", route(&edge, &web), Admitted),
-        ("foreign", ("Gateway", json!({ "gatewayClassName": "foreign", "listeners": listeners })), Admitted),
+        (
+            "foreign",
+            (
+                "Gateway",
+                json!({ "gatewayClassName": "foreign", "listeners": listeners }),
+            ),
+            Admitted,
+        ),
         ("foreign", route(&json!({ "name": "foreign" }), &regex), Admitted),
         ("no-parent", route(&json!({ "name": "absent" }), &web), Warned),
-        ("no-listener", route(&json!({ "name": "edge", "sectionName": "absent" }), &web), Warned),
-        ("no-backend", route(&edge, &json!({ "backendRefs": [{ "name": "absent", "port": 80 }] })), Warned),
+        (
+            "no-listener",
+            route(&json!({ "name": "edge", "sectionName": "absent" }), &web),
+            Warned,
+        ),
+        (
+            "no-backend",
+            route(&edge, &json!({ "backendRefs": [{ "name": "absent", "port": 80 }] })),
+            Warned,
+        ),
         ("no-grant", route(&edge, &ungranted), Warned),
         ("no-policy", route(&edge, &extension("absent")), Warned),
         ("value", policy("valid", "corsOriginPattern", json!("(")), Denied),
@@ -60,7 +78,11 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
         ("no-authority", backend_tls("web.example"), Warned),
     ];
     for (name, (kind, spec), expected) in writes {
-        let version = if kind == "RoutePolicy" { "haptic.rs/v1alpha1".to_owned() } else { format!("{GROUP}/v1") };
+        let version = if kind == "RoutePolicy" {
+            "haptic.rs/v1alpha1".to_owned()
+        } else {
+            format!("{GROUP}/v1")
+        };
         let metadata = json!({ "name": name, "namespace": env.shop() });
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(
@@ -70,23 +92,34 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
         let file = file.path().to_string_lossy();
         let create = ["create", "--filename", &file];
         // The controller's cache may lack the objects of the previous writes.
-        within(Duration::from_mins(1), &format!("{kind} {name} to be {expected:?}"), async || {
-            let dry_run = [&create[..], &["--dry-run=server", "--warnings-as-errors"]].concat();
-            let message = env.cluster().kubectl(&dry_run).await.err().map(|error| format!("{error:#}"));
-            let found = match &message {
-                None => Some(Admitted),
-                Some(message) if message.contains("denied the request") => Some(Denied),
-                Some(message) => message.contains("Warning: ").then_some(Warned),
-            };
-            (found == Some(expected)).then_some(())
-        })
+        within(
+            Duration::from_mins(1),
+            &format!("{kind} {name} to be {expected:?}"),
+            async || {
+                let dry_run = [&create[..], &["--dry-run=server", "--warnings-as-errors"]].concat();
+                let message = env
+                    .cluster()
+                    .kubectl(&dry_run)
+                    .await
+                    .err()
+                    .map(|error| format!("{error:#}"));
+                let found = match &message {
+                    None => Some(Admitted),
+                    Some(message) if message.contains("denied the request") => Some(Denied),
+                    Some(message) => message.contains("Warning: ").then_some(Warned),
+                };
+                (found == Some(expected)).then_some(())
+            },
+        )
         .await;
         if expected != Denied {
             env.cluster().kubectl(&create).await?;
         }
     }
     for kind in ["routepolicies", "backendtlspolicies", "httproutes"] {
-        env.cluster().kubectl(&["delete", kind, "--all", "--namespace", env.shop()]).await?;
+        env.cluster()
+            .kubectl(&["delete", kind, "--all", "--namespace", env.shop()])
+            .await?;
     }
     Ok(())
 }

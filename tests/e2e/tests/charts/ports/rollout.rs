@@ -36,7 +36,10 @@ fn haproxy_listens_on_the_ports_of_old_and_new_pods() -> Result<()> {
     // A port that has passed to another listener is bound only there, also before a new pod exists.
     let swapped = render("haproxy.ports.http=5432,haproxy.tcpServices.postgres.port=8080")?;
     let found = listeners(&swapped, &[&old])?;
-    assert!(found.starts_with("http 5432;") && found.contains("; tcp:postgres 8080;"), "{found}");
+    assert!(
+        found.starts_with("http 5432;") && found.contains("; tcp:postgres 8080;"),
+        "{found}"
+    );
 
     // A pod that cannot bind one of the ports would never become ready.
     let low = render(&format!("haproxy.ports.http=80,{PRIVILEGED}"))?;
@@ -54,23 +57,36 @@ fn listeners(release: &[Value], running: &[&[Value]]) -> Result<String> {
         write_pod(objects, &format!("pod-{number}"), directory.path())?;
     }
     let mut command = Command::new(binary());
-    command.arg("render").arg(directory.path()).arg("--haproxy").arg(builds(&["3.4"]).remove(0).path);
+    command
+        .arg("render")
+        .arg(directory.path())
+        .arg("--haproxy")
+        .arg(builds(&["3.4"]).remove(0).path);
     let output = command.output().context("run haptic render")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
     let text = String::from_utf8(output.stdout).context("decode stdout")?;
     let mut frontends = Vec::new();
     for section in text.split("\nfrontend ").skip(1) {
-        let addresses = section.lines().filter_map(|line| line.trim().strip_prefix("bind ")?.split(' ').next());
+        let addresses = section
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("bind ")?.split(' ').next());
         let port = |address: &str| {
             let prefix = if address.contains("quic") { "quic " } else { "" };
             Some(format!("{prefix}{}", address.rsplit(':').next()?.parse::<u16>().ok()?))
         };
-        let mut ports: Vec<_> = addresses.filter(|address| !address.contains("abns")).filter_map(port).collect();
+        let mut ports: Vec<_> = addresses
+            .filter(|address| !address.contains("abns"))
+            .filter_map(port)
+            .collect();
         ports.sort();
         ports.dedup();
         if !ports.is_empty() {
-            frontends.push(format!("{} {}", section.split(' ').next().unwrap_or_default(), ports.join(" ")));
+            frontends.push(format!(
+                "{} {}",
+                section.split(' ').next().unwrap_or_default(),
+                ports.join(" ")
+            ));
         }
     }
     frontends.sort();

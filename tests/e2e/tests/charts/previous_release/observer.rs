@@ -34,13 +34,20 @@ impl Observer {
         checks.spawn(watch_protection(service.address()));
 
         let load = Load::start(service.address(), &Release::targets());
-        let observer = Self { load, checks, _service: service };
+        let observer = Self {
+            load,
+            checks,
+            _service: service,
+        };
         observer.wait_for_requests().await;
         Ok(observer)
     }
 
     pub(super) fn forbid_older_rules(&mut self, release: &Release) {
-        self.checks.spawn(watch_rules(release.env.objects.clone(), release.env.system().to_owned()));
+        self.checks.spawn(watch_rules(
+            release.env.objects.clone(),
+            release.env.system().to_owned(),
+        ));
     }
 
     pub(super) async fn wait_for_requests(&self) {
@@ -60,7 +67,10 @@ impl Observer {
 
 pub(super) fn check_rules_are_current(report: &str) -> Result<()> {
     for line in report.lines() {
-        ensure!(!OLDER_RULES.iter().any(|words| line.contains(words)), "the controller uses older rules: {line}");
+        ensure!(
+            !OLDER_RULES.iter().any(|words| line.contains(words)),
+            "the controller uses older rules: {line}"
+        );
     }
     Ok(())
 }

@@ -12,7 +12,11 @@ use serde_json::json;
 
 use super::{VERSION, release_directory, run};
 
-const ARCHITECTURE: &str = if cfg!(target_arch = "x86_64") { "aarch64" } else { "x86_64" };
+const ARCHITECTURE: &str = if cfg!(target_arch = "x86_64") {
+    "aarch64"
+} else {
+    "x86_64"
+};
 /// Registers qemu-user and adds the C library for one mount and user namespace, so that haptic can start its child
 /// processes. This needs Linux 6.7. The limit makes haptic skip its pool of instances, because qemu-user 7 keeps a record
 /// for each page of those terabytes.
@@ -33,24 +37,48 @@ async fn the_archive_serves_requests_through_the_engine_and_a_plugin() -> Result
     let _guard = exclusive().await;
     let directory = tempfile::tempdir()?;
     let archive = release_directory()?.join(format!("haptic-{VERSION}-linux-{ARCHITECTURE}.tar.gz"));
-    run(Command::new("tar").args(["--strip-components=1", "-xf"]).arg(archive).current_dir(&directory))?;
+    run(Command::new("tar")
+        .args(["--strip-components=1", "-xf"])
+        .arg(archive)
+        .current_dir(&directory))?;
     let cache = tools::cache();
-    let haproxy =
-        HaproxyBuild { version: "3.4", path: cache.join(format!("image-haproxy/{ARCHITECTURE}/3.4/haproxy")) };
+    let haproxy = HaproxyBuild {
+        version: "3.4",
+        path: cache.join(format!("image-haproxy/{ARCHITECTURE}/3.4/haproxy")),
+    };
 
     let shop = Shop::open().await?.without_plugin_cache();
     // The default of 100 ms is too short for emulated code.
     let validators = shop.read("common/plugins.yaml")?;
-    shop.write("common/plugins.yaml", &validators.replace("\nspec:\n", "\nspec:\n  limits: {timeout: 10s}\n"))?;
+    shop.write(
+        "common/plugins.yaml",
+        &validators.replace("\nspec:\n", "\nspec:\n  limits: {timeout: 10s}\n"),
+    )?;
     let plugin = RequestPlugin::new("guest")?;
     plugin.install(&shop)?;
     let plugins = plugin.select(&json!({ "count": true })).to_string();
     let routes = [
-        ingress("plugin", "plugin.localhost", "/", &[("haptic.rs/plugins", &plugins)], "web"),
-        ingress("engine", "engine.localhost", "/", &[("haptic.rs/allow-list", "192.0.2.0/24")], "web"),
+        ingress(
+            "plugin",
+            "plugin.localhost",
+            "/",
+            &[("haptic.rs/plugins", &plugins)],
+            "web",
+        ),
+        ingress(
+            "engine",
+            "engine.localhost",
+            "/",
+            &[("haptic.rs/allow-list", "192.0.2.0/24")],
+            "web",
+        ),
     ];
     shop.apply("emulated", &routes)?;
-    let machine = if ARCHITECTURE == "aarch64" { r"\xb7\x00" } else { r"\x3e\x00" };
+    let machine = if ARCHITECTURE == "aarch64" {
+        r"\xb7\x00"
+    } else {
+        r"\x3e\x00"
+    };
     let options = RunOptions {
         program: Some(directory.path().join("bin/haptic")),
         launcher: vec!["unshare", "--map-root-user", "--mount", "sh", "-ec", EMULATE],

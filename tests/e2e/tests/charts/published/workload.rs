@@ -42,14 +42,28 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
     let https = env.tunnel(&pod, HTTPS).await?;
     let authorization = format!("Authorization: Bearer {}", outage::token(env));
     let request = Curl::new(https.address(), "https://secure.example/");
-    let is_served =
-        async || request.clone().header(&authorization).send().await.ok().filter(|response| response.status == 200);
+    let is_served = async || {
+        request
+            .clone()
+            .header(&authorization)
+            .send()
+            .await
+            .ok()
+            .filter(|response| response.status == 200)
+    };
     let (response, _) = within(TIMEOUT, "the token to be accepted", is_served).await;
     assert!(response.header("x-calls").is_some(), "{response:?}");
     assert_eq!(request.send().await?.status, 401);
 
-    let leak = async || get(http.address(), "leak.example", "/").await.map(|response| response.status);
-    within(TIMEOUT, "the leaking plugin to run", async || leak().await.ok().filter(|status| *status == 202)).await;
+    let leak = async || {
+        get(http.address(), "leak.example", "/")
+            .await
+            .map(|response| response.status)
+    };
+    within(TIMEOUT, "the leaking plugin to run", async || {
+        leak().await.ok().filter(|status| *status == 202)
+    })
+    .await;
     let address = https.address();
     let load = spawn_blocking(move || send_load(address, &authorization));
     let mut statuses = Vec::new();
@@ -59,7 +73,10 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
     }
     let report = load.await??;
     assert!(report.contains(&format!("status codes: {REQUESTS} 2xx")), "{report}");
-    assert!(statuses.contains(&503) && statuses.iter().all(|status| [202, 503].contains(status)), "{statuses:?}");
+    assert!(
+        statuses.contains(&503) && statuses.iter().all(|status| [202, 503].contains(status)),
+        "{statuses:?}"
+    );
 
     let metrics = Scrape::fetch(env.tunnel(&pod, AGENT_METRICS).await?.address()).await?;
     assert!(metrics.sum("haptic_request_host_sandboxed", &[]) > 0.0);
@@ -84,20 +101,44 @@ async fn add_routes(env: &TestEnv) -> Result<()> {
     ];
     let mut secure = env.manifest(&ingress("secure", "secure.example", "/", &annotations, "web"))?;
     secure[0]["spec"]["tls"] = json!([{ "hosts": ["secure.example"], "secretName": "secure" }]);
-    env.apply_text(&Certificate::issue("secure.example")?.manifest("secure")).await?;
+    env.apply_text(&Certificate::issue("secure.example")?.manifest("secure"))
+        .await?;
     env.apply(&secure).await?;
 
-    let plugins = guest.select(&json!({ "leak": 16 << 20, "respond": { "status": 202 } })).to_string();
-    let mut leak = env.manifest(&ingress("leak", "leak.example", "/", &[("haptic.rs/plugins", &plugins)], "web"))?;
+    let plugins = guest
+        .select(&json!({ "leak": 16 << 20, "respond": { "status": 202 } }))
+        .to_string();
+    let mut leak = env.manifest(&ingress(
+        "leak",
+        "leak.example",
+        "/",
+        &[("haptic.rs/plugins", &plugins)],
+        "web",
+    ))?;
     leak[0]["metadata"]["namespace"] = json!("default");
-    env.cluster().kubectl(&["create", "service", "clusterip", "web", "--tcp=80", "--namespace=default"]).await?;
+    env.cluster()
+        .kubectl(&[
+            "create",
+            "service",
+            "clusterip",
+            "web",
+            "--tcp=80",
+            "--namespace=default",
+        ])
+        .await?;
     env.apply(&leak).await
 }
 
 /// Sends requests over HTTP/2 with TLS, and returns h2load's report.
 fn send_load(address: SocketAddr, header: &str) -> Result<String> {
     let mut h2load = Command::new("h2load");
-    h2load.args(["--clients=8", "--max-concurrent-streams=8", &format!("--requests={REQUESTS}"), "--header", header]);
+    h2load.args([
+        "--clients=8",
+        "--max-concurrent-streams=8",
+        &format!("--requests={REQUESTS}"),
+        "--header",
+        header,
+    ]);
     run(h2load.args([&format!("--connect-to={address}"), "https://secure.example/"]))
 }
 
@@ -106,8 +147,10 @@ async fn check_container(env: &TestEnv, pod: &PodState, memory_limit: u64, min_p
     let object = env.objects.get(POD, env.system(), &pod.name).await?;
     let container = &object["status"]["containerStatuses"][0];
     assert_eq!(container["restartCount"], 0, "{container}");
-    let id =
-        container["containerID"].as_str().and_then(|id| id.strip_prefix("podman://")).context("podman runs no pod")?;
+    let id = container["containerID"]
+        .as_str()
+        .and_then(|id| id.strip_prefix("podman://"))
+        .context("podman runs no pod")?;
     let cgroup = format!("libpod_parent/libpod-{id}");
     // The names differ between versions 1 and 2 of cgroups.
     let read = |old: &str, new: &str| {
@@ -115,15 +158,26 @@ async fn check_container(env: &TestEnv, pod: &PodState, memory_limit: u64, min_p
         old.or_else(|_| fs::read_to_string(format!("/sys/fs/cgroup/{cgroup}/{new}")))
             .with_context(|| format!("read {cgroup}"))
     };
-    assert_eq!(read("memory.limit_in_bytes", "memory.max")?.trim(), memory_limit.to_string());
-    assert!(read("memory.oom_control", "memory.events")?.contains("oom_kill 0\n"), "the kernel has killed a process");
+    assert_eq!(
+        read("memory.limit_in_bytes", "memory.max")?.trim(),
+        memory_limit.to_string()
+    );
+    assert!(
+        read("memory.oom_control", "memory.events")?.contains("oom_kill 0\n"),
+        "the kernel has killed a process"
+    );
 
     let processes = read("cgroup.procs", "cgroup.procs")?;
     let status = |pid: &str| fs::read_to_string(PathBuf::from("/proc").join(pid).join("status")).ok();
     let statuses: Vec<_> = processes.lines().filter_map(status).collect();
     assert!(statuses.len() >= min_processes, "{statuses:?}");
     for status in statuses {
-        for line in ["Uid:\t65532\t65532", "CapBnd:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"] {
+        for line in [
+            "Uid:\t65532\t65532",
+            "CapBnd:\t0000000000000000",
+            "NoNewPrivs:\t1",
+            "Seccomp:\t2",
+        ] {
             assert!(status.contains(line), "{line} is missing in {status}");
         }
     }
@@ -131,13 +185,25 @@ async fn check_container(env: &TestEnv, pod: &PodState, memory_limit: u64, min_p
 }
 
 async fn check_configuration_sandbox(env: &TestEnv, controller: &PodState) -> Result<()> {
-    let exec = ["exec", "--namespace", env.system(), &controller.name, "--", "/haptic", "doctor", "--output=json"];
+    let exec = [
+        "exec",
+        "--namespace",
+        env.system(),
+        &controller.name,
+        "--",
+        "/haptic",
+        "doctor",
+        "--output=json",
+    ];
     for version in ["3.0", "3.2", "3.4"] {
         let haproxy = format!("--haproxy=/opt/haproxy/{version}/haproxy");
         let report = env.cluster().kubectl(&[&exec[..], &[&haproxy]].concat()).await?;
-        for message in
-            ["runs with Landlock", "runs with seccomp", "runs with resource limits", "HAProxy loads the module"]
-        {
+        for message in [
+            "runs with Landlock",
+            "runs with seccomp",
+            "runs with resource limits",
+            "HAProxy loads the module",
+        ] {
             assert!(report.contains(message), "{report}");
         }
     }

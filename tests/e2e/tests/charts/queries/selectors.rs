@@ -12,8 +12,13 @@ use regex::Regex;
 /// A string, a range such as `[5m]`, a name or number, an operator of two characters, or any other character.
 const TOKEN: &str = r#""(?:[^"\\]|\\.)*"|\[[^\]]*\]|[\w:.]+|[=!<>]=|[=!]~|\S"#;
 /// The binary operators, from the lowest precedence to the highest.
-const OPERATORS: [&[&str]; 5] =
-    [&["or"], &["and", "unless"], &["==", "!=", "<", "<=", ">", ">="], &["+", "-"], &["*", "/", "%"]];
+const OPERATORS: [&[&str]; 5] = [
+    &["or"],
+    &["and", "unless"],
+    &["==", "!=", "<", "<=", ">", ">="],
+    &["+", "-"],
+    &["*", "/", "%"],
+];
 
 type Labels = BTreeSet<String>;
 
@@ -30,7 +35,10 @@ use Node::{Braces, Parentheses, Token};
 pub(super) fn parse(query: &str, displayed: &Labels) -> Result<BTreeSet<Selector>> {
     let pattern = Regex::new(TOKEN)?;
     // A range changes neither the metric nor the labels.
-    let mut tokens = pattern.find_iter(query).map(|found| found.as_str()).filter(|token| !token.starts_with('['));
+    let mut tokens = pattern
+        .find_iter(query)
+        .map(|found| found.as_str())
+        .filter(|token| !token.starts_with('['));
     let mut found = BTreeSet::new();
     walk(&nest(&mut tokens, None)?, displayed, &mut found)?;
     ensure!(!found.is_empty(), "the query selects no metric");
@@ -59,7 +67,11 @@ fn walk(expression: &[Node<'_>], wanted: &Labels, found: &mut BTreeSet<Selector>
             _ => (&[][..], right),
         };
         // `and` and `unless` return only series from the left side.
-        let wanted_right = if matches!(operator, "and" | "unless") { &Labels::new() } else { wanted };
+        let wanted_right = if matches!(operator, "and" | "unless") {
+            &Labels::new()
+        } else {
+            wanted
+        };
         walk(left, &with(wanted, matching)?, found)?;
         return walk(right, &with(wanted_right, matching)?, found);
     }
@@ -73,12 +85,20 @@ fn walk(expression: &[Node<'_>], wanted: &Labels, found: &mut BTreeSet<Selector>
                 walk(argument, wanted, found)?;
             }
         }
-        [Token(_aggregation), Token("by"), Parentheses(labels), Parentheses(arguments)] => {
+        [
+            Token(_aggregation),
+            Token("by"),
+            Parentheses(labels),
+            Parentheses(arguments),
+        ] => {
             for argument in items(arguments) {
                 walk(argument, &with(wanted, labels)?, found)?;
             }
         }
-        _ => bail!("unknown expression {expression:?}; correct it, or add its form to {}", file!()),
+        _ => bail!(
+            "unknown expression {expression:?}; correct it, or add its form to {}",
+            file!()
+        ),
     }
     Ok(())
 }
@@ -98,9 +118,15 @@ fn split_at_operator<'a>(expression: &'a [Node<'a>]) -> Option<(&'a [Node<'a>], 
 }
 
 fn selector(metric: &str, matchers: &[Node<'_>], wanted: &Labels) -> Result<Selector> {
-    let mut selector = Selector { metric: metric.to_owned(), labels: wanted.clone(), values: BTreeMap::new() };
+    let mut selector = Selector {
+        metric: metric.to_owned(),
+        labels: wanted.clone(),
+        values: BTreeMap::new(),
+    };
     for matcher in items(matchers) {
-        let [Token(label), Token(operator), Token(value)] = matcher else { bail!("unknown matcher {matcher:?}") };
+        let [Token(label), Token(operator), Token(value)] = matcher else {
+            bail!("unknown matcher {matcher:?}")
+        };
         selector.labels.insert((*label).to_owned());
         if *operator == "=" {
             let value = serde_json::from_str::<String>(value).with_context(|| format!("{value} is not a string"))?;
@@ -114,7 +140,9 @@ fn selector(metric: &str, matchers: &[Node<'_>], wanted: &Labels) -> Result<Sele
 fn with(wanted: &Labels, list: &[Node<'_>]) -> Result<Labels> {
     let mut labels = wanted.clone();
     for item in items(list) {
-        let [Token(label)] = item else { bail!("{item:?} is not a label") };
+        let [Token(label)] = item else {
+            bail!("{item:?} is not a label")
+        };
         labels.insert((*label).to_owned());
     }
     Ok(labels)

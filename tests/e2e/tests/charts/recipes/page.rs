@@ -53,7 +53,9 @@ impl Page {
             if line.starts_with('#') {
                 heading = line.trim_start_matches(['#', ' ']);
             }
-            let Some(language) = line.trim_start().strip_prefix("```") else { continue };
+            let Some(language) = line.trim_start().strip_prefix("```") else {
+                continue;
+            };
             let location = format!("{path}:{}", index + 1);
             let content = lines.by_ref().map(|(_, line)| line).take_while(|line| *line != "```");
             let text: String = content.map(|line| format!("{line}\n")).collect();
@@ -65,7 +67,12 @@ impl Page {
                 "console" => BlockKind::Console,
                 _ => bail!("{location}: no test can run a block of `{language}`: use yaml, sh or console"),
             };
-            blocks.push(Block { heading: heading.to_owned(), location, kind, text });
+            blocks.push(Block {
+                heading: heading.to_owned(),
+                location,
+                kind,
+                text,
+            });
         }
         Ok(Self { blocks })
     }
@@ -73,7 +80,11 @@ impl Page {
     /// Like [`Self::read`], but a missing file is an empty page.
     pub(super) fn read_if_present(path: &str) -> Result<Self> {
         let is_present = root().join(path).exists();
-        if is_present { Self::read(path) } else { Ok(Self { blocks: Vec::new() }) }
+        if is_present {
+            Self::read(path)
+        } else {
+            Ok(Self { blocks: Vec::new() })
+        }
     }
 
     pub(super) fn section(&self, heading: &str) -> Vec<&Block> {
@@ -92,7 +103,11 @@ impl Block {
             if let Some(found) = start.captures(line) {
                 let machine = found[1].to_owned();
                 let command = found[2].to_owned();
-                prompts.push(Prompt { machine, command, output: String::new() });
+                prompts.push(Prompt {
+                    machine,
+                    command,
+                    output: String::new(),
+                });
                 continue;
             }
             let prompt = prompts.last_mut().context("the block does not start with a command")?;
@@ -122,7 +137,11 @@ impl Prompt {
 
 #[test]
 fn output_must_match_completely() -> Result<()> {
-    let prompt = Prompt { machine: String::new(), command: String::new(), output: "a.…\n…\n401\n".to_owned() };
+    let prompt = Prompt {
+        machine: String::new(),
+        command: String::new(),
+        output: "a.…\n…\n401\n".to_owned(),
+    };
     assert!(prompt.matches("a.b\n401\n")? && prompt.matches("a.\nb\nc\n401\n")?);
     for other in ["", "ab\n401\n", "x\na.\n401\n", "a.\n4011\n", "a.\n401\n200\n"] {
         assert!(!prompt.matches(other)?, "{other:?}");

@@ -31,12 +31,23 @@ const PRELUDE: &str = "exec 2>&1; . ./.state; set -au; trap '{ export -p; declar
 impl Shell {
     /// Opens a directory with the charts. kubectl and Helm have no cluster until `KUBECONFIG` is set.
     pub(super) fn open() -> Result<Self> {
-        let shell = Self { directory: tempfile::tempdir().context("create a temporary directory")? };
+        let shell = Self {
+            directory: tempfile::tempdir().context("create a temporary directory")?,
+        };
         fs::write(shell.path(".state"), "")?;
         symlink(root().join("charts"), shell.path("charts"))?;
         shell.set("HAPTIC_BIN", &fs::canonicalize(binary())?)?;
-        shell.set("TOOLS", tool("haptic-cluster").parent().context("the tools have no directory")?)?;
-        for name in ["KUBECONFIG", "KUBECACHEDIR", "HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"] {
+        shell.set(
+            "TOOLS",
+            tool("haptic-cluster").parent().context("the tools have no directory")?,
+        )?;
+        for name in [
+            "KUBECONFIG",
+            "KUBECACHEDIR",
+            "HELM_CACHE_HOME",
+            "HELM_CONFIG_HOME",
+            "HELM_DATA_HOME",
+        ] {
             shell.set(name, &shell.path(&name.to_lowercase()))?;
         }
         Ok(shell)
@@ -60,17 +71,20 @@ impl Shell {
     /// Repeats a console block until all its commands print what it shows, in the same pass.
     pub(super) fn check(&self, block: &Block) -> Result<()> {
         let deadline = Instant::now() + TIMEOUT;
-        runtime::Builder::new_current_thread().enable_time().build()?.block_on(async {
-            let mut attempts = interval(POLL);
-            loop {
-                attempts.tick().await;
-                let result = self.check_once(block);
-                if result.is_ok() || Instant::now() > deadline {
-                    return result;
+        runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()?
+            .block_on(async {
+                let mut attempts = interval(POLL);
+                loop {
+                    attempts.tick().await;
+                    let result = self.check_once(block);
+                    if result.is_ok() || Instant::now() > deadline {
+                        return result;
+                    }
+                    attempts.reset();
                 }
-                attempts.reset();
-            }
-        })
+            })
     }
 
     fn check_once(&self, block: &Block) -> Result<()> {
@@ -78,7 +92,10 @@ impl Shell {
             let command = &prompt.command;
             let expected = &prompt.output;
             let printed = self.output(&format!("MACHINE={}\n{command}", prompt.machine))?.out;
-            ensure!(prompt.matches(&printed)?, "$ {command}\n{printed}--- instead of:\n{expected}");
+            ensure!(
+                prompt.matches(&printed)?,
+                "$ {command}\n{printed}--- instead of:\n{expected}"
+            );
         }
         Ok(())
     }

@@ -52,7 +52,13 @@ enum KeptConnection {
 
 impl Client {
     pub(super) fn new(address: SocketAddr, protocol: Protocol, request: Request) -> Self {
-        Self { address, protocol, request, connection: None, opened_connections: 0 }
+        Self {
+            address,
+            protocol,
+            request,
+            connection: None,
+            opened_connections: 0,
+        }
     }
 
     /// Waits until every pod serves the route, and keeps the last connection.
@@ -92,7 +98,12 @@ impl Client {
             }
         }
         failures.truncate(MAX_FAILURES);
-        ClientReport { client: self.name(), requests, reconnects: self.opened_connections - opened_before, failures }
+        ClientReport {
+            client: self.name(),
+            requests,
+            reconnects: self.opened_connections - opened_before,
+            failures,
+        }
     }
 
     fn name(&self) -> String {
@@ -100,7 +111,9 @@ impl Client {
     }
 
     async fn send(&mut self) -> Result<()> {
-        let response = timeout(REQUEST_TIMEOUT, self.exchange()).await.context("wait for the response")??;
+        let response = timeout(REQUEST_TIMEOUT, self.exchange())
+            .await
+            .context("wait for the response")??;
         ensure!(
             response.status == 200 && response.body.contains(&self.request.expected),
             "expected 200 with `{}`: {response:?}",

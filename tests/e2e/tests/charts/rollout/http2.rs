@@ -63,11 +63,16 @@ impl Http2Connection {
     pub(super) async fn open(address: SocketAddr, host: &str) -> Result<Self> {
         let mut config = client_config(None)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
-        let tcp = TcpStream::connect(address).await.with_context(|| format!("connect to {address}"))?;
+        let tcp = TcpStream::connect(address)
+            .await
+            .with_context(|| format!("connect to {address}"))?;
         tcp.set_nodelay(true).context("set TCP_NODELAY")?;
         let name = ServerName::try_from(host.to_owned()).context("parse the server name")?;
         let connector = TlsConnector::from(Arc::new(config));
-        let mut socket = connector.connect(name, tcp).await.context("complete the TLS handshake")?;
+        let mut socket = connector
+            .connect(name, tcp)
+            .await
+            .context("complete the TLS handshake")?;
         socket.write_all(PREFACE).await.context("send the preface")?;
         let mut connection = Self {
             socket,
@@ -78,9 +83,15 @@ impl Http2Connection {
             initial_window: DEFAULT_WINDOW,
         };
         connection.write_frame(SETTINGS, 0, 0, &[]).await?;
-        connection.write_frame(WINDOW_UPDATE, 0, 0, &RECEIVE_WINDOW.to_be_bytes()).await?;
+        connection
+            .write_frame(WINDOW_UPDATE, 0, 0, &RECEIVE_WINDOW.to_be_bytes())
+            .await?;
         let settings = connection.read_frame().await?;
-        ensure!(settings.kind == SETTINGS, "the first frame has the type {}", settings.kind);
+        ensure!(
+            settings.kind == SETTINGS,
+            "the first frame has the type {}",
+            settings.kind
+        );
         connection.update_state(&settings).await?;
         Ok(connection)
     }
@@ -97,9 +108,19 @@ impl Http2Connection {
         let content = request.body.content();
         let mut unsent = content.as_bytes();
         let mut stream_window = self.initial_window;
-        self.write_frame(HEADERS, END_HEADERS | end_flag(unsent), stream, &encode_headers(request)?).await?;
+        self.write_frame(
+            HEADERS,
+            END_HEADERS | end_flag(unsent),
+            stream,
+            &encode_headers(request)?,
+        )
+        .await?;
 
-        let mut response = HttpResponse { status: 0, headers: Vec::new(), body: String::new() };
+        let mut response = HttpResponse {
+            status: 0,
+            headers: Vec::new(),
+            body: String::new(),
+        };
         loop {
             let length = unsent.len().min(MAX_PAYLOAD_BYTES).min(self.window).min(stream_window);
             if length > 0 {
@@ -134,7 +155,9 @@ impl Http2Connection {
     /// Reads the frames that have arrived while the connection was idle, up to a GOAWAY.
     async fn read_pending_frames(&mut self) -> Result<()> {
         while self.last_stream.is_none() {
-            let Some(frame) = self.read_frame().now_or_never() else { break };
+            let Some(frame) = self.read_frame().now_or_never() else {
+                break;
+            };
             self.update_state(&frame?).await?;
         }
         Ok(())
@@ -144,8 +167,10 @@ impl Http2Connection {
     async fn update_state(&mut self, frame: &Frame) -> Result<()> {
         match frame.kind {
             SETTINGS if frame.flags & ACK == 0 => {
-                if let Some(setting) =
-                    frame.payload.chunks(6).find(|setting| setting.starts_with(&INITIAL_WINDOW_SETTING))
+                if let Some(setting) = frame
+                    .payload
+                    .chunks(6)
+                    .find(|setting| setting.starts_with(&INITIAL_WINDOW_SETTING))
                 {
                     self.initial_window = usize::try_from(number_at(setting, 2)?)?;
                 }
@@ -168,13 +193,22 @@ impl Http2Connection {
             if let Some(&[high, middle, low, kind, flags, ..]) = self.buffer.get(..FRAME_HEAD_BYTES) {
                 let end = FRAME_HEAD_BYTES + usize::try_from(u32::from_be_bytes([0, high, middle, low]))?;
                 if let Some(payload) = self.buffer.get(FRAME_HEAD_BYTES..end) {
-                    let frame = Frame { kind, flags, stream: number_at(&self.buffer, 5)?, payload: payload.to_vec() };
+                    let frame = Frame {
+                        kind,
+                        flags,
+                        stream: number_at(&self.buffer, 5)?,
+                        payload: payload.to_vec(),
+                    };
                     self.buffer.drain(..end);
                     return Ok(frame);
                 }
             }
             let read = self.socket.read_buf(&mut self.buffer).await.context("read a frame")?;
-            ensure!(read > 0, "the connection was closed; the last stream of its GOAWAY: {:?}", self.last_stream);
+            ensure!(
+                read > 0,
+                "the connection was closed; the last stream of its GOAWAY: {:?}",
+                self.last_stream
+            );
         }
     }
 

@@ -25,12 +25,20 @@ pub(super) enum Body {
 
 impl Request {
     pub(super) fn method(&self) -> &'static str {
-        if matches!(self.body, Body::Empty) { "GET" } else { "POST" }
+        if matches!(self.body, Body::Empty) {
+            "GET"
+        } else {
+            "POST"
+        }
     }
 
     /// Returns the headers that both protocols share.
     pub(super) fn headers(&self) -> Vec<(&'static str, String)> {
-        let mut headers: Vec<_> = self.header.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+        let mut headers: Vec<_> = self
+            .header
+            .into_iter()
+            .map(|(name, value)| (name, value.to_owned()))
+            .collect();
         if let Body::Sized(length) = self.body {
             headers.push(("content-length", length.to_string()));
         }
@@ -38,8 +46,17 @@ impl Request {
     }
 
     pub(super) fn http1_text(&self) -> String {
-        let headers: String = self.headers().iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let head = format!("{} {} HTTP/1.1\r\nhost: {}\r\n{headers}", self.method(), self.path, self.host);
+        let headers: String = self
+            .headers()
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}\r\n"))
+            .collect();
+        let head = format!(
+            "{} {} HTTP/1.1\r\nhost: {}\r\n{headers}",
+            self.method(),
+            self.path,
+            self.host
+        );
         let content = self.body.content();
         match self.body {
             Body::Empty | Body::Sized(_) => format!("{head}\r\n{content}"),

@@ -48,18 +48,24 @@ pub(super) async fn add_ingresses(env: &TestEnv, plugin: &RequestPlugin) -> Resu
     let routes = [
         Route::get("plain"),
         Route::get("address-list").annotate("haptic.rs/deny-list", "203.0.113.0/24"),
-        Route::get("password").annotate("haptic.rs/basic-auth-secret", "users").header("authorization", CREDENTIALS),
+        Route::get("password")
+            .annotate("haptic.rs/basic-auth-secret", "users")
+            .header("authorization", CREDENTIALS),
         Route::get("rewrite")
             .annotate("haptic.rs/use-regex", "true")
             .annotate("haptic.rs/rewrite-target", "/$2")
             .path("/app(/|$)(.*)")
             .expect_text(r#""path":"/items""#),
-        Route::get("cors").annotate("haptic.rs/cors", "true").header("origin", "https://www.example.com"),
+        Route::get("cors")
+            .annotate("haptic.rs/cors", "true")
+            .header("origin", "https://www.example.com"),
         Route::get("auth-url").annotate("haptic.rs/auth-url", &format!("{api}/check")),
         Route::get("timeout").annotate("haptic.rs/response-timeout", "20s"),
         Route::get("bandwidth").annotate("haptic.rs/bandwidth-limit", "1m"),
         Route::get("mirror").annotate("haptic.rs/mirror-url", &format!("{api}$request_uri")),
-        Route::get("plugin").annotate("haptic.rs/plugins", &select(json!({ "count": true }))).expect_text("X-Calls"),
+        Route::get("plugin")
+            .annotate("haptic.rs/plugins", &select(json!({ "count": true })))
+            .expect_text("X-Calls"),
         Route::get("response-phase").annotate("haptic.rs/plugins", &select(json!({ "on_response": {} }))),
         Route::post("plugin-body", "uploads", Body::Sized(LARGE_BYTES))
             .annotate("haptic.rs/plugins", &select(json!({ "steps": ["body"] }))),
@@ -68,18 +74,41 @@ pub(super) async fn add_ingresses(env: &TestEnv, plugin: &RequestPlugin) -> Resu
         Route::post("tls-post", "tls-uploads", Body::Sized(SMALL_BYTES))
             .annotate("haptic.rs/backend-protocol", "https"),
     ];
-    env.objects.apply(&object(env, "v1", "Secret", "users", "stringData", json!({ "auth": PASSWORD_FILE }))).await?;
+    env.objects
+        .apply(&object(
+            env,
+            "v1",
+            "Secret",
+            "users",
+            "stringData",
+            json!({ "auth": PASSWORD_FILE }),
+        ))
+        .await?;
     for route in &routes {
-        let annotations: Vec<_> = route.annotations.iter().map(|(key, value)| (*key, value.as_str())).collect();
-        env.apply_text(&ingress(route.name, &route.request.host, route.path, &annotations, route.service)).await?;
+        let annotations: Vec<_> = route
+            .annotations
+            .iter()
+            .map(|(key, value)| (*key, value.as_str()))
+            .collect();
+        env.apply_text(&ingress(
+            route.name,
+            &route.request.host,
+            route.path,
+            &annotations,
+            route.service,
+        ))
+        .await?;
     }
     Ok(routes.into_iter().map(|route| route.request).collect())
 }
 
 /// Creates a Gateway and an HTTPRoute with a deadline, for which an Ingress has no annotation. Returns its request.
 pub(super) async fn add_deadline_route(env: &TestEnv) -> Result<Request> {
-    let Route { name, service, request, .. } = Route::get("deadline");
-    env.apply_text(&Certificate::issue(&request.host)?.manifest(name)).await?;
+    let Route {
+        name, service, request, ..
+    } = Route::get("deadline");
+    env.apply_text(&Certificate::issue(&request.host)?.manifest(name))
+        .await?;
     let listeners = json!([
         { "name": "http", "protocol": "HTTP", "port": 80 },
         { "name": "https", "protocol": "HTTPS", "port": 443, "tls": { "certificateRefs": [{ "name": name }] } },
@@ -88,7 +117,14 @@ pub(super) async fn add_deadline_route(env: &TestEnv) -> Result<Request> {
     let route = json!({ "parentRefs": [{ "name": name }], "hostnames": [request.host], "rules": [rule] });
     let version = "gateway.networking.k8s.io/v1";
     env.apply(&[
-        object(env, version, "Gateway", name, "spec", json!({ "gatewayClassName": "haptic", "listeners": listeners })),
+        object(
+            env,
+            version,
+            "Gateway",
+            name,
+            "spec",
+            json!({ "gatewayClassName": "haptic", "listeners": listeners }),
+        ),
         object(env, version, "HTTPRoute", name, "spec", route),
     ])
     .await?;
@@ -107,22 +143,43 @@ pub(super) async fn deploy_upload_backend(env: &TestEnv) -> Result<()> {
         { "name": "files", "configMap": { "name": "uploads" } },
         { "name": "tls", "secret": { "secretName": "uploads" } },
     ]);
-    let mut pod = object(env, "v1", "Pod", "uploads", "spec", json!({ "containers": [container], "volumes": volumes }));
+    let mut pod = object(
+        env,
+        "v1",
+        "Pod",
+        "uploads",
+        "spec",
+        json!({ "containers": [container], "volumes": volumes }),
+    );
     pod["metadata"]["labels"] = labels.clone();
     let service = |name: &str, port: u16| {
         let spec = json!({ "selector": labels, "ports": [{ "port": 80, "targetPort": port }] });
         object(env, "v1", "Service", name, "spec", spec)
     };
-    env.apply_text(&Certificate::issue("uploads.test")?.manifest("uploads")).await?;
+    env.apply_text(&Certificate::issue("uploads.test")?.manifest("uploads"))
+        .await?;
     env.apply(&[
-        object(env, "v1", "ConfigMap", "uploads", "data", json!({ "config": UPLOAD_CONFIG })),
+        object(
+            env,
+            "v1",
+            "ConfigMap",
+            "uploads",
+            "data",
+            json!({ "config": UPLOAD_CONFIG }),
+        ),
         service("uploads", 8080),
         service("tls-uploads", 8443),
         pod,
     ])
     .await?;
-    let ready = |pod: &Value| condition(pod, "Ready").is_some_and(|ready| ready["status"] == "True").then_some(());
-    env.objects.until((POD, env.shop(), "uploads"), "the upload backend to be ready", ready).await
+    let ready = |pod: &Value| {
+        condition(pod, "Ready")
+            .is_some_and(|ready| ready["status"] == "True")
+            .then_some(())
+    };
+    env.objects
+        .until((POD, env.shop(), "uploads"), "the upload backend to be ready", ready)
+        .await
 }
 
 fn object(env: &TestEnv, version: &str, kind: &str, name: &str, field: &str, content: Value) -> Value {
@@ -137,13 +194,28 @@ impl Route {
     fn get(name: &'static str) -> Self {
         let host = format!("{name}.test");
         let expected = r#""pod":"web-"#.to_owned();
-        let request = Request { host, path: "/app/items", header: None, body: Body::Empty, expected };
-        Self { name, path: "/", service: "web", annotations: Vec::new(), request }
+        let request = Request {
+            host,
+            path: "/app/items",
+            header: None,
+            body: Body::Empty,
+            expected,
+        };
+        Self {
+            name,
+            path: "/",
+            service: "web",
+            annotations: Vec::new(),
+            request,
+        }
     }
 
     /// Creates a route to the upload backend, which must receive the whole body.
     fn post(name: &'static str, service: &'static str, body: Body) -> Self {
-        let mut route = Self { service, ..Self::get(name) };
+        let mut route = Self {
+            service,
+            ..Self::get(name)
+        };
         route.request.body = body;
         route.expect_text(&format!("received {} bytes", body.content().len()))
     }

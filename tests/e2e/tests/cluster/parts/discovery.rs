@@ -65,7 +65,10 @@ fn running() -> String {
 }
 
 async fn discovered(events: &mut Subscription) -> Result<Arc<[Discovered]>> {
-    match timeout(TIMEOUT, events.next()).await.context("no discovery event was published")? {
+    match timeout(TIMEOUT, events.next())
+        .await
+        .context("no discovery event was published")?
+    {
         Some(Event::HAProxyPodsDiscovered { pods, .. }) => Ok(pods),
         other => bail!("{other:?}"),
     }
@@ -81,10 +84,23 @@ async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outa
     other["metadata"]["labels"] = json!({ "app": "haproxy" });
     cluster.apply_text(&other.to_string()).await?;
     cluster
-        .kubectl(&["-n", "edge", "patch", "pod", "other", "--subresource=status", "--type=merge", "-p", &running()])
+        .kubectl(&[
+            "-n",
+            "edge",
+            "patch",
+            "pod",
+            "other",
+            "--subresource=status",
+            "--type=merge",
+            "-p",
+            &running(),
+        ])
         .await?;
 
-    let access = ClusterAccess::Kubeconfig { path: cluster.kubeconfig().to_owned(), context: None };
+    let access = ClusterAccess::Kubeconfig {
+        path: cluster.kubeconfig().to_owned(),
+        context: None,
+    };
     let api = Api::new(connect(&access, Duration::from_secs(10)).await?, Limits::default());
     let bus = EventBus::new();
     let mut events = bus.subscribe("test", &[EventKind::HAProxyPodsDiscovered]);
@@ -98,20 +114,44 @@ async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outa
     let (discovery, fleet) = Discovery::new(&bus, api, settings, connections(&pod), stop.clone());
     let running_discovery = tokio::spawn(discovery.run());
 
-    ensure!(discovered(&mut events).await?.is_empty(), "a pod with only some of the labels must be ignored");
+    ensure!(
+        discovered(&mut events).await?.is_empty(),
+        "a pod with only some of the labels must be ignored"
+    );
     cluster.apply_text(&manifest("haproxy-0").to_string()).await?;
     cluster
-        .kubectl(&["-n", "edge", "patch", "pod", "haproxy-0", "--subresource=status", "--type=merge", "-p", &running()])
+        .kubectl(&[
+            "-n",
+            "edge",
+            "patch",
+            "pod",
+            "haproxy-0",
+            "--subresource=status",
+            "--type=merge",
+            "-p",
+            &running(),
+        ])
         .await?;
     let pods = discovered(&mut events).await?;
-    ensure!(pods.len() == 1 && &*pods[0].name == "haproxy-0" && !pods[0].uid.is_empty(), "{pods:?}");
-    ensure!(pods[0].endpoint == Endpoint::Tls((POD_ADDRESS, PORT).into()), "{pods:?}");
-    ensure!(pods[0].haproxy.is_none(), "HAProxy must not run before the first apply: {pods:?}");
+    ensure!(
+        pods.len() == 1 && &*pods[0].name == "haproxy-0" && !pods[0].uid.is_empty(),
+        "{pods:?}"
+    );
+    ensure!(
+        pods[0].endpoint == Endpoint::Tls((POD_ADDRESS, PORT).into()),
+        "{pods:?}"
+    );
+    ensure!(
+        pods[0].haproxy.is_none(),
+        "HAProxy must not run before the first apply: {pods:?}"
+    );
 
     let config = pod.config(pod.backend());
     let (manifest, parts) = pod.manifest(&config, 7);
     ensure!(pod.client().apply(&manifest, &parts).await?.ok, "the apply failed");
-    timeout(TIMEOUT, fleet.probe_all().completed()).await.context("wait for the probe round")?;
+    timeout(TIMEOUT, fleet.probe_all().completed())
+        .await
+        .context("wait for the probe round")?;
     ensure!(*fleet.seen_epoch().borrow() == 7, "{:?}", fleet.seen_epoch());
     let pods = discovered(&mut events).await?;
     ensure!(pods[0].haproxy == Some(MinorVersion::new(3, 4)), "{pods:?}");
@@ -119,14 +159,34 @@ async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outa
     cluster.kill(Component::ApiServer).await?;
     let (manifest, parts) = pod.manifest(&config, 9);
     ensure!(pod.client().apply(&manifest, &parts).await?.ok, "the apply failed");
-    timeout(TIMEOUT, fleet.probe_all().completed()).await.context("wait for the probe round during the outage")?;
+    timeout(TIMEOUT, fleet.probe_all().completed())
+        .await
+        .context("wait for the probe round during the outage")?;
     ensure!(*fleet.seen_epoch().borrow() == 9, "{:?}", fleet.seen_epoch());
-    ensure!(events.try_next().is_none() && fleet.pods().borrow().len() == 1, "the pod must be kept during the outage");
+    ensure!(
+        events.try_next().is_none() && fleet.pods().borrow().len() == 1,
+        "the pod must be kept during the outage"
+    );
     cluster.restart(Component::ApiServer).await?;
-    cluster.kubectl(&["-n", "edge", "delete", "pod", "haproxy-0", "--grace-period=0", "--force"]).await?;
-    ensure!(discovered(&mut events).await?.is_empty(), "the deleted pod is still listed");
+    cluster
+        .kubectl(&[
+            "-n",
+            "edge",
+            "delete",
+            "pod",
+            "haproxy-0",
+            "--grace-period=0",
+            "--force",
+        ])
+        .await?;
+    ensure!(
+        discovered(&mut events).await?.is_empty(),
+        "the deleted pod is still listed"
+    );
 
     stop.cancel();
-    timeout(TIMEOUT, running_discovery).await.context("wait for discovery to stop")???;
+    timeout(TIMEOUT, running_discovery)
+        .await
+        .context("wait for discovery to stop")???;
     Ok(())
 }

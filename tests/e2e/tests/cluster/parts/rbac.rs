@@ -58,8 +58,16 @@ const ALLOWED: [[&str; 3]; 30] = [
     ["watch", "leases.coordination.k8s.io/haptic-leader", "edge"],
     ["update", "leases.coordination.k8s.io/haptic-leader", "edge"],
     ["watch", "haproxytemplateconfigs.haptic.rs/main", "edge"],
-    ["patch", "haproxytemplateconfigs.haptic.rs/main --subresource=status", "edge"],
-    ["update", "haproxytemplateconfigs.haptic.rs/main --subresource=finalizers", "edge"],
+    [
+        "patch",
+        "haproxytemplateconfigs.haptic.rs/main --subresource=status",
+        "edge",
+    ],
+    [
+        "update",
+        "haproxytemplateconfigs.haptic.rs/main --subresource=finalizers",
+        "edge",
+    ],
     ["watch", "haproxytemplatelibraries.haptic.rs", "edge"],
     ["watch", "haproxyplugins.haptic.rs", "edge"],
     ["patch", "haproxyplugins.haptic.rs --subresource=status", "edge"],
@@ -143,13 +151,19 @@ async fn generated_rbac_grants_only_what_the_controller_needs() -> Result<()> {
     cluster.apply_text(&namespaces).await?;
     let (_, crds, _) = haptic(&["crds"], directory.path())?;
     cluster.apply_text(&crds).await?;
-    ensure!(!is_allowed(&cluster, ALLOWED[0])?, "the request must be denied before the RBAC is applied");
+    ensure!(
+        !is_allowed(&cluster, ALLOWED[0])?,
+        "the request must be denied before the RBAC is applied"
+    );
     cluster.apply_text(&rbac).await?;
     let mut wrong = Vec::new();
     for (wanted, requests) in [(true, ALLOWED.as_slice()), (false, DENIED.as_slice())] {
         for request in requests {
             if is_allowed(&cluster, *request)? != wanted {
-                wrong.push(format!("{request:?} should be {}", if wanted { "allowed" } else { "denied" }));
+                wrong.push(format!(
+                    "{request:?} should be {}",
+                    if wanted { "allowed" } else { "denied" }
+                ));
             }
         }
     }
@@ -162,7 +176,10 @@ async fn generated_rbac_grants_only_what_the_controller_needs() -> Result<()> {
 fn invalid_configuration_generates_no_rbac() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("broken.yaml"), "kind: [")?;
-    fs::write(directory.path().join("config.yaml"), CONFIG.replace("- name: pages", "- name: gone"))?;
+    fs::write(
+        directory.path().join("config.yaml"),
+        CONFIG.replace("- name: pages", "- name: gone"),
+    )?;
     fs::write(directory.path().join("notes.txt"), "")?;
     for (arguments, code, expected) in [
         (["--config-file", "broken.yaml"].as_slice(), 1, "broken.yaml:"),
@@ -173,7 +190,10 @@ fn invalid_configuration_generates_no_rbac() -> Result<()> {
         (&[], 2, "--config-file"),
     ] {
         let (found, stdout, stderr) = haptic(&[&["rbac"], arguments].concat(), directory.path())?;
-        ensure!(found == Some(code) && stdout.is_empty(), "{arguments:?}: {found:?} {stdout} {stderr}");
+        ensure!(
+            found == Some(code) && stdout.is_empty(),
+            "{arguments:?}: {found:?} {stdout} {stderr}"
+        );
         ensure!(stderr.contains(expected), "{arguments:?}: {stderr}");
     }
     Ok(())

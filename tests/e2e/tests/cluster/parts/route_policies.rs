@@ -32,7 +32,10 @@ async fn api_server_validates_the_fields() -> Result<()> {
     });
     apply(&valid).await?;
     // Nothing is defaulted, and the empty restriction reaches the controller.
-    let stored = env.cluster().kubectl(&["get", "hpol/all", "-n", env.shop(), "-o=json"]).await?;
+    let stored = env
+        .cluster()
+        .kubectl(&["get", "hpol/all", "-n", env.shop(), "-o=json"])
+        .await?;
     assert_eq!(serde_json::from_str::<Value>(&stored)?["spec"], valid);
     env.cluster().kubectl(&["delete", "hpol/all", "-n", env.shop()]).await?;
 
@@ -54,7 +57,10 @@ async fn api_server_validates_the_fields() -> Result<()> {
         let error = format!("{:#}", result.err().with_context(|| format!("{field} was accepted"))?);
         // An address list is too long for a rule with a message.
         let has_message = field == "denyList" || !error.contains("should match");
-        assert!(error.contains(&format!("spec.{field}")) && has_message, "{field}: {error}");
+        assert!(
+            error.contains(&format!("spec.{field}")) && has_message,
+            "{field}: {error}"
+        );
     }
     env.close().await
 }
@@ -80,19 +86,32 @@ async fn migrate_finds_policies_by_their_definition() -> Result<()> {
             },
         }))
         .await?;
-    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", &name]).await?;
+    env.cluster()
+        .kubectl(&["wait", "--for=condition=Established", "crd", &name])
+        .await?;
     let policy = json!({
         "apiVersion": format!("{group}/v1"), "kind": "LoginPolicy", "metadata": { "name": "login", "namespace": env.shop() },
         "spec": { "targetRef": { "kind": "Ingress", "name": "web" }, "jwt": {} },
     });
     env.cluster().apply_text(&policy.to_string()).await?;
-    env.apply_text(&ingress("web", "web.localhost", "/", &[], "web")).await?;
+    env.apply_text(&ingress("web", "web.localhost", "/", &[], "web"))
+        .await?;
 
     let mut command = Command::new(binary());
-    command.args(["migrate", "--output=json", "--class", env.ingress_class(), "--kubeconfig"]);
+    command.args([
+        "migrate",
+        "--output=json",
+        "--class",
+        env.ingress_class(),
+        "--kubeconfig",
+    ]);
     let output = block_in_place(|| CommandOutput::capture(command.arg(env.cluster().kubeconfig())))?;
     let report: Value = serde_json::from_str(&output.out).context(output.err)?;
-    assert_eq!((output.code, &report["ingresses"][0]["verdict"]), (1, &json!("unsupported")), "{report:#}");
+    assert_eq!(
+        (output.code, &report["ingresses"][0]["verdict"]),
+        (1, &json!("unsupported")),
+        "{report:#}"
+    );
     assert_eq!(report["findings"][0]["reason"], "IgnoredPolicy", "{report:#}");
     env.close().await
 }

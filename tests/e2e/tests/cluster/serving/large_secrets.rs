@@ -26,7 +26,9 @@ pub(super) fn fetch_on_demand(object: &mut Value) {
 pub(super) async fn take_no_memory_until_a_route_uses_them(stack: &Stack) -> Result<()> {
     let env = &stack.env;
     let secrets = [("type", "secrets")];
-    let before = scrape_pods(stack, HAPTIC, METRICS).await?.sum("haptic_resource_count", &secrets);
+    let before = scrape_pods(stack, HAPTIC, METRICS)
+        .await?
+        .sum("haptic_resource_count", &secrets);
     let padding = "x".repeat(usize::try_from(SECRET_BYTES)?);
     for number in 0..UNRELATED {
         let metadata = json!({ "name": format!("unrelated-{number}"), "namespace": env.shop() });
@@ -40,7 +42,10 @@ pub(super) async fn take_no_memory_until_a_route_uses_them(stack: &Stack) -> Res
     })
     .await;
     let bytes = scrape.sum("haptic_resource_bytes", &secrets);
-    assert!(bytes > 0.0 && bytes < f64::from(SECRET_BYTES), "the Secrets take {bytes} bytes");
+    assert!(
+        bytes > 0.0 && bytes < f64::from(SECRET_BYTES),
+        "the Secrets take {bytes} bytes"
+    );
 
     let renewed = Certificate::issue(HOSTS[0].0)?;
     let mut large = env.manifest(&renewed.manifest("shop-tls"))?;

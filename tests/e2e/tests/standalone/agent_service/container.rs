@@ -54,10 +54,25 @@ fn container(pod: &Pod) -> Result<Command> {
         command.args(["--user", "--map-root-user"]);
     }
     // Killing this command kills PID 1, and with it every process in the namespace.
-    command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--", "sh", "-c", CONTAINER, "sh"]);
+    command.args([
+        "--mount",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        "--",
+        "sh",
+        "-c",
+        CONTAINER,
+        "sh",
+    ]);
     command.env("ORDINARY", if root { "yes" } else { "no" });
     let haproxy = fs::canonicalize(&pod.haproxy.path).context("find HAProxy")?;
-    command.arg(pod.directory()).arg(binary()).arg(&haproxy).args(pod.arguments(&haproxy));
+    command
+        .arg(pod.directory())
+        .arg(binary())
+        .arg(&haproxy)
+        .args(pod.arguments(&haproxy));
     Ok(command)
 }
 
@@ -86,11 +101,22 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
             status.contains("Uid:\t65534\t65534\t65534\t65534"),
             "the agent must run as an unprivileged user: {status}"
         );
-        ensure!(status.contains("CapEff:\t0000000000000000"), "the agent must have no capabilities: {status}");
+        ensure!(
+            status.contains("CapEff:\t0000000000000000"),
+            "the agent must have no capabilities: {status}"
+        );
     }
     let mounts = fs::read_to_string(format!("/proc/{agent}/mountinfo"))?;
-    let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).context("no root mount found")?;
-    ensure!(root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|word| word == "ro")), "{root}");
+    let root = mounts
+        .lines()
+        .find(|line| line.split(' ').nth(4) == Some("/"))
+        .context("no root mount found")?;
+    ensure!(
+        root.split(' ')
+            .nth(5)
+            .is_some_and(|options| options.split(',').any(|word| word == "ro")),
+        "{root}"
+    );
 
     let killed = pod.client().serving().await?.worker;
     signal(master, Signal::KILL)?;
@@ -99,8 +125,10 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
         (gone(master) && gone(worker)).then_some(())
     })
     .await;
-    eventually("HAProxy to serve again", async || get(pod.traffic(), "shop", "/").await.ok()?.served_by().map(|_| ()))
-        .await;
+    eventually("HAProxy to serve again", async || {
+        get(pod.traffic(), "shop", "/").await.ok()?.served_by().map(|_| ())
+    })
+    .await;
     ensure!(only_child(first)? == agent, "the agent must keep running");
     // The next agent would reload a worker that is not in the record, which closes idle connections.
     eventually("the agent to record the new worker", async || {
@@ -113,14 +141,23 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     let request = "GET / HTTP/1.1\r\nHost: shop\r\n\r\n";
     kept.request(request).await?;
     signal(agent, Signal::KILL)?;
-    eventually("a new agent", async || pod.log().into_iter().find(|line| line.contains("adopted a running"))).await;
+    eventually("a new agent", async || {
+        pod.log().into_iter().find(|line| line.contains("adopted a running"))
+    })
+    .await;
     pod.wait_until_alive().await;
-    ensure!(kept.request(request).await?.status == 200, "a crash of the agent must not end connections");
+    ensure!(
+        kept.request(request).await?.status == 200,
+        "a crash of the agent must not end connections"
+    );
     drop(kept);
 
     signal(first, Signal::TERM)?;
     let status = pod.wait_for_exit().await;
-    ensure!(status.code() == Some(0), "PID 1 must exit with the agent's exit code: {status}");
+    ensure!(
+        status.code() == Some(0),
+        "PID 1 must exit with the agent's exit code: {status}"
+    );
     Ok(())
 }
 
@@ -134,18 +171,28 @@ async fn pid_1_exits_with_the_status_of_the_agent() -> Result<()> {
     let mut agent = 0;
     // A crash loop must reach Kubernetes.
     for _ in 0..4 {
-        agent = eventually("the next agent", async || only_child(first).ok().filter(|next| *next != agent)).await;
+        agent = eventually("the next agent", async || {
+            only_child(first).ok().filter(|next| *next != agent)
+        })
+        .await;
         signal(agent, Signal::KILL)?;
     }
     let status = pod.wait_for_exit().await;
-    ensure!(status.code() == Some(128 + 9), "PID 1 must report that the agent was killed: {status}");
+    ensure!(
+        status.code() == Some(128 + 9),
+        "PID 1 must report that the agent was killed: {status}"
+    );
 
     let mut wrong = Pod::prepare()?;
     fs::write(wrong.volume.path("tls.key"), "no key")?;
     wrong.run(container(&wrong)?)?;
     let status = wrong.wait_for_exit().await;
     ensure!(status.code() == Some(2), "{status}");
-    ensure!(wrong.log().iter().any(|line| line.contains("tls.key")), "{:?}", wrong.log());
+    ensure!(
+        wrong.log().iter().any(|line| line.contains("tls.key")),
+        "{:?}",
+        wrong.log()
+    );
     Ok(())
 }
 
@@ -153,15 +200,24 @@ async fn pid_1_exits_with_the_status_of_the_agent() -> Result<()> {
 fn only_child(parent: i32) -> Result<i32> {
     let mut children = Vec::new();
     for entry in fs::read_dir("/proc").context("list processes")? {
-        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
+        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else {
+            continue;
+        };
         // The process may have exited since it was listed.
-        let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
-        let ppid = stat.rsplit_once(") ").and_then(|(_, rest)| rest.split(' ').nth(1)?.parse::<i32>().ok());
+        let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
+            continue;
+        };
+        let ppid = stat
+            .rsplit_once(") ")
+            .and_then(|(_, rest)| rest.split(' ').nth(1)?.parse::<i32>().ok());
         if ppid == Some(parent) {
             children.push(pid);
         }
     }
-    ensure!(children.len() == 1, "expected one child of process {parent}, found {children:?}");
+    ensure!(
+        children.len() == 1,
+        "expected one child of process {parent}, found {children:?}"
+    );
     Ok(children[0])
 }
 

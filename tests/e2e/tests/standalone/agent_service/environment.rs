@@ -49,22 +49,46 @@ async fn fallback_certificate(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &[]).await?;
     pod.reload(&config(&pod, "one")).await?;
     let (response, first) = tls::get(https(&pod), Sni::Name("shop.test"), "shop.test").await?;
-    assert_eq!(response.body, if TcpListener::bind("[::]:0").is_ok() { "one 1" } else { "one none" });
+    assert_eq!(
+        response.body,
+        if TcpListener::bind("[::]:0").is_ok() {
+            "one 1"
+        } else {
+            "one none"
+        }
+    );
     let name = b"haptic fallback certificate";
-    ensure!(first.windows(name.len()).any(|window| window == name), "another certificate was presented");
-    assert_eq!(fs::metadata(pod.path("data/run/fallback.pem"))?.permissions().mode() & 0o777, 0o600);
+    ensure!(
+        first.windows(name.len()).any(|window| window == name),
+        "another certificate was presented"
+    );
+    assert_eq!(
+        fs::metadata(pod.path("data/run/fallback.pem"))?.permissions().mode() & 0o777,
+        0o600
+    );
     let state = pod.client().verified_state().await?;
     assert_eq!(state.audit.context("the worker's state is unknown")?.differing, []);
-    assert_eq!((state.inventory.certificates, state.reload_pending), (Vec::new(), false));
+    assert_eq!(
+        (state.inventory.certificates, state.reload_pending),
+        (Vec::new(), false)
+    );
 
     pod.kill_agent().await?;
     pod.restart(&[]).await?;
     pod.reload(&config(&pod, "two")).await?;
-    assert_eq!(tls::get(https(&pod), Sni::Absent, "shop.test").await?.1, first, "the certificate must be kept");
+    assert_eq!(
+        tls::get(https(&pod), Sni::Absent, "shop.test").await?.1,
+        first,
+        "the certificate must be kept"
+    );
     fs::write(pod.path("data/run/fallback.pem"), "")?;
     pod.reload(&config(&pod, "three")).await?;
-    let replaced =
-        async || tls::get(https(&pod), Sni::Absent, "shop.test").await.ok().filter(|(_, leaf)| *leaf != first);
+    let replaced = async || {
+        tls::get(https(&pod), Sni::Absent, "shop.test")
+            .await
+            .ok()
+            .filter(|(_, leaf)| *leaf != first)
+    };
     eventually("a new certificate", replaced).await;
     Ok(())
 }
@@ -81,18 +105,27 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
     pod.reload(&config(&pod, "one")).await?;
     assert_eq!(health(&pod).await?, 200);
     signal(pod.pid(), Signal::TERM)?;
-    eventually("the health path to fail", async || health(&pod).await.ok().filter(|status| *status == 503)).await;
+    eventually("the health path to fail", async || {
+        health(&pod).await.ok().filter(|status| *status == 503)
+    })
+    .await;
     assert_eq!(pod.probe("/readyz").await?.status, 503);
     assert_eq!(pod.client().state(false).await?.reloads, 0, "draining needs no reload");
     pod.reload(&config(&pod, "two")).await?;
     pod.wait_for_metric("haptic_agent_old_workers", &[], 0).await;
-    ensure!(get(pod.traffic(), "pod", "/").await?.body.starts_with("two"), "applies and traffic must continue");
+    ensure!(
+        get(pod.traffic(), "pod", "/").await?.body.starts_with("two"),
+        "applies and traffic must continue"
+    );
     assert_eq!(health(&pod).await?, 503, "a new worker must drain too");
 
     // An agent that adopts the draining worker is not shutting down.
     pod.kill_agent().await?;
     pod.restart(&["--shutdown-delay=1"]).await?;
-    eventually("the health path to pass", async || health(&pod).await.ok().filter(|status| *status == 200)).await;
+    eventually("the health path to pass", async || {
+        health(&pod).await.ok().filter(|status| *status == 200)
+    })
+    .await;
     signal(pod.pid(), Signal::TERM)?;
     assert_eq!(pod.wait_for_exit().await.code(), Some(0));
     ensure!(health(&pod).await.is_err(), "HAProxy must stop after the delay");
@@ -135,19 +168,40 @@ async fn standalone_variables(haproxy: HaproxyBuild) -> Result<()> {
 "#;
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  templateSnippets:\n", SNIPPETS)?;
-    let variables = async || get(shop.http(), "shop.localhost", "/variables").await.map(|response| response.body);
-    let mut once = Haptic::start(&shop, &haproxy, RunOptions { once: true, ..RunOptions::default() })?;
+    let variables = async || {
+        get(shop.http(), "shop.localhost", "/variables")
+            .await
+            .map(|response| response.body)
+    };
+    let mut once = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            once: true,
+            ..RunOptions::default()
+        },
+    )?;
     ensure!(once.wait_for_exit().await.success(), "{}", once.lines().join("\n"));
-    assert_eq!(variables().await?, format!("none {}", port_list(&[shop.http(), shop.https()])));
+    assert_eq!(
+        variables().await?,
+        format!("none {}", port_list(&[shop.http(), shop.https()]))
+    );
 
     let metrics = SocketAddr::new(shop.debug().ip(), 9090);
     let arguments = vec![format!("--metrics-listen={metrics}")];
-    let options = RunOptions { debug: Some(shop.debug()), arguments, ..RunOptions::default() };
+    let options = RunOptions {
+        debug: Some(shop.debug()),
+        arguments,
+        ..RunOptions::default()
+    };
     let _haptic = Haptic::start(&shop, &haproxy, options)?;
     let socket = shop.state().join("run/verify.sock");
     let ports = port_list(&[shop.http(), shop.https(), shop.debug(), metrics]);
     let expected = format!("unix@{} {ports}", socket.display());
-    eventually(&expected, async || variables().await.ok().filter(|body| *body == expected)).await;
+    eventually(&expected, async || {
+        variables().await.ok().filter(|body| *body == expected)
+    })
+    .await;
     Ok(())
 }
 

@@ -45,7 +45,10 @@ frontend http from web
 
 /// Returns a backend whose health check fails, which makes HAProxy log a warning.
 fn failing_backend(pod: &Pod) -> String {
-    format!("backend gone from web\n    log stdout format raw local0\n    server s1 {} check\n", pod.backend())
+    format!(
+        "backend gone from web\n    log stdout format raw local0\n    server s1 {} check\n",
+        pod.backend()
+    )
 }
 
 fn long_path() -> String {
@@ -55,7 +58,9 @@ fn long_path() -> String {
 async fn send_long_requests(pod: &Pod, count: u32) -> Result<()> {
     let mut connection = Connection::open(pod.traffic()).await?;
     for _ in 0..count {
-        let response = connection.request(&format!("GET {} HTTP/1.1\r\nHost: shop\r\n\r\n", long_path())).await?;
+        let response = connection
+            .request(&format!("GET {} HTTP/1.1\r\nHost: shop\r\n\r\n", long_path()))
+            .await?;
         ensure!(response.status == 200, "{response:?}");
     }
     Ok(())
@@ -66,12 +71,17 @@ const LONG_PATHS: &str = "global\n    tune.http.logurilen 12000\n";
 
 async fn wait_for_line(pod: &Pod, parts: &[&str]) {
     let is_match = |line: &String| parts.iter().all(|part| line.contains(part));
-    eventually(&format!("a line with {parts:?}"), async || pod.log().into_iter().find(is_match)).await;
+    eventually(&format!("a line with {parts:?}"), async || {
+        pod.log().into_iter().find(is_match)
+    })
+    .await;
 }
 
 async fn relays_output(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &[]).await?;
-    let idle: String = (0..300).map(|number| format!("backend idle{number} from web\n")).collect();
+    let idle: String = (0..300)
+        .map(|number| format!("backend idle{number} from web\n"))
+        .collect();
     for round in 0..2 {
         pod.reload(&config(&pod, &format!("{idle}# {round}\n"))).await?;
     }
@@ -85,17 +95,33 @@ async fn relays_output(haproxy: HaproxyBuild) -> Result<()> {
     let is_noise = |line: &&String| !line.contains(r#""level":"INFO""#) || line.contains("haptic::haproxy");
     assert_eq!(events.iter().find(is_noise), None, "a start and a reload are routine");
     let shop = [("namespace", "shop"), ("ingress", "web"), ("service", "-")];
-    pod.wait_for_metric(REQUESTS, &[shop[0], shop[1], shop[2], ("code", "2xx")], 1).await;
+    pod.wait_for_metric(REQUESTS, &[shop[0], shop[1], shop[2], ("code", "2xx")], 1)
+        .await;
     pod.wait_for_metric(REQUESTS, &[shop[0], ("code", "5xx")], 1).await;
     pod.wait_for_metric(REQUESTS, &[], 3).await;
-    pod.wait_for_metric("haptic_http_request_duration_seconds_bucket", &[shop[0], ("le", "+Inf")], 2).await;
+    pod.wait_for_metric(
+        "haptic_http_request_duration_seconds_bucket",
+        &[shop[0], ("le", "+Inf")],
+        2,
+    )
+    .await;
 
     pod.reload(&config(&pod, &failing_backend(&pod))).await?;
     wait_for_line(&pod, &[r#""level":"WARN""#, "Server gone/s1 is DOWN"]).await;
     let is_verbatim = |line: &String| line.starts_with("Server gone/s1 is DOWN");
-    eventually("the backend's own log line", async || pod.log().into_iter().find(is_verbatim)).await;
-    ensure!(pod.reload(&config(&pod, "    bogus\n")).await.is_err(), "HAProxy must reject the keyword");
-    wait_for_line(&pod, &[r#""level":"ERROR""#, "haptic::haproxy", "unknown keyword 'bogus'"]).await;
+    eventually("the backend's own log line", async || {
+        pod.log().into_iter().find(is_verbatim)
+    })
+    .await;
+    ensure!(
+        pod.reload(&config(&pod, "    bogus\n")).await.is_err(),
+        "HAProxy must reject the keyword"
+    );
+    wait_for_line(
+        &pod,
+        &[r#""level":"ERROR""#, "haptic::haproxy", "unknown keyword 'bogus'"],
+    )
+    .await;
     pod.wait_for_metric(DROPPED, &[], 0).await;
     Ok(())
 }
@@ -123,7 +149,10 @@ async fn blocked_reader(haproxy: HaproxyBuild) -> Result<()> {
         send_long_requests(&pod, 70).await?;
         pod.wait_for_metric(REQUESTS, &[], batch * 70).await;
     }
-    eventually("dropped lines", async || (pod.metric(DROPPED, &[("reason", "stdout")]).await? > 0).then_some(())).await;
+    eventually("dropped lines", async || {
+        (pod.metric(DROPPED, &[("reason", "stdout")]).await? > 0).then_some(())
+    })
+    .await;
     pod.reload(&config(&pod, &failing_backend(&pod))).await?;
     ensure!(pod.probe("/readyz").await?.status == 200, "the pod must stay ready");
     signal(pod.pid(), Signal::TERM)?;
@@ -147,15 +176,25 @@ async fn reattaches(haproxy: HaproxyBuild) -> Result<()> {
     send_long_requests(&pod, SENT).await?;
 
     pod.restart(&[]).await?;
-    assert_eq!(pod.client().serving().await?.worker, worker, "the agent must adopt the worker");
+    assert_eq!(
+        pod.client().serving().await?.worker,
+        worker,
+        "the agent must adopt the worker"
+    );
     wait_for_line(&pod, &["access /xxx"]).await;
     get(pod.traffic(), "shop", "/last").await?;
     wait_for_line(&pod, &["access /last end"]).await;
     let access: Vec<_> = pod.log().into_iter().filter(|line| !line.starts_with('{')).collect();
     let whole = [format!("access {} end", long_path()), "access /last end".to_owned()];
-    ensure!(access.iter().all(|line| whole.contains(line)), "only whole lines may be printed");
+    ensure!(
+        access.iter().all(|line| whole.contains(line)),
+        "only whole lines may be printed"
+    );
     let printed = u32::try_from(access.len())?;
-    ensure!((50..SENT).contains(&printed), "the enlarged pipe must keep many lines, but not all: {printed}");
+    ensure!(
+        (50..SENT).contains(&printed),
+        "the enlarged pipe must keep many lines, but not all: {printed}"
+    );
     pod.wait_for_metric(DROPPED, &[], SENT + 1 - printed).await;
     Ok(())
 }
@@ -176,24 +215,44 @@ async fn adopts_log_file(haproxy: HaproxyBuild) -> Result<()> {
     let run = pod.path("data/run");
     fs::remove_dir_all(&run)?;
     fs::create_dir(&run)?;
-    let settings = format!("global\n    stats socket {}/worker.sock mode 600 level admin\n", run.display());
+    let settings = format!(
+        "global\n    stats socket {}/worker.sock mode 600 level admin\n",
+        run.display()
+    );
     fs::write(run.join("agent.cfg"), settings)?;
     let mut log = File::create(run.join("haproxy.log"))?;
     log.write_all(&b"an old line\n".repeat(100_000))?;
     let mut command = Command::new(&pod.haproxy.path);
     command.arg("-W").arg("-S").arg(run.join("master.sock,mode,600"));
-    command.arg("-f").arg(run.join("agent.cfg")).arg("-f").arg(pod.path("data/base/haproxy.cfg"));
-    let mut master = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?).spawn()?;
+    command
+        .arg("-f")
+        .arg(run.join("agent.cfg"))
+        .arg("-f")
+        .arg(pod.path("data/base/haproxy.cfg"));
+    let mut master = command
+        .stdin(Stdio::null())
+        .stdout(log.try_clone()?)
+        .stderr(log.try_clone()?)
+        .spawn()?;
     let has_loaded = || fs::read_to_string(run.join("haproxy.log")).is_ok_and(|text| text.contains("Loading success"));
-    eventually("HAProxy to start", async || get(pod.traffic(), "shop", "/").await.ok().filter(|_| has_loaded())).await;
+    eventually("HAProxy to start", async || {
+        get(pod.traffic(), "shop", "/").await.ok().filter(|_| has_loaded())
+    })
+    .await;
 
     pod.restart(&[]).await?;
     pod.reload(&config(&pod, &failing_backend(&pod))).await?;
     ensure!(master.try_wait()?.is_none(), "the agent must adopt the master");
     assert_eq!(get(pod.traffic(), "shop", "/").await?.status, 200);
     wait_for_line(&pod, &[r#""level":"WARN""#, "Server gone/s1 is DOWN"]).await;
-    ensure!(log.metadata()?.blocks() * 512 < 64 << 10, "the agent must free the space of the file");
-    ensure!(!pod.log().iter().any(|line| line.starts_with("access ")), "access logs must not go to the file");
+    ensure!(
+        log.metadata()?.blocks() * 512 < 64 << 10,
+        "the agent must free the space of the file"
+    );
+    ensure!(
+        !pod.log().iter().any(|line| line.starts_with("access ")),
+        "access logs must not go to the file"
+    );
 
     // The next HAProxy uses the pipes.
     master.kill()?;

@@ -45,14 +45,25 @@ impl Pod {
     /// Creates the directories and certificates without starting the agent.
     pub(crate) fn prepare() -> Result<Self> {
         // Keep the path short: a Unix socket path can have at most 97 bytes.
-        let directory =
-            tempfile::Builder::new().prefix("h").tempdir_in("/tmp").context("create a temporary directory")?;
+        let directory = tempfile::Builder::new()
+            .prefix("h")
+            .tempdir_in("/tmp")
+            .context("create a temporary directory")?;
         let ca = Authority::new("pod CA")?;
         let volume = SecretVolume::mount(&directory.path().join("tls"), &ca.issue(&Subject::agent())?, ca.pem())?;
         let identity = Arc::new(ClientIdentity::new(&controller(&ca)?)?);
         let haproxy = builds(&["3.4"]).remove(0);
         let network = Network::claim()?;
-        Ok(Self { ca, volume, identity, haproxy, network, directory, child: None, seq: 0 })
+        Ok(Self {
+            ca,
+            volume,
+            identity,
+            haproxy,
+            network,
+            directory,
+            child: None,
+            seq: 0,
+        })
     }
 
     /// Starts an agent and waits until it responds.
@@ -90,7 +101,10 @@ impl Pod {
     /// Returns the command for an agent that reloads without delay.
     pub(crate) fn command(&self, extra: &[&str]) -> Command {
         let mut command = Command::new(binary());
-        command.args(self.arguments(&self.haproxy.path)).arg("--reload-interval-min=0").args(extra);
+        command
+            .args(self.arguments(&self.haproxy.path))
+            .arg("--reload-interval-min=0")
+            .args(extra);
         command
     }
 
@@ -158,7 +172,10 @@ impl Pod {
     }
 
     pub(crate) async fn wait_until_alive(&self) {
-        eventually("the agent to respond over TLS", async || self.client().serving().await.ok()).await;
+        eventually("the agent to respond over TLS", async || {
+            self.client().serving().await.ok()
+        })
+        .await;
     }
 
     pub(crate) fn pid(&self) -> i32 {
@@ -167,7 +184,11 @@ impl Pod {
 
     pub(crate) async fn wait_for_exit(&mut self) -> ExitStatus {
         let child = self.child.as_mut().expect("the agent was started");
-        within(STOP_TIMEOUT, "the agent to exit", async || child.try_wait().ok().flatten()).await.0
+        within(STOP_TIMEOUT, "the agent to exit", async || {
+            child.try_wait().ok().flatten()
+        })
+        .await
+        .0
     }
 
     /// Returns a configuration that routes all requests to `backend`.
@@ -199,7 +220,10 @@ impl Pod {
         let manifest = ApplyManifest {
             api_version: API_VERSION,
             plan_id: PlanId(digest),
-            token: Token { leader_epoch: epoch, render_seq: self.seq },
+            token: Token {
+                leader_epoch: epoch,
+                render_seq: self.seq,
+            },
             expected_plan: None,
             expected_worker: None,
             validated_plan: None,
@@ -207,7 +231,10 @@ impl Pod {
             files: vec![file],
             delta: None,
             parts: vec![path],
-            binds: vec![BindAddress { address: Some(self.traffic().ip()), port: self.traffic().port() }],
+            binds: vec![BindAddress {
+                address: Some(self.traffic().ip()),
+                port: self.traffic().port(),
+            }],
             ops: Vec::new(),
             in_place_ops: Vec::new(),
             guards: haptic_model::GuardChanges::default(),
@@ -228,8 +255,11 @@ impl Pod {
     pub(crate) async fn reload(&mut self, config: &str) -> Result<()> {
         let serving = self.client().serving().await?;
         let (manifest, parts) = self.manifest(config, 1);
-        let manifest =
-            ApplyManifest { expected_plan: serving.applied_plan, expected_worker: serving.worker, ..manifest };
+        let manifest = ApplyManifest {
+            expected_plan: serving.applied_plan,
+            expected_worker: serving.worker,
+            ..manifest
+        };
         let result = self.client().apply(&manifest, &parts).await?;
         ensure!(result.ok, "{result:?}");
         Ok(())
@@ -237,7 +267,14 @@ impl Pod {
 
     /// Sums the series of a counter or gauge that have these labels.
     pub(crate) async fn metric(&self, name: &str, labels: &[(&str, &str)]) -> Option<u32> {
-        Scrape::fetch(self.probes()).await.ok()?.sum(name, labels).abs().to_string().parse().ok()
+        Scrape::fetch(self.probes())
+            .await
+            .ok()?
+            .sum(name, labels)
+            .abs()
+            .to_string()
+            .parse()
+            .ok()
     }
 
     pub(crate) async fn wait_for_metric(&self, name: &str, labels: &[(&str, &str)], expected: u32) {
@@ -270,7 +307,11 @@ impl Drop for Pod {
 
 pub(crate) fn controller(ca: &Authority) -> Result<Credentials> {
     let pair = ca.issue(&Subject::controller())?;
-    Ok(Credentials::from_pem(pair.certificate.as_bytes(), pair.key.as_bytes(), ca.pem().as_bytes())?)
+    Ok(Credentials::from_pem(
+        pair.certificate.as_bytes(),
+        pair.key.as_bytes(),
+        ca.pem().as_bytes(),
+    )?)
 }
 
 pub(crate) fn signal(pid: i32, signal: Signal) -> Result<()> {

@@ -23,7 +23,9 @@ struct SlowBackend {
 }
 
 async fn slow_backend(pod: &Pod) -> Result<SlowBackend> {
-    let listener = TcpListener::bind((pod.traffic().ip(), 0)).await.context("bind the backend")?;
+    let listener = TcpListener::bind((pod.traffic().ip(), 0))
+        .await
+        .context("bind the backend")?;
     let address = listener.local_addr()?;
     let (notify_received, received) = oneshot::channel();
     let (response, released) = oneshot::channel();
@@ -32,11 +34,18 @@ async fn slow_backend(pod: &Pod) -> Result<SlowBackend> {
         ensure!(stream.read(&mut [0; 4096]).await? > 0, "the request is empty");
         let _ = notify_received.send(());
         if released.await.is_ok() {
-            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nlate\n").await?;
+            stream
+                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nlate\n")
+                .await?;
         }
         Ok(())
     });
-    Ok(SlowBackend { address, received, response, task })
+    Ok(SlowBackend {
+        address,
+        received,
+        response,
+        task,
+    })
 }
 
 /// Sends a request and returns everything received until the connection closes.
@@ -45,7 +54,9 @@ fn request(pod: &Pod) -> JoinHandle<String> {
     tokio::spawn(async move {
         let mut response = Vec::new();
         if let Ok(mut stream) = TcpStream::connect(address).await {
-            let _ = stream.write_all(b"GET / HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await;
+            let _ = stream
+                .write_all(b"GET / HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n")
+                .await;
             let _ = stream.read_to_end(&mut response).await;
         }
         String::from_utf8_lossy(&response).into_owned()
@@ -60,7 +71,10 @@ async fn completes_in_flight_request_before_exiting() -> Result<()> {
     ensure!(pod.apply(&pod.config(backend.address)).await?.ok, "the apply failed");
     let worker = pod.client().serving().await?.worker.context("no worker is running")?;
     let in_flight = request(&pod);
-    backend.received.await.context("the request did not reach the backend")?;
+    backend
+        .received
+        .await
+        .context("the request did not reach the backend")?;
 
     signal(pod.pid(), Signal::TERM)?;
     eventually("readiness to fail", async || {
@@ -72,19 +86,34 @@ async fn completes_in_flight_request_before_exiting() -> Result<()> {
         get(pod.traffic(), "shop", "/").await.is_err().then_some(())
     })
     .await;
-    ensure!(pod.probe("/healthz").await?.status == 200, "liveness must pass while draining");
+    ensure!(
+        pod.probe("/healthz").await?.status == 200,
+        "liveness must pass while draining"
+    );
     pod.reload(&pod.config(pod.backend())).await?;
-    ensure!(pod.client().serving().await?.worker == Some(worker), "an apply must not replace the draining worker");
-    ensure!(get(pod.traffic(), "shop", "/").await.is_err(), "an apply must not start HAProxy again");
+    ensure!(
+        pod.client().serving().await?.worker == Some(worker),
+        "an apply must not replace the draining worker"
+    );
+    ensure!(
+        get(pod.traffic(), "shop", "/").await.is_err(),
+        "an apply must not start HAProxy again"
+    );
     ensure!(!in_flight.is_finished(), "the request must still be in flight");
 
     backend.response.send(()).ok().context("the backend stopped waiting")?;
     backend.task.await??;
     let response = in_flight.await?;
-    ensure!(response.starts_with("HTTP/1.1 200") && response.ends_with("late\n"), "{response}");
+    ensure!(
+        response.starts_with("HTTP/1.1 200") && response.ends_with("late\n"),
+        "{response}"
+    );
     let status = pod.wait_for_exit().await;
     ensure!(status.code() == Some(0), "{status}");
-    ensure!(!is_alive(i32::try_from(worker.pid)?), "the HAProxy worker is still running");
+    ensure!(
+        !is_alive(i32::try_from(worker.pid)?),
+        "the HAProxy worker is still running"
+    );
     Ok(())
 }
 
@@ -96,12 +125,18 @@ async fn aborts_stuck_request_after_the_drain_timeout() -> Result<()> {
     ensure!(pod.apply(&pod.config(backend.address)).await?.ok, "the apply failed");
     let worker = pod.client().serving().await?.worker.context("no worker is running")?;
     let in_flight = request(&pod);
-    backend.received.await.context("the request did not reach the backend")?;
+    backend
+        .received
+        .await
+        .context("the request did not reach the backend")?;
     signal(pod.pid(), Signal::TERM)?;
     let status = pod.wait_for_exit().await;
     ensure!(status.code() == Some(0), "{status}");
     ensure!(!in_flight.await?.contains("late"), "the request must be aborted");
-    ensure!(!is_alive(i32::try_from(worker.pid)?), "the HAProxy worker is still running");
+    ensure!(
+        !is_alive(i32::try_from(worker.pid)?),
+        "the HAProxy worker is still running"
+    );
     backend.task.abort();
     Ok(())
 }
@@ -128,9 +163,15 @@ async fn performs_the_scheduled_reload_before_it_stops_haproxy() -> Result<()> {
     manifest.expected_worker = serving.worker;
     manifest.reload_interval_ms = Some(60_000);
     pod.client().apply(&manifest, &parts).await?;
-    ensure!(pod.client().serving().await?.reload_pending, "the reload must be scheduled");
+    ensure!(
+        pod.client().serving().await?.reload_pending,
+        "the reload must be scheduled"
+    );
     signal(pod.pid(), Signal::TERM)?;
-    ensure!(pod.wait_for_exit().await.code() == Some(0), "the agent must exit cleanly");
+    ensure!(
+        pod.wait_for_exit().await.code() == Some(0),
+        "the agent must exit cleanly"
+    );
 
     pod.restart(&[]).await?;
     let state = pod.client().state(false).await?;

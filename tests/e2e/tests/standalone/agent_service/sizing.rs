@@ -28,7 +28,9 @@ fn config(pod: &Pod, routes: u32, round: u32) -> String {
     let backend = |route| format!("backend route{route} from web\n    server a {server}\n    server b {server}\n");
     let backends: String = (0..routes).map(backend).collect();
     let global = "global\n    tune.bufsize 40960\n    hard-stop-after 1h\n";
-    let web = pod.config(server).replace("timeout server 1m", "timeout server 1m\n    timeout tunnel 1h");
+    let web = pod
+        .config(server)
+        .replace("timeout server 1m", "timeout server 1m\n    timeout tunnel 1h");
     format!("# {round}\n{global}{web}{backends}")
 }
 
@@ -42,7 +44,9 @@ async fn echo_backend(pod: &Pod) -> Result<JoinSet<Result<()>>> {
             let (mut stream, _) = listener.accept().await?;
             connections.spawn(async move {
                 read_head(&mut stream).await?;
-                stream.write_all(format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}").as_bytes()).await?;
+                stream
+                    .write_all(format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}").as_bytes())
+                    .await?;
                 let (mut reader, mut writer) = stream.split();
                 Ok(tokio::io::copy(&mut reader, &mut writer).await?)
             });
@@ -61,11 +65,20 @@ async fn read_head(stream: &mut TcpStream) -> Result<Vec<u8>> {
 
 /// Opens a stream on the current worker.
 async fn open_stream(pod: &Pod) -> Result<TcpStream> {
-    let worker = pod.client().serving().await?.worker.context("no worker is running")?.pid;
+    let worker = pod
+        .client()
+        .serving()
+        .await?
+        .worker
+        .context("no worker is running")?
+        .pid;
     // The previous worker accepts connections for a moment after a reload.
     let on_worker = async || {
         let mut stream = TcpStream::connect(pod.traffic()).await.ok()?;
-        stream.write_all(format!("GET / HTTP/1.1\r\nHost: shop\r\n{UPGRADE}").as_bytes()).await.ok()?;
+        stream
+            .write_all(format!("GET / HTTP/1.1\r\nHost: shop\r\n{UPGRADE}").as_bytes())
+            .await
+            .ok()?;
         let head = String::from_utf8(read_head(&mut stream).await.ok()?).ok()?;
         (head.starts_with("HTTP/1.1 101") && head.contains(&format!("worker: {worker}\r"))).then_some(stream)
     };
@@ -75,7 +88,8 @@ async fn open_stream(pod: &Pod) -> Result<TcpStream> {
 /// Reloads, and opens a stream on the new worker.
 async fn next_worker(pod: &mut Pod, routes: u32, round: u32) -> Result<TcpStream> {
     let named = "http-after-response set-header worker %[pid]\n    default_backend";
-    pod.reload(&config(pod, routes, round).replace("default_backend", named)).await?;
+    pod.reload(&config(pod, routes, round).replace("default_backend", named))
+        .await?;
     open_stream(pod).await
 }
 
@@ -89,7 +103,11 @@ async fn which_are_open(streams: &mut [TcpStream]) -> Result<Vec<bool>> {
 
 /// Returns the `/proc` directories of the agent and all HAProxy processes, which all name the pod's directory.
 fn processes(directory: &Path) -> impl Iterator<Item = PathBuf> {
-    let all = fs::read_dir("/proc").into_iter().flatten().flatten().map(|process| process.path());
+    let all = fs::read_dir("/proc")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|process| process.path());
     all.filter(|process| {
         fs::read_to_string(process.join("cmdline")).is_ok_and(|line| line.contains(&*directory.to_string_lossy()))
     })
@@ -121,22 +139,31 @@ async fn wait_for_info(pod: &Pod, lines: [&str; 2]) {
         let mut info = String::new();
         socket.write_all(b"show info\n").await.ok()?;
         socket.read_to_string(&mut info).await.ok()?;
-        lines.iter().all(|wanted| info.lines().any(|line| line == *wanted)).then_some(())
+        lines
+            .iter()
+            .all(|wanted| info.lines().any(|line| line == *wanted))
+            .then_some(())
     })
     .await;
 }
 
 async fn defaults(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &["--memory-limit=67108864", "--cpu-limit=500"]).await?;
-    let plain = pod.config(pod.backend()).replace("mode http", "mode http\n    maxconn 500");
+    let plain = pod
+        .config(pod.backend())
+        .replace("mode http", "mode http\n    maxconn 500");
     pod.reload(&plain).await?;
     wait_for_info(&pod, ["Maxconn: 1024", "Nbthread: 1"]).await;
-    pod.reload(&format!("global\n    maxconn 1500\n    nbthread 2\n{plain}")).await?;
+    pod.reload(&format!("global\n    maxconn 1500\n    nbthread 2\n{plain}"))
+        .await?;
     wait_for_info(&pod, ["Maxconn: 1500", "Nbthread: 2"]).await;
     pod.reload(&plain).await?;
     wait_for_info(&pod, ["Maxconn: 1024", "Nbthread: 1"]).await;
     let log = pod.log();
-    ensure!(log.iter().any(|line| line.contains(r#""maxconn":1024,"nbthread":1"#)), "{log:#?}");
+    ensure!(
+        log.iter().any(|line| line.contains(r#""maxconn":1024,"nbthread":1"#)),
+        "{log:#?}"
+    );
     ensure!(!log.iter().any(|line| line.contains(r#""level":"ERROR""#)), "{log:#?}");
     Ok(())
 }
@@ -158,9 +185,16 @@ async fn count_limit(haproxy: HaproxyBuild) -> Result<()> {
         let alone = async || (processes(pod.directory()).count() == 4).then_some(());
         eventually("the idle worker to exit", alone).await;
     }
-    assert_eq!(which_are_open(&mut streams).await?, [true], "a lone old worker survives any number of reloads");
+    assert_eq!(
+        which_are_open(&mut streams).await?,
+        [true],
+        "a lone old worker survives any number of reloads"
+    );
     streams.push(next_worker(&mut pod, 0, 5).await?);
-    eventually("the idle worker to exit", async || (processes(pod.directory()).count() == 4).then_some(())).await;
+    eventually("the idle worker to exit", async || {
+        (processes(pod.directory()).count() == 4).then_some(())
+    })
+    .await;
     streams.push(next_worker(&mut pod, 0, 6).await?);
     assert_eq!(which_are_open(&mut streams).await?, [true, true, true]);
 
@@ -191,7 +225,11 @@ on_haproxy!(count_limit:
 );
 
 async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
-    let (limit, reloads, pace) = if is_long_run() { (512_u64 << 20, 60, 2000) } else { (320 << 20, 7, 1) };
+    let (limit, reloads, pace) = if is_long_run() {
+        (512_u64 << 20, 60, 2000)
+    } else {
+        (320 << 20, 7, 1)
+    };
     let mut pod = Pod::start_with(haproxy, &[&format!("--memory-limit={limit}")]).await?;
     let _backend = echo_backend(&pod).await?;
     let directory = pod.directory().to_owned();
@@ -219,12 +257,23 @@ async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
     let closed = u32::try_from(open.iter().filter(|open| !**open).count())?;
     let peak = peak.max(used_bytes(&directory));
     ensure!(peak < limit, "the processes used {peak} of {limit} bytes");
-    ensure!(peak > limit / 2, "workers were stopped although the processes used only {peak} of {limit} bytes");
-    ensure!(closed > 0 && open.is_sorted() && open.ends_with(&[true, true]), "the oldest streams must close: {open:?}");
+    ensure!(
+        peak > limit / 2,
+        "workers were stopped although the processes used only {peak} of {limit} bytes"
+    );
+    ensure!(
+        closed > 0 && open.is_sorted() && open.ends_with(&[true, true]),
+        "the oldest streams must close: {open:?}"
+    );
     pod.wait_for_metric(STOPPED, &[("reason", "memory")], closed).await;
     #[allow(clippy::print_stderr, reason = "the source of the figures in the sizing guide")]
     {
-        eprintln!("{}: peak {} MiB, {} workers", pod.haproxy.path.display(), peak >> 20, reloads + 1 - closed);
+        eprintln!(
+            "{}: peak {} MiB, {} workers",
+            pod.haproxy.path.display(),
+            peak >> 20,
+            reloads + 1 - closed
+        );
     }
     Ok(())
 }

@@ -81,7 +81,11 @@ pub(super) struct Ingress {
 #[serde(untagged, deny_unknown_fields)]
 pub(super) enum IngressPath {
     Plain(String),
-    Detailed { path: String, path_type: Option<String>, service: Option<String> },
+    Detailed {
+        path: String,
+        path_type: Option<String>,
+        service: Option<String>,
+    },
 }
 
 /// Texts to add to the snippets of units in an export of a bundled library.
@@ -140,8 +144,17 @@ struct CaseFile {
 pub(super) const ANNOTATION_CASES: &str = "tests/cases/annotations";
 pub(super) const GATEWAY_CASES: &str = "tests/cases/annotations/gateway";
 /// The fields of a case that describe its first Ingress.
-const INGRESS_FIELDS: [&str; 9] =
-    ["namespace", "host", "annotations", "paths", "path_type", "service", "tls", "age", "spec"];
+const INGRESS_FIELDS: [&str; 9] = [
+    "namespace",
+    "host",
+    "annotations",
+    "paths",
+    "path_type",
+    "service",
+    "tls",
+    "age",
+    "spec",
+];
 /// Leaves room for the suffixes in a namespace's 63 characters.
 const MAX_NAME_LENGTH: usize = 50;
 
@@ -159,14 +172,25 @@ pub(super) fn load(directory: &str, selection: &str) -> Result<Vec<Source>> {
             let label = format!("{name}:{}", written["name"].as_str().unwrap_or_default());
             let document = normalize(&file, written).with_context(|| format!("read {label}"))?;
             let case = Case::deserialize(&document).with_context(|| format!("read {label}"))?;
-            let is_label = case.name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+            let is_label = case
+                .name
+                .bytes()
+                .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             ensure!(
                 is_label && (1..=MAX_NAME_LENGTH).contains(&case.name.len()),
                 "{label}: use a DNS label of at most {MAX_NAME_LENGTH} characters as the name"
             );
-            ensure!(sources.iter().all(|source| source.label != label), "{label} is defined twice: rename one");
+            ensure!(
+                sources.iter().all(|source| source.label != label),
+                "{label} is defined twice: rename one"
+            );
             if case.name.starts_with(case_start) {
-                sources.push(Source { label, namespace: format!("{}-{number}", case.name), case, document });
+                sources.push(Source {
+                    label,
+                    namespace: format!("{}-{number}", case.name),
+                    case,
+                    document,
+                });
             }
         }
     }
@@ -208,19 +232,39 @@ fn normalize(file: &CaseFile, written: &Value) -> Result<Value> {
     let mut document = Value::Object(file.defaults.clone());
     merge(&mut document, written.as_object().context("the case is not a mapping")?);
     let fields = document.as_object_mut().context("the case is not a mapping")?;
-    let first: Map<_, _> =
-        INGRESS_FIELDS.iter().filter_map(|name| Some(((*name).to_owned(), fields.remove(*name)?))).collect();
+    let first: Map<_, _> = INGRESS_FIELDS
+        .iter()
+        .filter_map(|name| Some(((*name).to_owned(), fields.remove(*name)?)))
+        .collect();
     let has_routes = fields.contains_key("routes");
-    let ingresses = fields.entry("ingresses").or_insert(json!([])).as_array_mut().context("ingresses is not a list")?;
+    let ingresses = fields
+        .entry("ingresses")
+        .or_insert(json!([]))
+        .as_array_mut()
+        .context("ingresses is not a list")?;
     if (ingresses.is_empty() && !has_routes) || !first.is_empty() {
         ingresses.insert(0, first.into());
     }
     let qualify = |annotations: &mut Value| {
-        let Some(annotations) = annotations.as_object_mut() else { return };
-        let full = |key: &String| if key.contains('/') { key.clone() } else { format!("{}{key}", file.prefix) };
-        *annotations = annotations.iter().map(|(key, value)| (full(key), text(value).into())).collect();
+        let Some(annotations) = annotations.as_object_mut() else {
+            return;
+        };
+        let full = |key: &String| {
+            if key.contains('/') {
+                key.clone()
+            } else {
+                format!("{}{key}", file.prefix)
+            }
+        };
+        *annotations = annotations
+            .iter()
+            .map(|(key, value)| (full(key), text(value).into()))
+            .collect();
     };
-    ingresses.iter_mut().filter_map(|ingress| ingress.get_mut("annotations")).for_each(qualify);
+    ingresses
+        .iter_mut()
+        .filter_map(|ingress| ingress.get_mut("annotations"))
+        .for_each(qualify);
     if let Some(services) = fields.get_mut("service_annotations").and_then(Value::as_object_mut) {
         services.values_mut().for_each(qualify);
     }
@@ -233,7 +277,12 @@ impl Source {
     /// Returns another case in the same namespace.
     pub(super) fn with_document(&self, label: &str, document: Value) -> Result<Self> {
         let case = Case::deserialize(&document)?;
-        Ok(Self { label: label.to_owned(), namespace: self.namespace.clone(), case, document })
+        Ok(Self {
+            label: label.to_owned(),
+            namespace: self.namespace.clone(),
+            case,
+            document,
+        })
     }
 
     /// Removes the comparison with nginx, and the requests that have no other expectation.
@@ -259,8 +308,13 @@ impl Source {
     /// Returns a text that is equal for cases that can share a haptic process.
     pub(super) fn group(&self) -> String {
         let case = &self.case;
-        let shared =
-            json!([case.settings, case.config, case.edited_library, case.without, case.alone.then_some(&self.label)]);
+        let shared = json!([
+            case.settings,
+            case.config,
+            case.edited_library,
+            case.without,
+            case.alone.then_some(&self.label)
+        ]);
         self.placeholders(Placeholders::default()).expand(&shared.to_string())
     }
 
@@ -270,7 +324,9 @@ impl Source {
     }
 
     pub(super) fn expand(&self, shared: &Placeholders) -> Result<Case> {
-        Ok(serde_json::from_value(self.placeholders(shared.clone()).expand_value(&self.document))?)
+        Ok(serde_json::from_value(
+            self.placeholders(shared.clone()).expand_value(&self.document),
+        )?)
     }
 
     fn placeholders(&self, mut placeholders: Placeholders) -> Placeholders {
@@ -296,7 +352,10 @@ impl Case {
     /// Returns the annotation keys that the case sets on Ingresses and Services.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         let annotations = self.ingresses.iter().map(|ingress| &ingress.annotations);
-        annotations.chain(self.service_annotations.values()).flat_map(Texts::keys).map(String::as_str)
+        annotations
+            .chain(self.service_annotations.values())
+            .flat_map(Texts::keys)
+            .map(String::as_str)
     }
 
     pub(super) fn policy_fields(&self) -> impl Iterator<Item = &String> {
@@ -334,16 +393,19 @@ impl Placeholders {
         if !text.contains('<') {
             return text.to_owned();
         }
-        self.0.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+        self.0
+            .iter()
+            .fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
     }
 
     pub(super) fn expand_value(&self, value: &Value) -> Value {
         match value {
             Value::String(text) => self.expand(text).into(),
             Value::Array(items) => items.iter().map(|item| self.expand_value(item)).collect(),
-            Value::Object(fields) => {
-                fields.iter().map(|(name, value)| (self.expand(name), self.expand_value(value))).collect()
-            }
+            Value::Object(fields) => fields
+                .iter()
+                .map(|(name, value)| (self.expand(name), self.expand_value(value)))
+                .collect(),
             other => other.clone(),
         }
     }

@@ -138,8 +138,12 @@ const DEFAULT_SOURCE: u8 = 100;
 /// Returns the last common name in a DER certificate. It is the subject's, which follows the issuer's.
 fn common_name(certificate: &[u8]) -> Option<String> {
     const IDENTIFIER: [u8; 5] = [6, 3, 0x55, 4, 3];
-    let start = certificate.windows(IDENTIFIER.len()).rposition(|bytes| bytes == IDENTIFIER)?;
-    let [_tag, length, rest @ ..] = &certificate[start + IDENTIFIER.len()..] else { return None };
+    let start = certificate
+        .windows(IDENTIFIER.len())
+        .rposition(|bytes| bytes == IDENTIFIER)?;
+    let [_tag, length, rest @ ..] = &certificate[start + IDENTIFIER.len()..] else {
+        return None;
+    };
     Some(String::from_utf8_lossy(rest.get(..usize::from(*length))?).into_owned())
 }
 
@@ -182,7 +186,9 @@ impl Request {
     }
 
     pub(super) fn expects(&self, words: &[&str]) -> bool {
-        self.expect.as_ref().is_some_and(|expect| words.iter().any(|word| expect.mentions(word)))
+        self.expect
+            .as_ref()
+            .is_some_and(|expect| words.iter().any(|word| expect.mentions(word)))
     }
 }
 
@@ -190,7 +196,10 @@ impl Request {
 
 impl Call<'_> {
     pub(super) fn method(&self) -> &str {
-        self.request.method.as_deref().unwrap_or(if self.request.body.is_some() { "POST" } else { "GET" })
+        self.request
+            .method
+            .as_deref()
+            .unwrap_or(if self.request.body.is_some() { "POST" } else { "GET" })
     }
 
     pub(super) async fn send(&self, stage: &Stage, proxy: Proxy, client: &Client) -> Exchange {
@@ -201,30 +210,52 @@ impl Call<'_> {
         let result = timeout(TIMEOUT, sending).await.context("no response").flatten();
         let (status, response) = match result {
             Ok(response) => (response.word(1).parse().unwrap_or_default(), response),
-            Err(error) => (0, Message { start_line: format!("{error:#}"), ..Message::default() }),
+            Err(error) => (
+                0,
+                Message {
+                    start_line: format!("{error:#}"),
+                    ..Message::default()
+                },
+            ),
         };
-        Exchange { status, response, elapsed: start.elapsed(), id, log_position, namespace: self.namespace.to_owned() }
+        Exchange {
+            status,
+            response,
+            elapsed: start.elapsed(),
+            id,
+            log_position,
+            namespace: self.namespace.to_owned(),
+        }
     }
 
     pub(super) fn header_lines(&self, id: &str, client: &Client) -> Vec<String> {
         let mut lines = vec![format!("{ID_HEADER}: {id}")];
         for (name, value) in &self.request.headers {
             let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            let copies = values.iter().cycle().take(values.len() * self.request.header_copies.unwrap_or(1));
+            let copies = values
+                .iter()
+                .cycle()
+                .take(values.len() * self.request.header_copies.unwrap_or(1));
             lines.extend(copies.map(|value| format!("{name}: {}", text(value))));
         }
         if let Some(user) = &self.request.user {
             lines.push(format!("Authorization: Basic {}", STANDARD.encode(user)));
         }
         if self.request.cookies {
-            let pairs: Vec<_> = client.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            let pairs: Vec<_> = client
+                .cookies
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
             lines.push(format!("Cookie: {}", pairs.join("; ")));
         }
         if self.variant.bodies == Bodies::Large {
             lines.push(format!("Mock-Size: {LARGE_BODY_BYTES}"));
         }
         lines.extend(
-            self.body().filter(|_| !self.request.chunked).map(|body| format!("Content-Length: {}", body.len())),
+            self.body()
+                .filter(|_| !self.request.chunked)
+                .map(|body| format!("Content-Length: {}", body.len())),
         );
         lines
     }
@@ -244,11 +275,18 @@ impl Call<'_> {
     }
 
     fn server_name(&self) -> &str {
-        self.request.sni.as_deref().unwrap_or_else(|| self.host.split(':').next().unwrap_or_default())
+        self.request
+            .sni
+            .as_deref()
+            .unwrap_or_else(|| self.host.split(':').next().unwrap_or_default())
     }
 
     async fn try_send(&self, stage: &Stage, client: &Client, proxy: Proxy, headers: Vec<String>) -> Result<Message> {
-        let mut address = if self.variant.scheme == "https" { proxy.https } else { proxy.http };
+        let mut address = if self.variant.scheme == "https" {
+            proxy.https
+        } else {
+            proxy.http
+        };
         address.set_port(self.request.port.unwrap_or(address.port()));
         if self.variant.version == Version::Http3 {
             return self.send_http3(stage, address, headers).await;
@@ -258,19 +296,36 @@ impl Call<'_> {
         let mut stream = socket.connect(address).await?;
         stream.set_nodelay(true)?;
         if let Some(ProxyHeader { client, port }) = &self.request.proxy_protocol {
-            stream.write_all(format!("PROXY TCP4 {client} {} 40000 {port}\r\n", address.ip()).as_bytes()).await?;
+            stream
+                .write_all(format!("PROXY TCP4 {client} {} 40000 {port}\r\n", address.ip()).as_bytes())
+                .await?;
         }
         if self.variant.scheme == "http" {
             return self.exchange(stream, headers).await;
         }
         let mut config = ClientConfig::clone(&*self.tls_config(stage, client)?);
-        config.alpn_protocols.extend((self.variant.version == Version::Http2).then(|| b"h2".to_vec()));
-        let name = ServerName::try_from(if config.enable_sni { self.server_name() } else { "unused" }.to_owned())?;
+        config
+            .alpn_protocols
+            .extend((self.variant.version == Version::Http2).then(|| b"h2".to_vec()));
+        let name = ServerName::try_from(
+            if config.enable_sni {
+                self.server_name()
+            } else {
+                "unused"
+            }
+            .to_owned(),
+        )?;
         let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         let resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| common_name(chain.first()?));
+        let certificate = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .and_then(|chain| common_name(chain.first()?));
         let mut response = self.exchange(stream, headers).await?;
-        response.headers.extend(certificate.map(|name| ("mock-certificate".to_owned(), name)));
+        response
+            .headers
+            .extend(certificate.map(|name| ("mock-certificate".to_owned(), name)));
         response.headers.push(("mock-resumed".to_owned(), resumed.to_string()));
         Ok(response)
     }
@@ -285,8 +340,12 @@ impl Call<'_> {
             (":authority", self.host),
             (":path", self.path),
         ];
-        let fields = pseudo.into_iter().chain(headers.iter().filter_map(|line| line.split_once(": ")));
-        let fields: Vec<_> = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let fields = pseudo
+            .into_iter()
+            .chain(headers.iter().filter_map(|line| line.split_once(": ")));
+        let fields: Vec<_> = fields
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
         let trailers: Vec<_> = self.request.trailers.clone().into_iter().collect();
         http2::exchange_with_trailers(stream, &fields, self.body().as_deref(), &trailers).await
     }
@@ -296,9 +355,18 @@ impl Call<'_> {
         if self.request.chunked {
             headers.push("Transfer-Encoding: chunked".to_owned());
             let frame = |chunk: &[u8]| [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat();
-            let trailers = self.request.trailers.iter().map(|(name, value)| format!("{name}: {value}\r\n"));
+            let trailers = self
+                .request
+                .trailers
+                .iter()
+                .map(|(name, value)| format!("{name}: {value}\r\n"));
             let end = format!("0\r\n{}\r\n", trailers.collect::<Vec<_>>().concat());
-            body = body.chunks(CHUNK_BYTES).map(frame).chain([end.into_bytes()]).collect::<Vec<_>>().concat();
+            body = body
+                .chunks(CHUNK_BYTES)
+                .map(frame)
+                .chain([end.into_bytes()])
+                .collect::<Vec<_>>()
+                .concat();
         }
         let head = match self.request.head.as_slice() {
             [] => format!("{} {} HTTP/1.1\r\nHost: {}", self.method(), self.path, self.host),
@@ -309,9 +377,18 @@ impl Call<'_> {
 
     fn tls_config(&self, stage: &Stage, client: &Client) -> Result<Arc<ClientConfig>> {
         if self.request.resume {
-            return client.tls.lock().clone().context("`resume` needs an earlier HTTPS request");
+            return client
+                .tls
+                .lock()
+                .clone()
+                .context("`resume` needs an earlier HTTPS request");
         }
-        let identity = self.request.certificate.as_deref().map(|name| stage.client_certificate(name)).transpose()?;
+        let identity = self
+            .request
+            .certificate
+            .as_deref()
+            .map(|name| stage.client_certificate(name))
+            .transpose()?;
         let mut config = tls::client_config(identity)?;
         config.enable_sni = !self.server_name().is_empty();
         config.resumption = Resumption::store(Arc::new(LatestTicket::default()));
@@ -336,7 +413,11 @@ impl Call<'_> {
             if self.method() == "HEAD" || matches!(response.word(1), "204" | "304") {
                 return Ok(response);
             }
-            if response.header("content-length").or(response.header("transfer-encoding")).is_some() {
+            if response
+                .header("content-length")
+                .or(response.header("transfer-encoding"))
+                .is_some()
+            {
                 response.read_body(&mut reader).await?;
             } else {
                 reader.read_to_end(&mut response.body).await?;
@@ -352,11 +433,29 @@ impl Call<'_> {
 
     async fn send_http3(&self, stage: &Stage, address: SocketAddr, headers: Vec<String>) -> Result<Message> {
         let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
-        command.args(["http3-relay", "--address", &address.to_string(), "--host", self.server_name()]);
-        command.args(["--source", &self.source(stage)]).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().context("start haptic-traffic; `make cluster-tools` builds it")?;
-        let (output, input) = child.stdout.take().zip(child.stdin.take()).context("the client has no pipes")?;
-        let response = self.exchange_http1(tokio::io::join(output, input), &self.http1_bytes(headers)).await?;
+        command.args([
+            "http3-relay",
+            "--address",
+            &address.to_string(),
+            "--host",
+            self.server_name(),
+        ]);
+        command
+            .args(["--source", &self.source(stage)])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true);
+        let mut child = command
+            .spawn()
+            .context("start haptic-traffic; `make cluster-tools` builds it")?;
+        let (output, input) = child
+            .stdout
+            .take()
+            .zip(child.stdin.take())
+            .context("the client has no pipes")?;
+        let response = self
+            .exchange_http1(tokio::io::join(output, input), &self.http1_bytes(headers))
+            .await?;
         child.wait().await?;
         Ok(response)
     }
@@ -381,7 +480,10 @@ impl Exchange {
 
 impl Client {
     pub(super) fn store_cookies(&mut self, response: &Message) {
-        let pairs = response.values("set-cookie").filter_map(|line| line.split(';').next()?.split_once('='));
-        self.cookies.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let pairs = response
+            .values("set-cookie")
+            .filter_map(|line| line.split(';').next()?.split_once('='));
+        self.cookies
+            .extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 }

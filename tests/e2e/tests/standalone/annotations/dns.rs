@@ -22,15 +22,36 @@ fn respond(query: &[u8], zones: &BTreeMap<String, Ipv4Addr>) -> Option<Vec<u8>> 
     let mut name = String::new();
     let mut position = HEADER_BYTES;
     while let length @ 1.. = usize::from(*query.get(position)?) {
-        name = format!("{name}.{}", String::from_utf8_lossy(query.get(position + 1..=position + length)?));
+        name = format!(
+            "{name}.{}",
+            String::from_utf8_lossy(query.get(position + 1..=position + length)?)
+        );
         position += length + 1;
     }
     // The name's final zero is followed by the type and the class.
     let question = query.get(HEADER_BYTES..position + 5)?;
-    let zone = zones.iter().filter(|(zone, _)| name.ends_with(&format!(".{zone}"))).max_by_key(|(zone, _)| zone.len());
-    let address = zone.filter(|_| query[position + 1..position + 3] == TYPE_A).map(|(_, address)| address.octets());
+    let zone = zones
+        .iter()
+        .filter(|(zone, _)| name.ends_with(&format!(".{zone}")))
+        .max_by_key(|(zone, _)| zone.len());
+    let address = zone
+        .filter(|_| query[position + 1..position + 3] == TYPE_A)
+        .map(|(_, address)| address.octets());
     let code = if zone.is_some() { 0 } else { NAME_ERROR };
-    let header = [query[0], query[1], 0x81, 0x80 | code, 0, 1, 0, u8::from(address.is_some()), 0, 0, 0, 0];
+    let header = [
+        query[0],
+        query[1],
+        0x81,
+        0x80 | code,
+        0,
+        1,
+        0,
+        u8::from(address.is_some()),
+        0,
+        0,
+        0,
+        0,
+    ];
     let mut response = [&header, question].concat();
     if let Some(address) = address {
         // A pointer to the question's name, type A, class IN, 60 s to live, and four bytes of data.

@@ -83,7 +83,10 @@ pub(super) fn is_denial(request: &Request) -> bool {
         matches!(expectation.checks.status, Some(Statuses::All(401 | 403))) && expectation.checks.backend.is_none()
     };
     request.expect.as_ref().is_some_and(denies)
-        && !request.headers.keys().any(|header| header.eq_ignore_ascii_case("mock-status"))
+        && !request
+            .headers
+            .keys()
+            .any(|header| header.eq_ignore_ascii_case("mock-status"))
 }
 
 fn mismatch(subject: &str, matcher: &Value, found: Option<&str>) -> Option<String> {
@@ -95,9 +98,16 @@ fn mismatch(subject: &str, matcher: &Value, found: Option<&str>) -> Option<Strin
 impl<'de> Deserialize<'de> for Expectation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        let value = if value.is_object() { value } else { json!({ "status": value }) };
+        let value = if value.is_object() {
+            value
+        } else {
+            json!({ "status": value })
+        };
         let text = value.to_string().to_lowercase();
-        Ok(Self { checks: serde_json::from_value(value).map_err(D::Error::custom)?, text })
+        Ok(Self {
+            checks: serde_json::from_value(value).map_err(D::Error::custom)?,
+            text,
+        })
     }
 }
 
@@ -131,8 +141,17 @@ impl Expectation {
         if status != expected {
             return Some(vec![format!("expected {expected}, got {status}")]);
         }
-        let matcher = self.checks.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("location"));
-        Some(matcher.and_then(|(_, matcher)| mismatch("location", matcher, location)).into_iter().collect())
+        let matcher = self
+            .checks
+            .headers
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case("location"));
+        Some(
+            matcher
+                .and_then(|(_, matcher)| mismatch("location", matcher, location))
+                .into_iter()
+                .collect(),
+        )
     }
 
     /// Returns the expectations that a request to one of `mocks` does not meet, or `None` if HAProxy must fail it.
@@ -167,22 +186,37 @@ impl Expectation {
                 // The other checks would only repeat this failure.
                 if let Some(wrong) = exchanges.iter().find(|exchange| exchange.status != *status) {
                     let location = wrong.response.header("location").unwrap_or_default();
-                    return vec![format!("expected {status}, got {} {location}", wrong.response.start_line)];
+                    return vec![format!(
+                        "expected {status}, got {} {location}",
+                        wrong.response.start_line
+                    )];
                 }
             }
             Statuses::Sequence(expected) if *expected == statuses => {}
             Statuses::Sequence(expected) => problems.add(format!("expected {expected:?}, got {statuses:?}")),
             Statuses::Counts(expected) => problems.counts("statuses", expected, statuses.iter().map(u16::to_string)),
         }
-        let backend_rejects = call.request.headers.keys().any(|name| name.eq_ignore_ascii_case("mock-status"));
+        let backend_rejects = call
+            .request
+            .headers
+            .keys()
+            .any(|name| name.eq_ignore_ascii_case("mock-status"));
         let wants_none = matches!(&checks.backend, Some(Backends::All(name)) if name == "none");
         for exchange in exchanges {
             problems.headers("response", &checks.headers, &exchange.response);
-            problems.text("body", checks.body.as_ref(), Some(&String::from_utf8_lossy(&exchange.response.body)));
+            problems.text(
+                "body",
+                checks.body.as_ref(),
+                Some(&String::from_utf8_lossy(&exchange.response.body)),
+            );
             let milliseconds = usize::try_from(exchange.elapsed.as_millis()).unwrap_or(usize::MAX);
             problems.count("milliseconds", checks.milliseconds, milliseconds);
             let is_denied = matches!(exchange.status, 401 | 403) && !backend_rejects && checks.backend.is_none();
-            if let Some(seen) = exchange.seen(stage, Role::Backend).first().filter(|_| is_denied || wants_none) {
+            if let Some(seen) = exchange
+                .seen(stage, Role::Backend)
+                .first()
+                .filter(|_| is_denied || wants_none)
+            {
                 problems.add(format!("expected no request at a backend, but {} got one", seen.server));
             }
         }
@@ -197,7 +231,11 @@ impl Expectation {
             Some(Backends::Counts(expected)) => problems.counts("backends", expected, served.iter().cloned()),
             _ => {}
         }
-        problems.count("distinct backends", checks.distinct, served.iter().collect::<BTreeSet<_>>().len());
+        problems.count(
+            "distinct backends",
+            checks.distinct,
+            served.iter().collect::<BTreeSet<_>>().len(),
+        );
         for (name, role, checks) in [
             ("backend", Role::Backend, &checks.saw),
             ("auth", Role::Auth, &checks.auth),
@@ -215,7 +253,10 @@ impl Expectation {
 /// Returns the violations of what holds for every request, whatever it expects.
 pub(super) fn violations(stage: &Stage, call: &Call, exchange: &Exchange) -> Vec<String> {
     let mut problems = Vec::new();
-    for seen in [Role::Backend, Role::Auth, Role::Mirror].into_iter().flat_map(|role| exchange.seen(stage, role)) {
+    for seen in [Role::Backend, Role::Auth, Role::Mirror]
+        .into_iter()
+        .flat_map(|role| exchange.seen(stage, role))
+    {
         let target = seen.request.word(1);
         if call.request.head.is_empty() && call.path.starts_with('/') && !target.starts_with('/') {
             problems.push(format!(
@@ -244,7 +285,11 @@ pub(super) fn differences(
     let [nginx, haptic] = [nginx, haptic].map(|exchange| observations(stage, call, compared, exchange));
     let different = nginx.into_iter().zip(haptic).filter(|(nginx, haptic)| nginx != haptic);
     let describe = |((name, nginx), (_, haptic)): (Observation, Observation)| {
-        format!("{name}: nginx has {}, haptic has {}", shown(nginx.as_deref()), shown(haptic.as_deref()))
+        format!(
+            "{name}: nginx has {}, haptic has {}",
+            shown(nginx.as_deref()),
+            shown(haptic.as_deref())
+        )
     };
     different.map(describe).collect()
 }
@@ -255,18 +300,34 @@ fn observations(stage: &Stage, call: &Call, compared: &ComparedHeaders, exchange
     let response = &exchange.response;
     let absolute = |location: String| {
         let is_path = location.starts_with('/') && !location.starts_with("//");
-        if is_path { format!("{}://{}{location}", call.variant.scheme, call.host) } else { location }
+        if is_path {
+            format!("{}://{}{location}", call.variant.scheme, call.host)
+        } else {
+            location
+        }
     };
-    let body = (200..300).contains(&exchange.status).then(|| String::from_utf8_lossy(&response.body).into_owned());
+    let body = (200..300)
+        .contains(&exchange.status)
+        .then(|| String::from_utf8_lossy(&response.body).into_owned());
     let mut observations = vec![
         ("status".to_owned(), Some(exchange.status.to_string())),
         ("location".to_owned(), response.header("location").map(absolute)),
         ("body".to_owned(), body),
     ];
-    observations.extend(compared.response.iter().map(|name| (format!("response {name}"), response.field(name))));
-    for (mock, role, headers) in [("backend", Role::Backend, &compared.backend), ("auth", Role::Auth, &compared.auth)] {
+    observations.extend(
+        compared
+            .response
+            .iter()
+            .map(|name| (format!("response {name}"), response.field(name))),
+    );
+    for (mock, role, headers) in [
+        ("backend", Role::Backend, &compared.backend),
+        ("auth", Role::Auth, &compared.auth),
+    ] {
         let seen = exchange.seen(stage, role).pop();
-        let target = seen.as_ref().map(|seen| format!("{} at {}", seen.request.word(0), seen.server));
+        let target = seen
+            .as_ref()
+            .map(|seen| format!("{} at {}", seen.request.word(0), seen.server));
         let path = seen.as_ref().map(|seen| seen.request.word(1).to_owned());
         observations.extend([(format!("{mock} request"), target), (format!("{mock} path"), path)]);
         let header = |name: &str| seen.as_ref()?.request.field(name);
@@ -293,7 +354,11 @@ impl Problems {
 
     fn headers(&mut self, subject: &str, expected: &Map<String, Value>, message: &Message) {
         for (name, matcher) in expected {
-            self.text(&format!("{subject} {name}"), Some(matcher), message.field(name).as_deref());
+            self.text(
+                &format!("{subject} {name}"),
+                Some(matcher),
+                message.field(name).as_deref(),
+            );
         }
     }
 
@@ -308,7 +373,9 @@ impl Problems {
         for value in values {
             *actual.entry(value).or_insert(0) += 1;
         }
-        let all_met = expected.iter().all(|(name, count)| count.contains(actual.get(name).copied().unwrap_or(0)));
+        let all_met = expected
+            .iter()
+            .all(|(name, count)| count.contains(actual.get(name).copied().unwrap_or(0)));
         if !all_met || actual.keys().any(|name| !expected.contains_key(name)) {
             self.add(format!("{subject}: expected {expected:?}, got {actual:?}"));
         }
@@ -316,13 +383,25 @@ impl Problems {
 
     /// Checks the last request that each exchange caused, and the total number of requests.
     fn seen(&mut self, mock: &str, checks: &SeenChecks, exchanges: &[Vec<Seen>]) {
-        self.count(&format!("{mock} requests"), checks.count, exchanges.iter().map(Vec::len).sum());
+        self.count(
+            &format!("{mock} requests"),
+            checks.count,
+            exchanges.iter().map(Vec::len).sum(),
+        );
         if checks.count.is_none() && exchanges.iter().any(Vec::is_empty) {
             self.add(format!("the {mock} got no request"));
         }
         for seen in exchanges.iter().filter_map(|seen| seen.last()) {
-            self.text(&format!("{mock} method"), checks.method.as_ref(), Some(seen.request.word(0)));
-            self.text(&format!("{mock} path"), checks.path.as_ref(), Some(seen.request.word(1)));
+            self.text(
+                &format!("{mock} method"),
+                checks.method.as_ref(),
+                Some(seen.request.word(0)),
+            );
+            self.text(
+                &format!("{mock} path"),
+                checks.path.as_ref(),
+                Some(seen.request.word(1)),
+            );
             self.headers(mock, &checks.headers, &seen.request);
             self.count(&format!("{mock} body bytes"), checks.body, seen.body_bytes);
         }

@@ -17,12 +17,25 @@ impl Finding {
     pub(super) fn new(object: &str, finding: &Value) -> Self {
         let field = |name: &str| finding[name].as_str().unwrap_or_default();
         let reason = finding["reason"].as_str().unwrap_or(field("code")).to_owned();
-        let line = format!("{} {reason} on {object}: {} ({})", field("severity"), field("message"), field("nextStep"));
+        let line = format!(
+            "{} {reason} on {object}: {} ({})",
+            field("severity"),
+            field("message"),
+            field("nextStep")
+        );
         // A Gateway API route reports this under the reason of a condition.
         if field("message").contains("is closed, because") && object.contains("Route ") {
-            return Self { reasons: vec![reason, "RouteClosed".to_owned()], is_error: false, line };
+            return Self {
+                reasons: vec![reason, "RouteClosed".to_owned()],
+                is_error: false,
+                line,
+            };
         }
-        Self { reasons: vec![reason], is_error: field("severity") == "error", line }
+        Self {
+            reasons: vec![reason],
+            is_error: field("severity") == "error",
+            line,
+        }
     }
 
     /// Matches `REASON` or `REASON TEXT`. ` ... ` separates several texts.
@@ -33,7 +46,10 @@ impl Finding {
 }
 
 pub(super) fn check_findings(case: &Case, findings: &[Finding]) -> Vec<String> {
-    let missing = case.findings.iter().filter(|pattern| !findings.iter().any(|finding| finding.matches(pattern)));
+    let missing = case
+        .findings
+        .iter()
+        .filter(|pattern| !findings.iter().any(|finding| finding.matches(pattern)));
     let mut problems: Vec<_> = missing.map(|pattern| format!("missing finding: {pattern}")).collect();
     let is_incomplete = !problems.is_empty();
     for finding in findings {

@@ -74,8 +74,18 @@ pub(super) fn gateway(
         json!({ "name": "http", "protocol": "HTTP", "port": stage.shop.http().port() }),
         json!({ "name": "https", "protocol": "HTTPS", "port": stage.shop.https().port(), "tls": tls }),
     ];
-    listeners.extend(written.get("listeners").and_then(Value::as_array).into_iter().flatten().cloned());
-    for listener in listeners.iter_mut().filter(|listener| listener["allowedRoutes"].is_null()) {
+    listeners.extend(
+        written
+            .get("listeners")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+            .cloned(),
+    );
+    for listener in listeners
+        .iter_mut()
+        .filter(|listener| listener["allowedRoutes"].is_null())
+    {
         listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
     }
     let mut spec = json!({ "gatewayClassName": "haptic", "addresses": [{ "value": address.ip() }] });
@@ -100,9 +110,18 @@ impl Route {
     pub(super) fn manifest(&self, stage: &Stage, source: &Source, index: usize) -> Value {
         let kind = self.kind.as_deref().unwrap_or("HTTPRoute");
         let name = self.name.clone().unwrap_or_else(|| format!("route-{}", index + 1));
-        let mut metadata = metadata(&name, self.namespace.as_ref().unwrap_or(&source.namespace), self.age, index);
+        let mut metadata = metadata(
+            &name,
+            self.namespace.as_ref().unwrap_or(&source.namespace),
+            self.age,
+            index,
+        );
         metadata["annotations"] = json!(self.annotations);
-        let namespace = if source.case.gateway.is_some() { &source.namespace } else { SHARED_NAMESPACE };
+        let namespace = if source.case.gateway.is_some() {
+            &source.namespace
+        } else {
+            SHARED_NAMESPACE
+        };
         let mut spec = json!({ "parentRefs": [{ "name": "edge", "namespace": namespace }] });
         if let Some(listener) = &self.listener {
             spec["parentRefs"][0]["sectionName"] = json!(listener);
@@ -111,7 +130,12 @@ impl Route {
             spec["hostnames"] = json!([source.host()]);
         }
         let default = self.rules.is_empty().then(Rule::default);
-        spec["rules"] = self.rules.iter().chain(&default).map(|rule| rule.manifest(stage)).collect();
+        spec["rules"] = self
+            .rules
+            .iter()
+            .chain(&default)
+            .map(|rule| rule.manifest(stage))
+            .collect();
         merge(&mut spec, &self.spec);
         object(kind, metadata, spec)
     }
@@ -122,8 +146,11 @@ impl Route {
 impl Rule {
     fn manifest(&self, stage: &Stage) -> Value {
         let service = self.service.as_deref().unwrap_or("app");
-        let port =
-            stage.fixtures.services.get(service).map_or(DEFAULT_PORT, |mock| mock.service_port.unwrap_or(mock.port));
+        let port = stage
+            .fixtures
+            .services
+            .get(service)
+            .map_or(DEFAULT_PORT, |mock| mock.service_port.unwrap_or(mock.port));
         let mut rule = json!({ "backendRefs": [{ "name": service, "port": port }] });
         if let Some(path) = &self.path {
             rule["matches"] = json!([{ "path": { "type": "PathPrefix", "value": path } }]);
@@ -132,7 +159,12 @@ impl Rule {
             let reference = json!({ "group": "haptic.rs", "kind": "RoutePolicy", "name": name });
             json!({ "type": "ExtensionRef", "extensionRef": reference })
         };
-        let filters: Vec<_> = self.policy.iter().map(reference).chain(self.filters.iter().cloned()).collect();
+        let filters: Vec<_> = self
+            .policy
+            .iter()
+            .map(reference)
+            .chain(self.filters.iter().cloned())
+            .collect();
         if !filters.is_empty() {
             rule["filters"] = filters.into();
         }
@@ -146,11 +178,23 @@ impl Rule {
 impl Policy {
     pub(super) fn manifest(&self, source: &Source, index: usize) -> Value {
         let name = self.name.clone().unwrap_or_else(|| format!("policy-{}", index + 1));
-        let metadata = metadata(&name, self.namespace.as_ref().unwrap_or(&source.namespace), self.age, index);
+        let metadata = metadata(
+            &name,
+            self.namespace.as_ref().unwrap_or(&source.namespace),
+            self.age,
+            index,
+        );
         let reference = |target: &String| -> Value {
-            let group = if target.starts_with("Ingress/") { "networking.k8s.io" } else { GROUP };
+            let group = if target.starts_with("Ingress/") {
+                "networking.k8s.io"
+            } else {
+                GROUP
+            };
             let parts = [group].into_iter().chain(target.split('/'));
-            ["group", "kind", "name", "sectionName"].into_iter().zip(parts).collect()
+            ["group", "kind", "name", "sectionName"]
+                .into_iter()
+                .zip(parts)
+                .collect()
         };
         let mut spec = Value::Object(self.spec.clone());
         if !self.targets.is_empty() {

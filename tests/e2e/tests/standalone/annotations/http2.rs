@@ -63,7 +63,16 @@ pub(super) async fn exchange_with_trailers(
         while let Some(rest) = unsent.filter(|rest| rest.is_empty() || windows.iter().all(|window| *window > 0)) {
             let allowed = usize::try_from(windows[0].min(windows[1])).unwrap_or_default();
             let (chunk, rest) = rest.split_at(rest.len().min(MAX_FRAME_BYTES).min(allowed));
-            output.extend(frame(DATA, if rest.is_empty() && trailers.is_empty() { END_STREAM } else { 0 }, 1, chunk));
+            output.extend(frame(
+                DATA,
+                if rest.is_empty() && trailers.is_empty() {
+                    END_STREAM
+                } else {
+                    0
+                },
+                1,
+                chunk,
+            ));
             if rest.is_empty() && !trailers.is_empty() {
                 output.extend(frame(HEADERS, END_HEADERS | END_STREAM, 1, &encode_fields(trailers)));
             }
@@ -75,10 +84,18 @@ pub(super) async fn exchange_with_trailers(
         if connection.write_all(&std::mem::take(&mut output)).await.is_err() || connection.flush().await.is_err() {
             unsent = None;
         }
-        let Frame { kind, flags, stream, payload } = read_frame(&mut connection).await?;
+        let Frame {
+            kind,
+            flags,
+            stream,
+            payload,
+        } = read_frame(&mut connection).await?;
         match kind {
             SETTINGS if flags & ACK == 0 => {
-                for setting in payload.chunks(6).filter(|setting| setting.starts_with(&INITIAL_WINDOW_SETTING)) {
+                for setting in payload
+                    .chunks(6)
+                    .filter(|setting| setting.starts_with(&INITIAL_WINDOW_SETTING))
+                {
                     windows[1] += i64::from(number(&setting[2..])) - DEFAULT_WINDOW;
                 }
                 output = frame(SETTINGS, ACK, 0, &[]);
@@ -97,7 +114,11 @@ pub(super) async fn exchange_with_trailers(
             }
             RST_STREAM => bail!("the stream was reset with code {}", number(&payload)),
             GOAWAY => {
-                ensure!(number(&payload[4..8]) == 0, "the connection failed with code {}", number(&payload[4..8]));
+                ensure!(
+                    number(&payload[4..8]) == 0,
+                    "the connection failed with code {}",
+                    number(&payload[4..8])
+                );
             }
             _ => {}
         }
@@ -124,15 +145,29 @@ fn opening(fields: &[(String, String)], has_body: bool) -> Vec<u8> {
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = payload.len().to_be_bytes();
-    [&length[length.len() - 3..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+    [
+        &length[length.len() - 3..],
+        &[kind, flags],
+        &stream.to_be_bytes(),
+        payload,
+    ]
+    .concat()
 }
 
 async fn read_frame(connection: &mut (impl AsyncRead + Unpin)) -> Result<Frame> {
     let mut head = [0; 9];
-    connection.read_exact(&mut head).await.context("the connection was closed")?;
+    connection
+        .read_exact(&mut head)
+        .await
+        .context("the connection was closed")?;
     let mut payload = vec![0; usize::try_from(number(&head[..3]))?];
     connection.read_exact(&mut payload).await.context("read a frame")?;
-    Ok(Frame { kind: head[3], flags: head[4], stream: number(&head[5..]), payload })
+    Ok(Frame {
+        kind: head[3],
+        flags: head[4],
+        stream: number(&head[5..]),
+        payload,
+    })
 }
 
 fn number(bytes: &[u8]) -> u32 {
@@ -179,15 +214,28 @@ fn decode(mut block: &[u8], response: &mut Message) -> Result<()> {
         }
         let (name, value) = match decode_integer(&mut block, mask)?.checked_sub(1) {
             Some(index) => {
-                let entry = STATIC_TABLE.split(' ').nth(index).context("a header refers to the dynamic table")?;
+                let entry = STATIC_TABLE
+                    .split(' ')
+                    .nth(index)
+                    .context("a header refers to the dynamic table")?;
                 let (name, value) = entry.split_once('=').unwrap_or((entry, ""));
-                (name.to_owned(), if is_indexed { value.to_owned() } else { decode_text(&mut block)? })
+                (
+                    name.to_owned(),
+                    if is_indexed {
+                        value.to_owned()
+                    } else {
+                        decode_text(&mut block)?
+                    },
+                )
             }
             None => (decode_text(&mut block)?, decode_text(&mut block)?),
         };
         if name == ":status" {
             // This replaces an interim response.
-            *response = Message { start_line: format!("HTTP/2 {value}"), ..Message::default() };
+            *response = Message {
+                start_line: format!("HTTP/2 {value}"),
+                ..Message::default()
+            };
         } else {
             response.headers.push((name, value));
         }
@@ -196,7 +244,12 @@ fn decode(mut block: &[u8], response: &mut Message) -> Result<()> {
 }
 
 fn decode_integer(block: &mut &[u8], mask: u8) -> Result<usize> {
-    let mut next = || block.split_off_first().copied().context("the header block is truncated");
+    let mut next = || {
+        block
+            .split_off_first()
+            .copied()
+            .context("the header block is truncated")
+    };
     let mut integer = usize::from(next()? & mask);
     let mut shift = 0;
     let mut continues = integer == usize::from(mask);
@@ -210,7 +263,10 @@ fn decode_integer(block: &mut &[u8], mask: u8) -> Result<usize> {
 }
 
 fn decode_text(block: &mut &[u8]) -> Result<String> {
-    ensure!(block.first().is_none_or(|byte| byte & 0x80 == 0), "a header has Huffman codes");
+    ensure!(
+        block.first().is_none_or(|byte| byte & 0x80 == 0),
+        "a header has Huffman codes"
+    );
     let length = decode_integer(block, 0x7f)?;
     Ok(String::from_utf8_lossy(block.split_off(..length).context("a header is truncated")?).into_owned())
 }

@@ -14,24 +14,53 @@ use super::{
 
 /// Returns the objects of a case, with their annotations and policies.
 pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec<Value>> {
-    let mut objects: Vec<_> =
-        case.ingresses.iter().enumerate().map(|(index, spec)| ingress(source, index, spec)).collect();
-    objects.extend(case.routes.iter().enumerate().map(|(index, route)| route.manifest(stage, source, index)));
-    objects.extend(case.policies.iter().enumerate().map(|(index, policy)| policy.manifest(source, index)));
+    let mut objects: Vec<_> = case
+        .ingresses
+        .iter()
+        .enumerate()
+        .map(|(index, spec)| ingress(source, index, spec))
+        .collect();
+    objects.extend(
+        case.routes
+            .iter()
+            .enumerate()
+            .map(|(index, route)| route.manifest(stage, source, index)),
+    );
+    objects.extend(
+        case.policies
+            .iter()
+            .enumerate()
+            .map(|(index, policy)| policy.manifest(source, index)),
+    );
     let mut namespaces = BTreeSet::from([source.namespace.clone()]);
     namespaces.extend(case.ingresses.iter().filter_map(|ingress| ingress.namespace.clone()));
     namespaces.extend(source.mentions("<other_namespace>").then(|| source.other_namespace()));
-    let services: Vec<_> =
-        stage.fixtures.services.iter().filter(|(name, _)| *name == "app" || source.mentions(name)).collect();
+    let services: Vec<_> = stage
+        .fixtures
+        .services
+        .iter()
+        .filter(|(name, _)| *name == "app" || source.mentions(name))
+        .collect();
     for namespace in &namespaces {
         for (name, fixture) in &services {
-            objects.extend(service(stage, namespace, name, fixture, case.service_annotations.get(*name)));
+            objects.extend(service(
+                stage,
+                namespace,
+                name,
+                fixture,
+                case.service_annotations.get(*name),
+            ));
         }
         if case.gateway.is_some() || case.ingresses.iter().any(|ingress| ingress.tls) {
             objects.push(tls_secret(stage, namespace, "tls", &source.host())?);
         }
         if source.mentions("wildcard-tls") {
-            objects.push(tls_secret(stage, namespace, "wildcard-tls", &format!("*.{}", source.host()))?);
+            objects.push(tls_secret(
+                stage,
+                namespace,
+                "wildcard-tls",
+                &format!("*.{}", source.host()),
+            )?);
         }
     }
     for (name, data) in &case.secrets {
@@ -67,27 +96,37 @@ pub(super) fn marker(stage: &Stage, name: &str) -> Vec<Value> {
             "rules": [{ "host": host, "http": { "paths": [path] } }],
         },
     });
-    service(stage, "marker", "app", &stage.fixtures.services["app"], None).into_iter().chain([ingress]).collect()
+    service(stage, "marker", "app", &stage.fixtures.services["app"], None)
+        .into_iter()
+        .chain([ingress])
+        .collect()
 }
 
 fn ingress(source: &Source, index: usize, ingress: &Ingress) -> Value {
     let path = |path: &str, path_type: Option<&String>, service: Option<&String>| {
-        let path_type = path_type.or(ingress.path_type.as_ref()).map_or("Prefix", String::as_str);
+        let path_type = path_type
+            .or(ingress.path_type.as_ref())
+            .map_or("Prefix", String::as_str);
         let service = service.or(ingress.service.as_ref()).map_or("app", String::as_str);
         json!({ "path": path, "pathType": path_type, "backend": backend(service) })
     };
     let mut paths: Vec<_> = (ingress.paths.iter())
         .map(|written| match written {
             IngressPath::Plain(text) => path(text, None, None),
-            IngressPath::Detailed { path: text, path_type, service } => {
-                path(text, path_type.as_ref(), service.as_ref())
-            }
+            IngressPath::Detailed {
+                path: text,
+                path_type,
+                service,
+            } => path(text, path_type.as_ref(), service.as_ref()),
         })
         .collect();
     if paths.is_empty() {
         paths.push(path("/", None, None));
     }
-    let hosts = ingress.host.as_ref().map_or_else(|| vec![source.host()], |hosts| hosts.as_slice().to_vec());
+    let hosts = ingress
+        .host
+        .as_ref()
+        .map_or_else(|| vec![source.host()], |hosts| hosts.as_slice().to_vec());
     let rule = |host: &String| {
         let mut rule = json!({ "http": { "paths": paths } });
         if !host.is_empty() {
@@ -108,7 +147,10 @@ fn ingress(source: &Source, index: usize, ingress: &Ingress) -> Value {
 
 /// Turns the keys of the form `/NAME` into keys without a prefix.
 fn annotations(written: &Texts) -> Texts {
-    written.iter().map(|(key, text)| (key.trim_start_matches('/').to_owned(), text.clone())).collect()
+    written
+        .iter()
+        .map(|(key, text)| (key.trim_start_matches('/').to_owned(), text.clone()))
+        .collect()
 }
 
 fn backend(service: &str) -> Value {
@@ -145,13 +187,23 @@ fn service(
 
 fn tls_secret(stage: &Stage, namespace: &str, name: &str, host: &str) -> Result<Value> {
     let pair = stage.server_certificate(host)?;
-    let data = BTreeMap::from([("tls.crt".to_owned(), pair.certificate), ("tls.key".to_owned(), pair.key)]);
+    let data = BTreeMap::from([
+        ("tls.crt".to_owned(), pair.certificate),
+        ("tls.key".to_owned(), pair.key),
+    ]);
     Ok(secret(namespace, name, &data))
 }
 
 fn secret(namespace: &str, name: &str, data: &Texts) -> Value {
-    let kind = if data.contains_key("tls.key") { "kubernetes.io/tls" } else { "Opaque" };
-    let data: Texts = data.iter().map(|(key, value)| (key.clone(), STANDARD.encode(value))).collect();
+    let kind = if data.contains_key("tls.key") {
+        "kubernetes.io/tls"
+    } else {
+        "Opaque"
+    };
+    let data: Texts = data
+        .iter()
+        .map(|(key, value)| (key.clone(), STANDARD.encode(value)))
+        .collect();
     let metadata = json!({ "name": name, "namespace": namespace });
     json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": kind, "data": data })
 }

@@ -46,16 +46,31 @@ const TCP: [Variant; 6] = [
 ];
 pub(super) const AS_WRITTEN: Variant = TCP[0];
 /// The headers that only HTTP/1.1 has, or that the other versions derive from the request.
-const HTTP1_HEADERS: [&str; 7] =
-    ["connection", "content-length", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
+const HTTP1_HEADERS: [&str; 7] = [
+    "connection",
+    "content-length",
+    "host",
+    "keep-alive",
+    "te",
+    "transfer-encoding",
+    "upgrade",
+];
 
 const fn variant(version: Version, scheme: &'static str, bodies: Bodies) -> Variant {
-    Variant { version, scheme, bodies }
+    Variant {
+        version,
+        scheme,
+        bodies,
+    }
 }
 
 /// Returns the variants over TCP. Older versions of HAProxy get all of them only in a long run.
 pub(super) fn variants(haproxy: &HaproxyBuild) -> &'static [Variant] {
-    if haproxy.has_dynamic_backends() || is_long_run() { &TCP } else { &TCP[..3] }
+    if haproxy.has_dynamic_backends() || is_long_run() {
+        &TCP
+    } else {
+        &TCP[..3]
+    }
 }
 
 /// Returns this many variants over TCP, or all of them in a long run.
@@ -67,17 +82,27 @@ pub(super) fn first_variants(count: usize) -> &'static [Variant] {
 pub(super) fn runs(source: &Source, case: &Case, variants: &[Variant]) -> Vec<Vec<Variant>> {
     let count = case.requests.len();
     // A second run would find the allowance used up, so the requests take turns.
-    if case.once || ["rate-limit", "rateLimit", "limit-rp"].iter().any(|key| source.mentions(key)) {
+    if case.once
+        || ["rate-limit", "rateLimit", "limit-rp"]
+            .iter()
+            .any(|key| source.mentions(key))
+    {
         let small = variants.iter().filter(|variant| variant.bodies == Bodies::AsWritten);
         return vec![small.cycle().take(count).copied().collect()];
     }
-    let limits_bodies =
-        ["body-size", "body_size", "BodySize", "bandwidth", "limit-rate"].iter().any(|key| source.mentions(key));
+    let limits_bodies = ["body-size", "body_size", "BodySize", "bandwidth", "limit-rate"]
+        .iter()
+        .any(|key| source.mentions(key));
     let is_wanted = |(index, variant): &(usize, &Variant)| match variant.bodies {
         Bodies::Large => !limits_bodies,
         Bodies::AsWritten => *index < 2 || !is_timed(source) || is_long_run(),
     };
-    variants.iter().enumerate().filter(is_wanted).map(|(_, variant)| vec![*variant; count]).collect()
+    variants
+        .iter()
+        .enumerate()
+        .filter(is_wanted)
+        .map(|(_, variant)| vec![*variant; count])
+        .collect()
 }
 
 /// Returns whether a case delays a response or measures its duration.
@@ -101,8 +126,12 @@ impl Variant {
             None if request.depends_on_scheme() => vec!["http"],
             None => vec![self.scheme],
         };
-        let has_header =
-            |names: &[&str]| request.headers.keys().any(|header| names.contains(&&*header.to_ascii_lowercase()));
+        let has_header = |names: &[&str]| {
+            request
+                .headers
+                .keys()
+                .any(|header| names.contains(&&*header.to_ascii_lowercase()))
+        };
         let version = |scheme| match request.http2 {
             Some(true) => Version::Http2,
             Some(false) => Version::Http1,
@@ -113,14 +142,29 @@ impl Variant {
             None if self.version == Version::Http3 && request.has_body_over(MAX_HTTP3_BODY_BYTES) => Version::Http1,
             None => self.version,
         };
-        let bodies = if request.can_be_large() { self.bodies } else { Bodies::AsWritten };
-        schemes.into_iter().map(|scheme| Self { version: version(scheme), scheme, bodies }).collect()
+        let bodies = if request.can_be_large() {
+            self.bodies
+        } else {
+            Bodies::AsWritten
+        };
+        schemes
+            .into_iter()
+            .map(|scheme| Self {
+                version: version(scheme),
+                scheme,
+                bodies,
+            })
+            .collect()
     }
 }
 
 impl fmt::Display for Variant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bodies = if self.bodies == Bodies::Large { ", large bodies" } else { "" };
+        let bodies = if self.bodies == Bodies::Large {
+            ", large bodies"
+        } else {
+            ""
+        };
         write!(f, "{:?} {}{bodies}:", self.version, self.scheme)
     }
 }

@@ -18,7 +18,10 @@ pub(crate) struct Message {
 
 impl Message {
     pub(crate) async fn read_head(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<Self> {
-        let mut message = Self { start_line: read_line(stream).await?, ..Self::default() };
+        let mut message = Self {
+            start_line: read_line(stream).await?,
+            ..Self::default()
+        };
         message.read_fields(stream).await?;
         Ok(message)
     }
@@ -46,7 +49,10 @@ impl Message {
     }
 
     pub(crate) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.headers.iter().filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+        self.headers
+            .iter()
+            .filter(move |(key, _)| key.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.as_str())
     }
 
     /// Joins all values of a header, so that a forged duplicate cannot hide behind the expected value.
@@ -57,8 +63,13 @@ impl Message {
 
     /// Returns a header's value, or for `name/NAME` the spelling of its name.
     pub(super) fn field(&self, name: &str) -> Option<String> {
-        let Some(name) = name.strip_prefix("name/") else { return self.header(name) };
-        self.spellings.iter().find(|spelling| spelling.eq_ignore_ascii_case(name)).cloned()
+        let Some(name) = name.strip_prefix("name/") else {
+            return self.header(name);
+        };
+        self.spellings
+            .iter()
+            .find(|spelling| spelling.eq_ignore_ascii_case(name))
+            .cloned()
     }
 
     async fn read_fields(&mut self, stream: &mut (impl AsyncBufRead + Unpin)) -> Result<()> {
@@ -72,13 +83,19 @@ impl Message {
     async fn read_bytes(&mut self, stream: &mut (impl AsyncBufRead + Unpin), length: usize) -> Result<()> {
         let start = self.body.len();
         self.body.resize(start + length, 0);
-        stream.read_exact(&mut self.body[start..]).await.context("read the body")?;
+        stream
+            .read_exact(&mut self.body[start..])
+            .await
+            .context("read the body")?;
         Ok(())
     }
 }
 
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String> {
     let mut line = Vec::new();
-    ensure!(stream.read_until(b'\n', &mut line).await? > 0, "the connection was closed");
+    ensure!(
+        stream.read_until(b'\n', &mut line).await? > 0,
+        "the connection was closed"
+    );
     Ok(String::from_utf8_lossy(&line).trim_end().to_owned())
 }

@@ -51,7 +51,9 @@ type Log = Arc<Mutex<Vec<Seen>>>;
 
 impl Mocks {
     pub(crate) async fn start(&mut self, name: &str, address: SocketAddr) -> Result<()> {
-        let listener = TcpListener::bind(address).await.with_context(|| format!("start {name} on {address}"))?;
+        let listener = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("start {name} on {address}"))?;
         let name = name.to_owned();
         let log = self.log.clone();
         self.listeners.spawn(async move {
@@ -76,7 +78,9 @@ impl Mocks {
     }
 
     pub(super) async fn start_dns(&mut self, address: SocketAddr, zones: BTreeMap<String, Ipv4Addr>) -> Result<()> {
-        let socket = UdpSocket::bind(address).await.with_context(|| format!("start the name server on {address}"))?;
+        let socket = UdpSocket::bind(address)
+            .await
+            .with_context(|| format!("start the name server on {address}"))?;
         self.listeners.spawn(dns::serve(socket, zones));
         Ok(())
     }
@@ -87,7 +91,10 @@ impl Mocks {
     }
 
     pub(crate) fn requests_since(&self, position: usize) -> Vec<Message> {
-        self.log.lock()[position..].iter().map(|seen| seen.request.clone()).collect()
+        self.log.lock()[position..]
+            .iter()
+            .map(|seen| seen.request.clone())
+            .collect()
     }
 
     /// Returns the requests after `position` that have this ID. A proxy may drop the client's headers, so a request
@@ -113,7 +120,12 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
         let mut request = Message::read_head(&mut stream).await?;
         request.read_body(&mut stream).await?;
         let body_bytes = std::mem::take(&mut request.body).len();
-        log.lock().push(Seen { server: server.clone(), role, request: request.clone(), body_bytes });
+        log.lock().push(Seen {
+            server: server.clone(),
+            role,
+            request: request.clone(),
+            body_bytes,
+        });
         let prefix = match server.as_str() {
             "auth" | "mirror" | "errors" => format!("{server}-mock-"),
             _ => "mock-".to_owned(),
@@ -126,17 +138,32 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
 
         if let Some(milliseconds) = control("delay") {
             // Stays silent until the delay is over or the proxy gives up.
-            if timeout(Duration::from_millis(milliseconds.parse()?), stream.fill_buf()).await.is_ok() {
+            if timeout(Duration::from_millis(milliseconds.parse()?), stream.fill_buf())
+                .await
+                .is_ok()
+            {
                 return Ok(());
             }
         }
         if control("close").is_some() {
             return Ok(());
         }
-        let (status, mut headers) = if role == Role::Auth { authenticate(&request) } else { (200, Vec::new()) };
+        let (status, mut headers) = if role == Role::Auth {
+            authenticate(&request)
+        } else {
+            (200, Vec::new())
+        };
         let status = control("status").map_or(Ok(status), |status| status.parse())?;
-        headers.extend(request.values(&format!("{prefix}header")).filter(|_| obeys).map(str::to_owned));
-        if !headers.iter().any(|line| line.to_ascii_lowercase().starts_with("content-type:")) {
+        headers.extend(
+            request
+                .values(&format!("{prefix}header"))
+                .filter(|_| obeys)
+                .map(str::to_owned),
+        );
+        if !headers
+            .iter()
+            .any(|line| line.to_ascii_lowercase().starts_with("content-type:"))
+        {
             headers.push("Content-Type: text/plain".to_owned());
         }
         let mut body = control("size").map_or(Ok(server.clone()), |size| size.parse().map(|size| "x".repeat(size)))?;
@@ -158,21 +185,32 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
 /// Returns how often the mocks of a role have received a request.
 fn attempts(log: &Log, role: Role, request: &Message) -> usize {
     let id = request.values(ID_HEADER).next();
-    log.lock().iter().filter(|seen| seen.role == role && seen.request.values(ID_HEADER).next() == id).count()
+    log.lock()
+        .iter()
+        .filter(|seen| seen.role == role && seen.request.values(ID_HEADER).next() == id)
+        .count()
 }
 
 /// Returns the auth service's status and header lines for the user in the cookie `session` or in a bearer token.
 fn authenticate(request: &Message) -> (u16, Vec<String>) {
     let mut cookies = request.values("cookie").flat_map(|line| line.split(';'));
-    let token = request.values("authorization").find_map(|value| value.strip_prefix("Bearer "));
+    let token = request
+        .values("authorization")
+        .find_map(|value| value.strip_prefix("Bearer "));
     let identity = |user: &str| vec![format!("X-User: {user}"), format!("X-Email: {user}@example.test")];
-    match cookies.find_map(|cookie| cookie.trim().strip_prefix("session=")).or(token) {
+    match cookies
+        .find_map(|cookie| cookie.trim().strip_prefix("session="))
+        .or(token)
+    {
         None => (401, vec!["WWW-Authenticate: Bearer realm=\"mock\"".to_owned()]),
         Some("banned") => (403, Vec::new()),
         Some("moved") => (302, vec!["Location: https://login.test/moved".to_owned()]),
         Some("broken") => (500, Vec::new()),
         Some("anonymous") => (200, Vec::new()),
-        Some("stale") => (200, [identity("stale"), vec!["Set-Cookie: session=fresh; Path=/".to_owned()]].concat()),
+        Some("stale") => (
+            200,
+            [identity("stale"), vec!["Set-Cookie: session=fresh; Path=/".to_owned()]].concat(),
+        ),
         Some(user) => (200, identity(user)),
     }
 }

@@ -46,14 +46,25 @@ async fn findings_and_decisions_match_the_cases() -> Result<()> {
         decided += report.decided;
         failures.extend(report.failures);
     }
-    ensure!(failures.is_empty(), "{} failures among {decided} requests:\n{}", failures.len(), failures.join("\n"));
-    ensure!(decided >= MIN_DECIDED_REQUESTS || !selection().is_empty(), "only {decided} requests were decided");
+    ensure!(
+        failures.is_empty(),
+        "{} failures among {decided} requests:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
+    ensure!(
+        decided >= MIN_DECIDED_REQUESTS || !selection().is_empty(),
+        "only {decided} requests were decided"
+    );
     Ok(())
 }
 
 async fn check_group(sources: &[Source]) -> Result<Report> {
     let stage = Stage::open().await?;
-    let cases = sources.iter().map(|source| source.expand(&stage.placeholders)).collect::<Result<Vec<_>>>()?;
+    let cases = sources
+        .iter()
+        .map(|source| source.expand(&stage.placeholders))
+        .collect::<Result<Vec<_>>>()?;
     stage.configure(&cases[0])?;
     let mut objects = Vec::new();
     for (source, case) in sources.iter().zip(&cases) {
@@ -61,17 +72,32 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
     }
     stage.shop.apply("cases", &objects)?;
 
-    let OfflineRender { loaded, prepared, rendered } = &render(vec![stage.shop.manifests()])?;
+    let OfflineRender {
+        loaded,
+        prepared,
+        rendered,
+    } = &render(vec![stage.shop.manifests()])?;
     let snapshot = &prepared.store.snapshot();
     let tracer = Tracer {
         stage: &stage,
-        explainer: Explainer { rendered, snapshot, renderer: &prepared.renderer, sources: &loaded.candidate.sources },
+        explainer: Explainer {
+            rendered,
+            snapshot,
+            renderer: &prepared.renderer,
+            sources: &loaded.candidate.sources,
+        },
         plugin: RouteTracer::new(&haptic_command::offline::plugin_loader()?),
     };
     let mut report = Report::default();
-    for (source, case) in sources.iter().zip(&cases).filter(|(_, case)| case.needs_haproxy.is_none()) {
+    for (source, case) in sources
+        .iter()
+        .zip(&cases)
+        .filter(|(_, case)| case.needs_haproxy.is_none())
+    {
         let problems = check_findings(case, &case_findings(source, &rendered.findings));
-        report.failures.extend(problems.iter().map(|problem| format!("{}: {problem}", source.label)));
+        report
+            .failures
+            .extend(problems.iter().map(|problem| format!("{}: {problem}", source.label)));
         if !UNDECIDABLE.iter().any(|text| source.mentions(text)) {
             tracer.check_requests(source, case, &mut report)?;
         }
@@ -82,8 +108,10 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
 fn case_findings(source: &Source, findings: &[haptic_model::Finding]) -> Vec<Finding> {
     let namespaces = [source.namespace.clone(), source.other_namespace()];
     let convert = |finding: &haptic_model::Finding| {
-        let object =
-            finding.object.as_ref().filter(|object| namespaces.iter().any(|own| **own == *object.namespace))?;
+        let object = finding
+            .object
+            .as_ref()
+            .filter(|object| namespaces.iter().any(|own| **own == *object.namespace))?;
         let mut fields = json!(finding);
         fields["nextStep"] = json!(finding.hint);
         Some(Finding::new(&object.to_string(), &fields))
@@ -106,11 +134,21 @@ impl Tracer<'_> {
             let paths = request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice);
             for path in paths.iter().filter(|path| matrix::is_origin_form(path)) {
                 for variant in matrix::AS_WRITTEN.apply(request, path) {
-                    let call = Call { request, variant, host, path, namespace: &source.namespace };
-                    let Some(problems) = self.check_call(&call, expectation)? else { continue };
+                    let call = Call {
+                        request,
+                        variant,
+                        host,
+                        path,
+                        namespace: &source.namespace,
+                    };
+                    let Some(problems) = self.check_call(&call, expectation)? else {
+                        continue;
+                    };
                     report.decided += 1;
                     let label = format!("{}: request {number} ({variant} {path:.200})", source.label);
-                    report.failures.extend(problems.iter().map(|problem| format!("{label}: {problem}")));
+                    report
+                        .failures
+                        .extend(problems.iter().map(|problem| format!("{label}: {problem}")));
                 }
             }
         }
@@ -121,7 +159,11 @@ impl Tracer<'_> {
     fn check_call(&self, call: &Call, expectation: &Expectation) -> Result<Option<Vec<String>>> {
         let headers = call.header_lines("offline", &Client::default());
         let query = RouteQuery::new(&format!("{}://{}", call.variant.scheme, call.host), call.path);
-        let Ok(query) = query.with(call.method(), &call.source(self.stage), headers.iter().map(String::as_str)) else {
+        let Ok(query) = query.with(
+            call.method(),
+            &call.source(self.stage),
+            headers.iter().map(String::as_str),
+        ) else {
             // HAProxy's parser decides on a malformed request.
             return Ok(None);
         };
@@ -135,7 +177,9 @@ impl Tracer<'_> {
             Action::Close => expectation.check_reply(0, None),
             Action::Forward { target, .. } => {
                 let servers = trace.backend.iter().flat_map(|backend| &backend.servers);
-                let mocks: Vec<_> = servers.filter_map(|server| self.stage.mock_at(&server.address)).collect();
+                let mocks: Vec<_> = servers
+                    .filter_map(|server| self.stage.mock_at(&server.address))
+                    .collect();
                 expectation.check_forward(&mocks, target.as_deref().unwrap_or_default())
             }
         })

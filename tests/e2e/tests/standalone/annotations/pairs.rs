@@ -45,7 +45,10 @@ on_haproxy!(pairs_pass:
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
     let libraries = libraries_in(&repository_path("charts/libraries"))?;
     let entries = |field: &'static str| {
-        let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();
+        let all = libraries
+            .iter()
+            .filter_map(move |library| library["spec"][field].as_object())
+            .flatten();
         all.map(|(name, entry)| (name.as_str(), entry["template"].as_str().unwrap_or_default()))
     };
     let mut callers = Vec::new();
@@ -53,11 +56,19 @@ fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<(
         let loader = format!("lua-load general/{name}");
         let is_shared = entries("templateSnippets").any(|(_, snippet)| snippet.contains(&loader));
         let starts = ["\"http-after-res\"", "register_fetches", "register_converters"];
-        assert!(!is_shared || starts.iter().all(|start| !script.contains(start)), "load {name} per thread");
+        assert!(
+            !is_shared || starts.iter().all(|start| !script.contains(start)),
+            "load {name} per thread"
+        );
         // A filter has a context of its own.
-        let actions = script.split_once("filter.FLT_CFG_FL_HTX").map_or(script, |(before, _)| before);
+        let actions = script
+            .split_once("filter.FLT_CFG_FL_HTX")
+            .map_or(script, |(before, _)| before);
         let code = actions.lines().filter(|line| !line.trim_start().starts_with("--"));
-        if code.flat_map(|line| line.split(":done(").skip(1)).any(|arguments| !arguments.starts_with(')')) {
+        if code
+            .flat_map(|line| line.split(":done(").skip(1))
+            .any(|arguments| !arguments.starts_with(')'))
+        {
             callers.push((name, is_shared));
         }
     }
@@ -70,7 +81,9 @@ async fn pairs_pass(haproxy: HaproxyBuild) -> Result<()> {
     let mut sources = Vec::new();
     for (index, first) in options.iter().enumerate() {
         // Only one option can respond to a request.
-        let seconds = options[index + 1..].iter().filter(|second| first.status.and(second.status).is_none());
+        let seconds = options[index + 1..]
+            .iter()
+            .filter(|second| first.status.and(second.status).is_none());
         let mut ingresses = Vec::new();
         let mut requests = Vec::new();
         for second in seconds {
@@ -81,7 +94,12 @@ async fn pairs_pass(haproxy: HaproxyBuild) -> Result<()> {
         let secrets = json!({ "keys": { "jwks.json": "<jwks>" } });
         let document = json!({ "reload": true, "secrets": secrets, "ingresses": ingresses, "requests": requests });
         let case = Case::deserialize(&document).with_context(|| format!("read the option {}", first.name))?;
-        sources.push(Source { label: first.name.clone(), namespace: first.name.clone(), case, document });
+        sources.push(Source {
+            label: first.name.clone(),
+            namespace: first.name.clone(),
+            case,
+            document,
+        });
     }
     sources.retain(|source| !source.case.ingresses.is_empty());
     run_sources(&haproxy, sources, &matrix::variants(&haproxy)[..2]).await
@@ -102,7 +120,10 @@ fn annotations(pair: [&ResponseOption; 2]) -> Map<String, Value> {
 /// Returns a request to which the backend would respond with `status`.
 fn request(host: &str, pair: [&ResponseOption; 2], status: u16) -> Value {
     let reply = pair.iter().find_map(|option| option.status);
-    let is_replaced = status == REPLACED && pair.iter().any(|option| option.annotations.contains_key("error-statuses"));
+    let is_replaced = status == REPLACED
+        && pair
+            .iter()
+            .any(|option| option.annotations.contains_key("error-statuses"));
     let mut request = json!({
         "host": host,
         "path": format!("/{host}/{status}"),

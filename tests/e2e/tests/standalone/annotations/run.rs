@@ -90,7 +90,11 @@ pub(super) async fn group(
 ) -> Vec<String> {
     let mut failures = Vec::new();
     if let Err(error) = try_group(haproxy, sources, keys, variants, &mut failures).await {
-        failures.push(format!("{} and {} other cases: {error:#}", sources[0].label, sources.len() - 1));
+        failures.push(format!(
+            "{} and {} other cases: {error:#}",
+            sources[0].label,
+            sources.len() - 1
+        ));
     }
     failures
 }
@@ -107,10 +111,20 @@ async fn try_group(
     if is_converted {
         convert(&stage, &mut cases).await?;
     }
-    let first = if haproxy.has_dynamic_backends() && !is_converted { Step::Plain } else { Step::All };
+    let first = if haproxy.has_dynamic_backends() && !is_converted {
+        Step::Plain
+    } else {
+        Step::All
+    };
     write_manifests(&stage, &cases, first)?;
     let haptic = Haptic::start(&stage.shop, haproxy, RunOptions::default())?;
-    let mut run = Run { stage, haptic, cases, variants, plan: Value::Null };
+    let mut run = Run {
+        stage,
+        haptic,
+        cases,
+        variants,
+        plan: Value::Null,
+    };
     let deployed = run.wait_for(first).await;
     run.keep(haproxy)?;
     deployed?;
@@ -120,7 +134,12 @@ async fn try_group(
     }
 
     let plain = run.haptic.file_set()?;
-    let mut batches: Vec<_> = run.cases.iter().map(|case| case.step).filter(|step| *step != Step::All).collect();
+    let mut batches: Vec<_> = run
+        .cases
+        .iter()
+        .map(|case| case.step)
+        .filter(|step| *step != Step::All)
+        .collect();
     batches.dedup();
     for batch in &batches {
         failures.extend(run.deploy_at_runtime(*batch).await?);
@@ -144,7 +163,9 @@ async fn prepare<'a>(
     variants: &[Variant],
 ) -> Result<(Stage, Vec<Prepared<'a>>)> {
     let mut stage = Stage::open().await?;
-    let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
+    let expanded = sources
+        .iter()
+        .map(|source| Ok((source, source.expand(&stage.placeholders)?)));
     let expanded = expanded.collect::<Result<Vec<_>>>()?;
     stage.configure(&expanded[0].1)?;
     if variants.iter().any(|variant| variant.version == Version::Http3) {
@@ -152,17 +173,37 @@ async fn prepare<'a>(
     }
     stage.start_programs(haproxy, &expanded).await?;
     let has_routes = sources.iter().any(|source| !source.case.routes.is_empty());
-    let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
-    let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
-    let reloading: BTreeSet<_> = names.flat_map(|name| field_name(name).into_iter().chain([name.clone()])).collect();
+    let ingress_proxy = if has_routes {
+        stage.add_gateways()?
+    } else {
+        stage.haptic()
+    };
+    let names = keys
+        .iter()
+        .filter(|key| key.row["reload"] == true)
+        .flat_map(|key| &key.names);
+    let reloading: BTreeSet<_> = names
+        .flat_map(|name| field_name(name).into_iter().chain([name.clone()]))
+        .collect();
     let mut cases = Vec::new();
     let mut ingresses = 0;
     let mut addresses = GATEWAY_ADDRESSES;
     for (source, case) in expanded {
-        let is_marked = case.keys().chain(case.policy_fields().map(String::as_str)).any(|key| reloading.contains(key));
+        let is_marked = case
+            .keys()
+            .chain(case.policy_fields().map(String::as_str))
+            .any(|key| reloading.contains(key));
         let reloads = !haproxy.has_dynamic_backends() || case.reload || is_marked;
-        let step = if reloads { Step::All } else { Step::WithoutReload(ingresses / INGRESSES_PER_BATCH) };
-        ingresses += if reloads { 0 } else { case.ingresses.len() + case.routes.len() };
+        let step = if reloads {
+            Step::All
+        } else {
+            Step::WithoutReload(ingresses / INGRESSES_PER_BATCH)
+        };
+        ingresses += if reloads {
+            0
+        } else {
+            case.ingresses.len() + case.routes.len()
+        };
         let mut objects = manifests::objects(&stage, source, &case)?;
         let proxy = match &case.gateway {
             Some(written) => {
@@ -173,7 +214,14 @@ async fn prepare<'a>(
             None if case.routes.is_empty() => ingress_proxy,
             None => stage.haptic(),
         };
-        cases.push(Prepared { source, case, objects, proxy, moved: BTreeMap::new(), step });
+        cases.push(Prepared {
+            source,
+            case,
+            objects,
+            proxy,
+            moved: BTreeMap::new(),
+            step,
+        });
     }
     Ok((stage, cases))
 }
@@ -183,7 +231,15 @@ async fn convert(stage: &Stage, cases: &mut [Prepared<'_>]) -> Result<()> {
     let objects: Vec<_> = cases.iter().flat_map(|prepared| prepared.objects.clone()).collect();
     let conversion = Conversion::run(stage, &objects).await?;
     let mut addresses = GATEWAY_ADDRESSES;
-    for Prepared { source, case, objects, moved, step, .. } in &mut *cases {
+    for Prepared {
+        source,
+        case,
+        objects,
+        moved,
+        step,
+        ..
+    } in &mut *cases
+    {
         *moved = conversion.replace(source, objects, || {
             let mut own = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
             own.http.set_port(MOVED_PORTS.0);
@@ -206,7 +262,11 @@ async fn convert(stage: &Stage, cases: &mut [Prepared<'_>]) -> Result<()> {
 fn write_manifests(stage: &Stage, cases: &[Prepared], step: Step) -> Result<()> {
     let mut objects = manifests::marker(stage, &step.marker());
     for case in cases {
-        let prepare = if case.step <= step { Some } else { manifests::without_options };
+        let prepare = if case.step <= step {
+            Some
+        } else {
+            manifests::without_options
+        };
         objects.extend(case.objects.iter().cloned().filter_map(prepare));
     }
     stage.shop.apply("cases", &objects)
@@ -240,8 +300,12 @@ impl Run<'_> {
         if self.haptic.processes()?.reloads == reloads {
             return Ok(None);
         }
-        let labels: Vec<_> =
-            self.cases.iter().filter(|case| case.step == step).map(|prepared| &prepared.source.label).collect();
+        let labels: Vec<_> = self
+            .cases
+            .iter()
+            .filter(|case| case.step == step)
+            .map(|prepared| &prepared.source.label)
+            .collect();
         let lines = shown(self.haptic.lines_with(lines, &["reload", "because"]));
         Ok(Some(format!("one of {labels:?} caused a reload:\n{lines}")))
     }
@@ -268,7 +332,10 @@ impl Run<'_> {
                 return Ok(());
             }
             let is_rejected = !config["renderError"].is_null()
-                || !self.haptic.lines_with(0, &["waiting for a valid configuration"]).is_empty();
+                || !self
+                    .haptic
+                    .lines_with(0, &["waiting for a valid configuration"])
+                    .is_empty();
             if is_rejected || !is_alive(self.haptic.pid()) || start.elapsed() > DEPLOY_TIMEOUT {
                 let lines = self.haptic.lines();
                 let tail = shown(lines[lines.len().saturating_sub(MAX_SHOWN_LINES)..].to_vec());
@@ -289,12 +356,18 @@ impl Run<'_> {
             let owns = |prepared: &&Prepared| {
                 prepared.source.namespace == namespace || prepared.source.other_namespace() == namespace
             };
-            let found = found.as_array().into_iter().flatten().map(|finding| Finding::new(object, finding));
+            let found = found
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|finding| Finding::new(object, finding));
             match self.cases.iter().find(owns) {
                 Some(case) => findings.entry(&case.source.label).or_default().extend(found),
                 None if namespace == "marker" => {}
                 None => failures.extend(
-                    found.filter(|finding| finding.is_error).map(|finding| format!("unexpected {}", finding.line)),
+                    found
+                        .filter(|finding| finding.is_error)
+                        .map(|finding| format!("unexpected {}", finding.line)),
                 ),
             }
         }
@@ -311,13 +384,20 @@ impl Run<'_> {
                 Ok(more) => problems.extend(more),
                 Err(error) => problems.push(format!("{error:#}")),
             }
-            problems.into_iter().map(|problem| format!("{label}: {problem}")).collect::<Vec<_>>()
+            problems
+                .into_iter()
+                .map(|problem| format!("{label}: {problem}"))
+                .collect::<Vec<_>>()
         };
         // The cases that depend on timing run afterwards, so that the others' requests do not delay theirs.
         let (timed, others): (Vec<_>, Vec<_>) = cases.partition(|case| matrix::is_timed(case.source));
         for batch in [others, timed] {
-            failures
-                .extend(stream::iter(batch.into_iter().map(&check)).buffer_unordered(PARALLEL_CASES).concat().await);
+            failures.extend(
+                stream::iter(batch.into_iter().map(&check))
+                    .buffer_unordered(PARALLEL_CASES)
+                    .concat()
+                    .await,
+            );
         }
         if !is_alive(worker) {
             let lines = shown(self.haptic.lines_with(0, &["exited"]));
@@ -347,7 +427,12 @@ impl Run<'_> {
                 problems = self.check_run(prepared, &variants, &mut sent).await?;
             }
         }
-        if let Some(matcher) = prepared.case.access_log.as_ref().filter(|_| !prepared.case.only_denials) {
+        if let Some(matcher) = prepared
+            .case
+            .access_log
+            .as_ref()
+            .filter(|_| !prepared.case.only_denials)
+        {
             problems.extend(self.check_access_log(&prepared.source.host(), matcher).await?);
         }
         Ok(problems)
@@ -378,10 +463,19 @@ impl Run<'_> {
                     if !is_new && !case.is_sequential() {
                         continue;
                     }
-                    let call = Call { request, variant, host, path, namespace: &prepared.source.namespace };
+                    let call = Call {
+                        request,
+                        variant,
+                        host,
+                        path,
+                        namespace: &prepared.source.namespace,
+                    };
                     let found = self.check_call(prepared, &call, &mut session).await?.join("; ");
                     if !found.is_empty() {
-                        problems.push(format!("request {number} ({variant} {} {path:.200}): {found}", call.method()));
+                        problems.push(format!(
+                            "request {number} ({variant} {} {path:.200}): {found}",
+                            call.method()
+                        ));
                     }
                 }
             }
@@ -423,7 +517,9 @@ impl Run<'_> {
             return Ok(served.map(|seen| format!("{} got the request", seen.server)).collect());
         }
         let mut problems = loop {
-            let Some(expectation) = expectation else { break Vec::new() };
+            let Some(expectation) = expectation else {
+                break Vec::new();
+            };
             let problems = expectation.check(stage, call, &exchanges, &session.previous_backend);
             let may_settle = request.wait || expectation.is_asynchronous();
             if problems.is_empty() || !may_settle || start.elapsed() > SETTLE_TIMEOUT {
@@ -435,14 +531,27 @@ impl Run<'_> {
             }
         };
         session.previous_backend = exchanges.last().context("`repeat` is 0")?.served_by();
-        problems
-            .extend(exchanges.iter().flat_map(|exchange| violations(stage, call, exchange)).collect::<BTreeSet<_>>());
+        problems.extend(
+            exchanges
+                .iter()
+                .flat_map(|exchange| violations(stage, call, exchange))
+                .collect::<BTreeSet<_>>(),
+        );
         if case.nginx.is_some() && call.variant.bodies == Bodies::AsWritten {
-            let reference = Call { variant: Variant { version: Version::Http1, ..call.variant }, ..*call };
-            let references = self.send(&reference, stage.nginx(request)?, &mut session.nginx_client).await;
+            let reference = Call {
+                variant: Variant {
+                    version: Version::Http1,
+                    ..call.variant
+                },
+                ..*call
+            };
+            let references = self
+                .send(&reference, stage.nginx(request)?, &mut session.nginx_client)
+                .await;
             let pairs = references.iter().zip(&exchanges);
-            let found: Vec<_> =
-                pairs.flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic)).collect();
+            let found: Vec<_> = pairs
+                .flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic))
+                .collect();
             match request.differs {
                 None => problems.extend(found),
                 Some(_) if found.is_empty() => problems.push("nginx behaves the same: remove `differs`".to_owned()),
@@ -464,15 +573,23 @@ impl Run<'_> {
 
     /// Copies the manifests, rendered files and log to `HAPTIC_CASES_KEEP/VERSION/FIRST_CASE`, if that variable is set.
     fn keep(&self, haproxy: &HaproxyBuild) -> Result<()> {
-        let Some(root) = env::var_os("HAPTIC_CASES_KEEP") else { return Ok(()) };
+        let Some(root) = env::var_os("HAPTIC_CASES_KEEP") else {
+            return Ok(());
+        };
         let mut files = self.haptic.file_set().unwrap_or_default();
         files.insert("haptic.log".into(), self.haptic.lines().join("\n").into());
         files.insert("findings.yaml".into(), self.haptic.status_text("objects").into());
         for name in ["config.yaml", "fixtures.yaml", "cases.yaml"] {
-            files.insert(Path::new("manifests").join(name), self.stage.shop.read(&format!("common/{name}"))?.into());
+            files.insert(
+                Path::new("manifests").join(name),
+                self.stage.shop.read(&format!("common/{name}"))?.into(),
+            );
         }
         for (path, content) in files {
-            let path = Path::new(&root).join(haproxy.version).join(&self.cases[0].source.namespace).join(path);
+            let path = Path::new(&root)
+                .join(haproxy.version)
+                .join(&self.cases[0].source.namespace)
+                .join(path);
             fs::create_dir_all(path.parent().context("the file has no directory")?)?;
             fs::write(path, content)?;
         }
@@ -489,9 +606,16 @@ fn changed_files(before: &Files, after: &Files) -> Vec<String> {
             content.lines().map(str::to_owned).collect::<BTreeSet<_>>()
         });
         let lines = shown(before.symmetric_difference(&after).cloned().collect());
-        format!("{} differs after the annotations were removed:\n{lines}", path.display())
+        format!(
+            "{} differs after the annotations were removed:\n{lines}",
+            path.display()
+        )
     };
-    paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(describe).collect()
+    paths
+        .into_iter()
+        .filter(|path| before.get(*path) != after.get(*path))
+        .map(describe)
+        .collect()
 }
 
 fn shown(mut lines: Vec<String>) -> String {

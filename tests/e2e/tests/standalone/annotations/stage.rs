@@ -89,17 +89,27 @@ impl Stage {
             ("expired", client_ca.issue(&client("expired").valid(Validity::Expired))?),
             ("mallory", other_ca.issue(&client("mallory"))?),
         ]);
-        for (file, name) in [("backend.pem", BACKEND_NAME), ("login.pem", "login.test"), ("shadow.pem", "shadow.test")]
-        {
+        for (file, name) in [
+            ("backend.pem", BACKEND_NAME),
+            ("login.pem", "login.test"),
+            ("shadow.pem", "shadow.test"),
+        ] {
             let pair = server_ca.issue(&Subject::agent().named(name))?;
             fs::write(directory.path().join(file), format!("{}{}", pair.certificate, pair.key))?;
         }
         fs::write(directory.path().join("client-ca.pem"), client_ca.pem())?;
 
         let mut placeholders = Placeholders::default();
-        placeholders.set("net", shop.address(0).strip_suffix(".0").context("not an IPv4 address")?);
+        placeholders.set(
+            "net",
+            shop.address(0).strip_suffix(".0").context("not an IPv4 address")?,
+        );
         placeholders.set("files", &directory.path().display().to_string());
-        for (name, ca) in [("server_ca", &server_ca), ("client_ca", &client_ca), ("other_ca", &other_ca)] {
+        for (name, ca) in [
+            ("server_ca", &server_ca),
+            ("client_ca", &client_ca),
+            ("other_ca", &other_ca),
+        ] {
             placeholders.set(name, ca.pem());
         }
         for (name, pair) in &client_certificates {
@@ -112,13 +122,31 @@ impl Stage {
         }
         let mut mocks = Mocks::default();
         for (name, last) in &fixtures.mocks {
-            mocks.start(name, SocketAddr::new(shop.address(*last).parse()?, MOCK_PORT)).await?;
+            mocks
+                .start(name, SocketAddr::new(shop.address(*last).parse()?, MOCK_PORT))
+                .await?;
         }
-        mocks.start_unresponsive(placeholders.expand("<unresponsive>").parse()?).await?;
-        let zones = fixtures.zones.iter().map(|(zone, last)| Ok((zone.clone(), shop.address(*last).parse()?)));
-        mocks.start_dns(placeholders.expand("<dns>").parse()?, zones.collect::<Result<_>>()?).await?;
+        mocks
+            .start_unresponsive(placeholders.expand("<unresponsive>").parse()?)
+            .await?;
+        let zones = fixtures
+            .zones
+            .iter()
+            .map(|(zone, last)| Ok((zone.clone(), shop.address(*last).parse()?)));
+        mocks
+            .start_dns(placeholders.expand("<dns>").parse()?, zones.collect::<Result<_>>()?)
+            .await?;
         let processes = Vec::new();
-        Ok(Self { shop, fixtures, mocks, placeholders, server_ca, client_certificates, processes, directory })
+        Ok(Self {
+            shop,
+            fixtures,
+            mocks,
+            placeholders,
+            server_ca,
+            client_certificates,
+            processes,
+            directory,
+        })
     }
 
     /// Replaces the shop's configuration and objects. Any case of a group has the group's settings.
@@ -133,18 +161,29 @@ impl Stage {
                 fs::remove_file(path)?;
             }
         }
-        for path in ["common/plugins.yaml", "common/ingresses.yaml", "common/services.yaml", SLICES] {
+        for path in [
+            "common/plugins.yaml",
+            "common/ingresses.yaml",
+            "common/services.yaml",
+            SLICES,
+        ] {
             shop.remove(path)?;
         }
         let mut plugins = self.fixtures.plugins.clone();
         plugins.retain(|name| !case.without.contains(name));
 
         let mut config = self.placeholders.expand_value(&self.fixtures.config);
-        config["spec"]["libraryRefs"] = libraries.iter().map(|name| json!({ "name": name, "revision": "1" })).collect();
+        config["spec"]["libraryRefs"] = libraries
+            .iter()
+            .map(|name| json!({ "name": name, "revision": "1" }))
+            .collect();
         config["spec"]["plugins"] = plugins.iter().map(|name| json!({ "name": name })).collect();
         if let Some(path) = std::env::var_os("HAPTIC_CASES_SPEC") {
             let text = fs::read_to_string(crate::product::root().join(path)).context("read HAPTIC_CASES_SPEC")?;
-            merge(&mut config["spec"], &serde_norway::from_str(&text).context("parse HAPTIC_CASES_SPEC")?);
+            merge(
+                &mut config["spec"],
+                &serde_norway::from_str(&text).context("parse HAPTIC_CASES_SPEC")?,
+            );
         }
         merge(&mut config["spec"]["extraContext"], &case.settings);
         merge(&mut config["spec"], &case.config);
@@ -159,7 +198,11 @@ impl Stage {
                 "metadata": { "name": name, "namespace": "haptic" }, "spec": { "module": { "builtin": { "name": name } } },
             })
         };
-        let objects: Vec<_> = plugins.iter().map(plugin).chain(self.fixtures.objects.iter().cloned()).collect();
+        let objects: Vec<_> = plugins
+            .iter()
+            .map(plugin)
+            .chain(self.fixtures.objects.iter().cloned())
+            .collect();
         shop.apply("fixtures", &objects)
     }
 
@@ -169,7 +212,8 @@ impl Stage {
         let (http, https) = MOVED_PORTS;
         ingresses.http.set_port(http);
         ingresses.https.set_port(https);
-        self.shop.configure(&json!({ "http_port": http, "https_port": https }))?;
+        self.shop
+            .configure(&json!({ "http_port": http, "https_port": https }))?;
         self.shop.add_libraries(&["gateway"])?;
         self.shop.apply("gateways", &gateways::shared(self))?;
         Ok(ingresses)
@@ -178,7 +222,10 @@ impl Stage {
     /// Adds a rule between every two stages of the frontends, so that each stage has its own call of the engine.
     pub(super) fn add_hook_rules(&self) -> Result<()> {
         let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;
-        merge(&mut config["spec"], &serde_norway::from_str(&fixture("hook-rules.yaml")?)?);
+        merge(
+            &mut config["spec"],
+            &serde_norway::from_str(&fixture("hook-rules.yaml")?)?,
+        );
         self.shop.write(CONFIG, &config.to_string())
     }
 
@@ -196,38 +243,60 @@ impl Stage {
             for (name, data) in &case.secrets {
                 let directory = self.directory.path().join(&source.namespace).join(name);
                 fs::create_dir_all(&directory)?;
-                data.iter().try_for_each(|(key, value)| fs::write(directory.join(key), value))?;
+                data.iter()
+                    .try_for_each(|(key, value)| fs::write(directory.join(key), value))?;
             }
         }
         if !servers.is_empty() {
             let mut command = Command::new("nginx");
             command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
             command.arg("-c").arg(self.write_fixture("nginx.conf", &servers)?);
-            self.spawn("nginx", command, &self.nginx(&Request::default())?.https.to_string()).await?;
+            self.spawn("nginx", command, &self.nginx(&Request::default())?.https.to_string())
+                .await?;
         }
         if cases.iter().any(|(source, _)| source.mentions("gunicorn")) {
             let mut command = Command::new("gunicorn");
             // Unlike the default worker, one with threads exits within a second after its parent is killed.
-            command.args(["--threads", "4", "--keep-alive", "0", "--bind", &self.placeholders.expand("<gunicorn>")]);
-            command.arg("--chdir").arg(repository_path("tests/tools")).arg("wsgi_echo:application");
+            command.args([
+                "--threads",
+                "4",
+                "--keep-alive",
+                "0",
+                "--bind",
+                &self.placeholders.expand("<gunicorn>"),
+            ]);
+            command
+                .arg("--chdir")
+                .arg(repository_path("tests/tools"))
+                .arg("wsgi_echo:application");
             command.env("PYTHONDONTWRITEBYTECODE", "1");
             self.spawn("gunicorn", command, "<gunicorn>").await?;
         }
         if cases.iter().any(|(_, case)| case.oauth2_proxy) {
             self.write_fixture("oauth2-proxy.htpasswd", "")?;
             let mut command = Command::new(tools::program("oauth2-proxy", "oauth2-proxy"));
-            command.env_clear().arg("--config").arg(self.write_fixture("oauth2-proxy.cfg", "")?);
+            command
+                .env_clear()
+                .arg("--config")
+                .arg(self.write_fixture("oauth2-proxy.cfg", "")?);
             self.spawn("oauth2-proxy", command, "<oauth2_proxy>").await?;
         }
         Ok(())
     }
 
     pub(super) fn haptic(&self) -> Proxy {
-        Proxy { http: self.shop.http(), https: self.shop.https() }
+        Proxy {
+            http: self.shop.http(),
+            https: self.shop.https(),
+        }
     }
 
     pub(super) fn nginx(&self, request: &Request) -> Result<Proxy> {
-        let last = if request.proxy_protocol.is_some() { NGINX_WITH_PROXY_PROTOCOL } else { NGINX };
+        let last = if request.proxy_protocol.is_some() {
+            NGINX_WITH_PROXY_PROTOCOL
+        } else {
+            NGINX
+        };
         self.proxy_at(last)
     }
 
@@ -243,11 +312,17 @@ impl Stage {
     /// Returns the name of the mock behind `ADDRESS:PORT`.
     pub(super) fn mock_at(&self, server: &str) -> Option<&str> {
         let (address, _) = server.split_once(':')?;
-        self.fixtures.mocks.iter().find(|(_, last)| self.shop.address(**last) == address).map(|(name, _)| name.as_str())
+        self.fixtures
+            .mocks
+            .iter()
+            .find(|(_, last)| self.shop.address(**last) == address)
+            .map(|(name, _)| name.as_str())
     }
 
     pub(super) fn client_certificate(&self, name: &str) -> Result<&Issued> {
-        self.client_certificates.get(name).with_context(|| format!("there is no client certificate {name}"))
+        self.client_certificates
+            .get(name)
+            .with_context(|| format!("there is no client certificate {name}"))
     }
 
     pub(super) fn server_certificate(&self, host: &str) -> Result<Issued> {
@@ -257,7 +332,10 @@ impl Stage {
     /// Copies a file of `fixtures/` with its placeholders expanded, and returns the path of the copy.
     fn write_fixture(&self, name: &str, servers: &str) -> Result<PathBuf> {
         let path = self.directory.path().join(name);
-        fs::write(&path, self.placeholders.expand(&fixture(name)?.replace("<servers>", servers)))?;
+        fs::write(
+            &path,
+            self.placeholders.expand(&fixture(name)?.replace("<servers>", servers)),
+        )?;
         Ok(path)
     }
 
@@ -266,8 +344,14 @@ impl Stage {
         let address: SocketAddr = self.placeholders.expand(address).parse()?;
         let log_path = self.directory.path().join(format!("{name}.log"));
         let log = File::create(&log_path)?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
-        let mut child = command.spawn().with_context(|| format!("start {name}; `make test-proxy` installs it"))?;
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .kill_on_drop(true);
+        let mut child = command
+            .spawn()
+            .with_context(|| format!("start {name}; `make test-proxy` installs it"))?;
         let description = format!("{name} on {address}");
         let exit = eventually(&description, async || match child.try_wait() {
             Ok(None) => TcpStream::connect(address).await.is_ok().then_some(None),

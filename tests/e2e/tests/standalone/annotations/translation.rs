@@ -35,7 +35,8 @@ pub(super) fn load(selection: &str, keys: &[Key]) -> Result<Vec<Source>> {
 }
 
 pub(super) fn is_ingress_only(key: &str) -> bool {
-    key.strip_prefix(NATIVE_PREFIX).is_some_and(|name| INGRESS_ONLY.iter().any(|start| name.starts_with(start)))
+    key.strip_prefix(NATIVE_PREFIX)
+        .is_some_and(|name| INGRESS_ONLY.iter().any(|start| name.starts_with(start)))
 }
 
 fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
@@ -53,8 +54,10 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
         policy["targets"] = json!([format!("{kind}/{name}")]);
         for (key, text) in &ingress.annotations {
             let field = field_name(key).with_context(|| format!("{key} is not native; set `annotations_only`"))?;
-            policy[field] =
-                keys.iter().find(|entry| entry.names[0] == *key).map_or(json!(text), |entry| typed(&entry.row, text));
+            policy[field] = keys
+                .iter()
+                .find(|entry| entry.names[0] == *key)
+                .map_or(json!(text), |entry| typed(&entry.row, text));
         }
         policies.extend((!ingress.annotations.is_empty()).then_some(policy));
         routes.push(route(ingress, metadata));
@@ -68,7 +71,10 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
     // The plugin has no defaults, and a case with snippets needs it.
     let is_excluded = |name: &&str| *name != "nginx" || case.without.iter().any(|own| own == name);
     document["without"] = FOREIGN.into_iter().filter(is_excluded).collect();
-    for (list, patterns) in [("findings", &case.findings), ("forbidden_findings", &case.forbidden_findings)] {
+    for (list, patterns) in [
+        ("findings", &case.findings),
+        ("forbidden_findings", &case.forbidden_findings),
+    ] {
         document[list] = patterns.iter().map(|pattern| with_field_name(pattern)).collect();
     }
     source.with_document(&format!("{} on {kind}", source.label), document)
@@ -76,15 +82,23 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
 
 fn route(ingress: &Ingress, mut route: Value) -> Value {
     let rule = |path: &str, path_type: Option<&String>, service: Option<&String>| {
-        let is_exact = path_type.or(ingress.path_type.as_ref()).is_some_and(|path_type| path_type == "Exact");
+        let is_exact = path_type
+            .or(ingress.path_type.as_ref())
+            .is_some_and(|path_type| path_type == "Exact");
         let path = json!({ "type": if is_exact { "Exact" } else { "PathPrefix" }, "value": path });
         json!({ "matches": [{ "path": path }], "service": service.or(ingress.service.as_ref()) })
     };
     let rules = ingress.paths.iter().map(|written| match written {
         IngressPath::Plain(path) => rule(path, None, None),
-        IngressPath::Detailed { path, path_type, service } => rule(path, path_type.as_ref(), service.as_ref()),
+        IngressPath::Detailed {
+            path,
+            path_type,
+            service,
+        } => rule(path, path_type.as_ref(), service.as_ref()),
     });
-    route["rules"] = rules.chain(ingress.paths.is_empty().then(|| rule("/", None, None))).collect();
+    route["rules"] = rules
+        .chain(ingress.paths.is_empty().then(|| rule("/", None, None)))
+        .collect();
     if let Some(hosts) = &ingress.host {
         route["hostnames"] = json!(hosts.as_slice());
     }
@@ -96,8 +110,12 @@ fn typed(row: &Value, text: &str) -> Value {
     let integer = |text: &str| text.parse::<i64>().map_or(json!(text), Value::from);
     let items = || text.split(',').map(str::trim).filter(|item| !item.is_empty());
     let pairs = |separator: char, first: &str, second: &str| {
-        let pairs = text.lines().map(|line| line.split_once(separator).unwrap_or((line, "")));
-        pairs.map(|(one, two)| json!({ first: one, second: two.trim() })).collect()
+        let pairs = text
+            .lines()
+            .map(|line| line.split_once(separator).unwrap_or((line, "")));
+        pairs
+            .map(|(one, two)| json!({ first: one, second: two.trim() }))
+            .collect()
     };
     let choices: Vec<_> = row["values"].as_object().into_iter().flat_map(Map::keys).collect();
     let form = match choices[..] {
@@ -126,7 +144,9 @@ fn typed(row: &Value, text: &str) -> Value {
 
 /// Replaces the key in the pattern of a finding. The rest describes the annotation's syntax, and is dropped.
 fn with_field_name(pattern: &str) -> String {
-    let Some(start) = pattern.find(NATIVE_PREFIX) else { return pattern.to_owned() };
+    let Some(start) = pattern.find(NATIVE_PREFIX) else {
+        return pattern.to_owned();
+    };
     let key = pattern[start..].split(' ').next().unwrap_or_default();
     format!("{}spec.{}", &pattern[..start], field_name(key).unwrap_or_default())
 }

@@ -40,13 +40,20 @@ async fn no_ingress_works_where_a_response_differs() -> Result<()> {
             }
         }
     }
-    ensure!(failures.is_empty(), "{} differences are not reported:\n{}", failures.len(), failures.join("\n"));
+    ensure!(
+        failures.is_empty(),
+        "{} differences are not reported:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
     Ok(())
 }
 
 fn check(report: &Value, request: &Request) -> Result<()> {
     if let Some(id) = &request.general {
-        let count = items(&report["differences"]).filter(|difference| difference["id"] == **id).count();
+        let count = items(&report["differences"])
+            .filter(|difference| difference["id"] == **id)
+            .count();
         ensure!(count == 1, "the general difference {id} is listed {count} times");
         return Ok(());
     }
@@ -55,13 +62,18 @@ fn check(report: &Value, request: &Request) -> Result<()> {
     let ingress = ingress.with_context(|| format!("the report has no Ingress {name}"))?;
     ensure!(ingress["verdict"] != "works", "the verdict for {name} is \"works\"");
     let names_a_request = items(&ingress["differences"]).any(|difference| !difference["request"].is_null());
-    ensure!(ingress["verdict"] != "differs" || names_a_request, "{name} differs, but the report names no request");
+    ensure!(
+        ingress["verdict"] != "differs" || names_a_request,
+        "{name} differs, but the report names no request"
+    );
     Ok(())
 }
 
 /// Returns the objects of the old controller. ingress-nginx allows snippets, as in the comparison with nginx.
 fn controller(case: &Case) -> Vec<Value> {
-    let found = CONTROLLERS.iter().find(|(prefix, _)| case.keys().any(|key| key.starts_with(prefix)));
+    let found = CONTROLLERS
+        .iter()
+        .find(|(prefix, _)| case.keys().any(|key| key.starts_with(prefix)));
     let class = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "haptic" },
         "spec": { "controller": found.map_or(DEFAULT_CONTROLLER, |(_, controller)| controller) },
@@ -79,8 +91,11 @@ fn migrate(objects: &[Value]) -> Result<Value> {
     let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
     fs::write(directory.path().join("dump.json"), list.to_string())?;
     let mut command = Command::new(binary());
-    let output =
-        CommandOutput::capture(command.args(["migrate", "--output", "json", "--resources"]).arg(directory.path()))?;
+    let output = CommandOutput::capture(
+        command
+            .args(["migrate", "--output", "json", "--resources"])
+            .arg(directory.path()),
+    )?;
     serde_json::from_str(&output.out).with_context(|| format!("parse the report: {}", output.err))
 }
 

@@ -20,7 +20,9 @@ pub(super) const NATIVE_PREFIX: &str = "haptic.rs/";
 pub(super) fn field_name(key: &str) -> Option<String> {
     let mut words = key.strip_prefix(NATIVE_PREFIX)?.split('-');
     let first = words.next()?.to_owned();
-    words.try_fold(first, |field, word| Some(field + &word.get(..1)?.to_uppercase() + word.get(1..)?))
+    words.try_fold(first, |field, word| {
+        Some(field + &word.get(..1)?.to_uppercase() + word.get(1..)?)
+    })
 }
 
 pub(super) fn keys() -> Result<Vec<Key>> {
@@ -33,12 +35,21 @@ pub(super) fn keys() -> Result<Vec<Key>> {
         let library: Value = serde_norway::from_str(&yaml).with_context(|| format!("read {}", path.display()))?;
         let vocabularies = library["spec"]["extraContext"]["annotation_vocabularies"].as_object();
         for (vocabulary, table) in vocabularies.into_iter().flatten() {
-            let prefixes = ["prefixes", "fallback_prefixes"].iter().filter_map(|field| table[field].as_array());
+            let prefixes = ["prefixes", "fallback_prefixes"]
+                .iter()
+                .filter_map(|field| table[field].as_array());
             let prefixes: Vec<_> = prefixes.flatten().map(text).collect();
-            ensure!(!prefixes.is_empty(), "the vocabulary {vocabulary} in {} has no prefix", path.display());
+            ensure!(
+                !prefixes.is_empty(),
+                "the vocabulary {vocabulary} in {} has no prefix",
+                path.display()
+            );
             for (name, row) in table["keys"].as_object().into_iter().flatten() {
                 let names = prefixes.iter().map(|prefix| format!("{prefix}{name}")).collect();
-                keys.push(Key { names, row: row.clone() });
+                keys.push(Key {
+                    names,
+                    row: row.clone(),
+                });
             }
         }
     }

@@ -14,7 +14,10 @@ fn state_and_rendered_files_stay_out_of_git() -> Result<()> {
     let write = "haptic run m --once --state \"$PWD/a\" 2>&1 && haptic render m --out out";
     directory.ok(write)?;
     let added = directory.ok("git add -A && git ls-files a out")?;
-    assert_eq!(added.lines().collect::<Vec<_>>(), ["a/.gitignore", "a/notes", "out/.gitignore", "out/maps/own.map"]);
+    assert_eq!(
+        added.lines().collect::<Vec<_>>(),
+        ["a/.gitignore", "a/notes", "out/.gitignore", "out/maps/own.map"]
+    );
 
     directory.ok(write)?;
     directory.ok("git diff --exit-code a out")?;

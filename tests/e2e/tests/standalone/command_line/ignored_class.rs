@@ -17,7 +17,10 @@ fn write(directory: &Directory, file: &str, ingresses: &[(&str, &str)]) -> Resul
         json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": name }, "spec": spec })
     };
     let lines: Vec<_> = ingresses.iter().map(|spec| ingress(spec).to_string()).collect();
-    Ok(fs::write(directory.0.path().join(format!("m/{file}.json")), lines.join("\n"))?)
+    Ok(fs::write(
+        directory.0.path().join(format!("m/{file}.json")),
+        lines.join("\n"),
+    )?)
 }
 
 #[test]
@@ -31,17 +34,35 @@ fn offline_commands_warn() -> Result<()> {
         assert_eq!(outcome.code, 0, "{command}: {outcome:?}");
         let findings = serde_json::from_str::<Value>(&outcome.out)?["findings"].take();
         let findings = findings.as_array().cloned().unwrap_or_default();
-        assert!(findings.iter().all(|finding| finding["reason"] == "IgnoredClass"), "{command}: {}", outcome.out);
-        assert_eq!(outcome.err.matches("ingressClassName: haptic").count(), findings.len(), "{}", outcome.err);
+        assert!(
+            findings.iter().all(|finding| finding["reason"] == "IgnoredClass"),
+            "{command}: {}",
+            outcome.out
+        );
+        assert_eq!(
+            outcome.err.matches("ingressClassName: haptic").count(),
+            findings.len(),
+            "{}",
+            outcome.err
+        );
         anyhow::Ok(findings)
     };
-    for command in ["validate m --requests never --test ingress-renders-the-same-twice", "render m", "diff m --from m"]
-    {
+    for command in [
+        "validate m --requests never --test ingress-renders-the-same-twice",
+        "render m",
+        "diff m --from m",
+    ] {
         let findings = findings(command)?;
-        let mut places: Vec<_> =
-            findings.iter().map(|finding| json!([finding["object"]["name"], finding["location"]["file"]])).collect();
+        let mut places: Vec<_> = findings
+            .iter()
+            .map(|finding| json!([finding["object"]["name"], finding["location"]["file"]]))
+            .collect();
         places.sort_by_key(Value::to_string);
-        assert_eq!(places, [json!(["app", "m/example.yaml"]), json!(["typo", "m/more.json"])], "{command}");
+        assert_eq!(
+            places,
+            [json!(["app", "m/example.yaml"]), json!(["typo", "m/more.json"])],
+            "{command}"
+        );
     }
     write(&directory, "many", &[("a", "hpatic"), ("b", "hpatic")])?;
     assert_eq!(findings("preflight m --resources m")?.len(), 2, "one for each class");
@@ -49,7 +70,10 @@ fn offline_commands_warn() -> Result<()> {
     let all = "{% macro each_ingress(snippet, field=none) %}{{ render_each(snippet, resources.ingresses.list()) }}{% endmacro %}";
     let config = directory.read("m/config.yaml");
     let snippet = format!("  templateSnippets:\n    ingress-classes: {{template: '{all}'}}\n");
-    fs::write(directory.0.path().join("m/config.yaml"), config.replace("  templateSnippets:\n", &snippet))?;
+    fs::write(
+        directory.0.path().join("m/config.yaml"),
+        config.replace("  templateSnippets:\n", &snippet),
+    )?;
     assert!(findings("render m")?.is_empty(), "the override serves every class");
     Ok(())
 }
@@ -59,10 +83,17 @@ fn offline_commands_warn() -> Result<()> {
 async fn run_logs_each_ingress_once() -> Result<()> {
     let (directory, _network) = with_own_address()?;
     let names: Vec<_> = (10..60).map(|number| format!("old-{number}")).collect();
-    write(&directory, "old", &names.iter().map(|name| (&**name, "nginx")).collect::<Vec<_>>())?;
+    write(
+        &directory,
+        "old",
+        &names.iter().map(|name| (&**name, "nginx")).collect::<Vec<_>>(),
+    )?;
     let _haptic = Running::start(directory.shell("exec haptic run m --state \"$PWD/a\" &>log")?)?;
     let line = line_with(&directory, "log", "ignoring").await;
-    assert!(line.contains("default/old-10") && line.contains("and 45 more") && line.contains("`nginx`"), "{line}");
+    assert!(
+        line.contains("default/old-10") && line.contains("and 45 more") && line.contains("`nginx`"),
+        "{line}"
+    );
 
     // Neither of the first two changes affects the configuration.
     directory.ok("sed -i 's/\"number\":80/\"number\":81/' m/old.json")?;
@@ -71,7 +102,12 @@ async fn run_logs_each_ingress_once() -> Result<()> {
     let line = line_with(&directory, "log", "ignoring Ingress default/new").await;
     assert!(!line.contains("old-"), "{line}");
     line_with(&directory, "log", "ignoring Ingress default/app: no class").await;
-    assert_eq!(directory.read("log").matches("ignoring").count(), 3, "{}", directory.read("log"));
+    assert_eq!(
+        directory.read("log").matches("ignoring").count(),
+        3,
+        "{}",
+        directory.read("log")
+    );
     assert_eq!(directory.run("grep -r old-10 a/status")?.out, "");
     Ok(())
 }

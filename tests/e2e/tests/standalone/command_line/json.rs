@@ -13,22 +13,45 @@ fn results_are_one_json_object() -> Result<()> {
     let directory = with_manifests()?;
     for (command, pointer, expected) in [
         ("init $'new\\xff'", "/written/0", json!("new\u{fffd}/config.yaml")),
-        ("validate m --requests never --test ingress-renders-the-same-twice", "/valid", json!(true)),
-        ("render m --file maps/path-prefix.map", "/content", json!("app.localhost/ default_app_app_http\n")),
+        (
+            "validate m --requests never --test ingress-renders-the-same-twice",
+            "/valid",
+            json!(true),
+        ),
+        (
+            "render m --file maps/path-prefix.map",
+            "/content",
+            json!("app.localhost/ default_app_app_http\n"),
+        ),
         ("render m --resources", "/resources", json!({})),
         ("render m --out out", "/findings", json!([])),
         ("diff m --from m", "/changedFiles", json!([])),
         ("explain m --line 'backend default_app_app_http'", "/total", json!(1)),
         ("preflight m --resources m", "/output/skippedUnits", json!(0)),
         ("rbac m", "/items/0/kind", json!("ServiceAccount")),
-        ("webhook-configuration m", "/items/1/kind", json!("ValidatingWebhookConfiguration")),
+        (
+            "webhook-configuration m",
+            "/items/1/kind",
+            json!("ValidatingWebhookConfiguration"),
+        ),
         ("crds", "/items/0/kind", json!("CustomResourceDefinition")),
         ("library list", "/libraries/0/name", json!("base")),
         ("library show ssl", "/metadata/name", json!("ssl")),
-        ("library show ssl --snippet global/50-ssl", "/name", json!("global/50-ssl")),
-        ("library export libraries ssl", "/written", json!(["libraries/ssl.yaml"])),
         (
-            &format!("library pack {}", repository_path("charts/library-sources/tcp").display()),
+            "library show ssl --snippet global/50-ssl",
+            "/name",
+            json!("global/50-ssl"),
+        ),
+        (
+            "library export libraries ssl",
+            "/written",
+            json!(["libraries/ssl.yaml"]),
+        ),
+        (
+            &format!(
+                "library pack {}",
+                repository_path("charts/library-sources/tcp").display()
+            ),
             "/metadata/name",
             json!("tcp"),
         ),
@@ -64,7 +87,11 @@ fn failures_are_one_json_object_and_one_message() -> Result<()> {
         ("webhook-configuration broken.yaml", 1, "not valid YAML"),
         ("migrate broken.yaml", 2, "not valid YAML"),
         ("migrate --kubeconfig missing", 2, "No such file"),
-        ("migrate compare broken.yaml --old a.invalid --new b.invalid", 2, "not valid YAML"),
+        (
+            "migrate compare broken.yaml --old a.invalid --new b.invalid",
+            2,
+            "not valid YAML",
+        ),
         ("run missing", 1, "No such file"),
         ("agent health missing.sock", 2, "missing.sock"),
         ("init m", 2, "already exists"),
@@ -73,9 +100,16 @@ fn failures_are_one_json_object_and_one_message() -> Result<()> {
     ] {
         let outcome = directory.run(&format!("haptic {command} -o json"))?;
         let result: Value = serde_json::from_str(&outcome.out).with_context(|| format!("{command}: {outcome:?}"))?;
-        assert!(result["error"].as_str().is_some_and(|error| error.contains(message)), "{command}: {outcome:?}");
+        assert!(
+            result["error"].as_str().is_some_and(|error| error.contains(message)),
+            "{command}: {outcome:?}"
+        );
         assert!(result["findings"].is_array(), "{command}: {outcome:?}");
-        let errors = outcome.err.lines().filter(|line| line.starts_with("error") || line.contains("ERROR")).count();
+        let errors = outcome
+            .err
+            .lines()
+            .filter(|line| line.starts_with("error") || line.contains("ERROR"))
+            .count();
         assert_eq!(
             (outcome.code, errors, outcome.err.matches(message).count()),
             (code, 1, 1),
@@ -94,7 +128,11 @@ async fn long_running_commands_write_only_json_lines() -> Result<()> {
     let _echo = start(&format!("echo {ip}:9000=app -o json &>echo.log"))?;
     line_with(&directory, "echo.log", "listening").await;
     let once = directory.run("haptic run m --once --state \"$PWD/a\" -o json 2>once.log")?;
-    assert_eq!(serde_json::from_str::<Value>(&once.out)?["pods"][0]["outcome"], "serving", "{once:?}");
+    assert_eq!(
+        serde_json::from_str::<Value>(&once.out)?["pods"][0]["outcome"],
+        "serving",
+        "{once:?}"
+    );
 
     let _haptic = start("run m --state \"$PWD/a\" -o json >out.log 2>run.log")?;
     line_with(&directory, "run.log", "reconciled").await;

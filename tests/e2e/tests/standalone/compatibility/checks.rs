@@ -22,14 +22,23 @@ pub(super) async fn assert_session_continues(cookie: &Path, address: SocketAddr)
 pub(super) async fn assert_plugin_handles_requests(address: SocketAddr) -> Result<()> {
     let request = |path: &str| Curl::new(address, &format!("http://plugin.localhost{path}"));
     let response = request("/").until(200).await;
-    assert_eq!((response.served_by(), response.header("x-edited")), (Some("web"), Some("response")));
+    assert_eq!(
+        (response.served_by(), response.header("x-edited")),
+        (Some("web"), Some("response"))
+    );
     let received = request("/").reflect().await?;
-    assert_eq!((received.header("x-edited"), received.header("x-secret")), (Some("request"), Some("granted")));
+    assert_eq!(
+        (received.header("x-edited"), received.header("x-secret")),
+        (Some("request"), Some("granted"))
+    );
 
     let response = request("/echo?item=1").arguments(&["--data", "order"]).send().await?;
     let seen: Value = serde_json::from_str(&response.body)?;
     let fields = ["method", "authority", "target", "body"].map(|name| &seen[name]);
-    assert_eq!(json!(fields), json!(["POST", "plugin.localhost", "/echo?item=1", "order"]));
+    assert_eq!(
+        json!(fields),
+        json!(["POST", "plugin.localhost", "/echo?item=1", "order"])
+    );
     Ok(())
 }
 

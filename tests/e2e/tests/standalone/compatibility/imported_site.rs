@@ -48,7 +48,10 @@ async fn run_imported_site(release: &str) -> Result<()> {
     let address = SocketAddr::from((network.address(1), 8080));
     let request = async |path: &str| get(address, "site.test", path).await;
     let response = eventually("a response", async || request("/").await.ok()).await;
-    assert_eq!((response.served_by(), response.header("x-greeting")), (Some("first"), Some("hello")));
+    assert_eq!(
+        (response.served_by(), response.header("x-greeting")),
+        (Some("first"), Some("hello"))
+    );
     assert_eq!(request("/old").await?.header("location"), Some("/new"));
     let denied = request("/denied").await?;
     assert_eq!((denied.status, denied.body.as_str()), (403, "not for you\n"));
@@ -56,7 +59,12 @@ async fn run_imported_site(release: &str) -> Result<()> {
     let moved =
         relocated("app.yaml".into())?.replace(&network.address(11).to_string(), &network.address(12).to_string());
     workspace.write_manifest("app.yaml", &moved)?;
-    let is_moved = async || request("/").await.ok().filter(|response| response.served_by() == Some("second"));
+    let is_moved = async || {
+        request("/")
+            .await
+            .ok()
+            .filter(|response| response.served_by() == Some("second"))
+    };
     eventually("traffic on the new endpoint", is_moved).await;
     Ok(())
 }

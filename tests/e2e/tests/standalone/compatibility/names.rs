@@ -26,7 +26,10 @@ const WITHHELD_REASONS: [WithheldReason; 5] = [
 fn assert_kept(list: &str, current: &BTreeSet<String>) {
     let mut missing = releases::names(list);
     missing.retain(|(_, name)| !current.contains(name) && !is_private(list, name));
-    assert!(missing.is_empty(), "restore these public names, which users of those releases rely on: {missing:#?}");
+    assert!(
+        missing.is_empty(),
+        "restore these public names, which users of those releases rely on: {missing:#?}"
+    );
 }
 
 /// Returns whether a recorded name may disappear. Each public snippet has a further line, `public NAME`.
@@ -47,12 +50,18 @@ fn conditions_and_event_reasons_are_kept() {
     let current = [
         names("ConfigConditionType", &ConfigConditionType::ALL),
         names("ConfigReason", &ConfigReason::ALL),
-        names("OutputConditionType", &[OutputConditionType::Synced, OutputConditionType::Published]),
+        names(
+            "OutputConditionType",
+            &[OutputConditionType::Synced, OutputConditionType::Published],
+        ),
         names("OutputReason", &OutputReason::ALL),
         names("PluginConditionType", &PluginConditionType::ALL),
         names("PluginReason", &PluginReason::ALL),
         names("FindingCode", &FindingCode::ALL),
-        WITHHELD_REASONS.iter().map(|reason| format!("WithheldReason {reason:?}")).collect(),
+        WITHHELD_REASONS
+            .iter()
+            .map(|reason| format!("WithheldReason {reason:?}"))
+            .collect(),
     ];
     assert_kept("conditions.txt", &current.into_iter().flatten().collect());
 }

@@ -35,9 +35,14 @@ fn with_note(template: &str) -> Result<Workspace> {
 /// Runs a command on the manifests, and returns its exit code and all its output.
 fn run(workspace: &Workspace, arguments: &[&str]) -> Result<(Option<i32>, String)> {
     let mut command = Command::new(binary());
-    command.args(arguments).args(["--standalone", &workspace.path(MANIFESTS), "--haproxy", &haproxy()]);
+    command
+        .args(arguments)
+        .args(["--standalone", &workspace.path(MANIFESTS), "--haproxy", &haproxy()]);
     let output = command.output().context("run haptic")?;
-    Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    Ok((
+        output.status.code(),
+        String::from_utf8([output.stdout, output.stderr].concat())?,
+    ))
 }
 
 #[test]
@@ -45,7 +50,10 @@ fn run(workspace: &Workspace, arguments: &[&str]) -> Result<(Option<i32>, String
 fn released_plugin_provides_a_filter() -> Result<()> {
     let workspace = with_note("{{ 1 | arguments('two', n=true) | tojson }}")?;
     let (code, output) = run(&workspace, &["render", "--file", "general/note"])?;
-    assert!(code == Some(0) && output.replace(' ', "").contains(r#"[1,"two",{"n":true}]"#), "{code:?}: {output}");
+    assert!(
+        code == Some(0) && output.replace(' ', "").contains(r#"[1,"two",{"n":true}]"#),
+        "{code:?}: {output}"
+    );
     Ok(())
 }
 
@@ -55,6 +63,9 @@ fn released_plugin_validates_files() -> Result<()> {
     let (code, output) = run(&with_note("one two\n")?, &["validate"])?;
     assert_eq!(code, Some(0), "{output}");
     let (code, output) = run(&with_note("one\ttwo\n")?, &["validate"])?;
-    assert!(code == Some(1) && output.contains("a tab; use spaces"), "{code:?}: {output}");
+    assert!(
+        code == Some(1) && output.contains("a tab; use spaces"),
+        "{code:?}: {output}"
+    );
     Ok(())
 }

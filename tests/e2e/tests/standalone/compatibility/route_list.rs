@@ -20,7 +20,10 @@ fn with_recorded_manifests(release: &str) -> Result<Workspace> {
     for name in ["base.yaml", "ingress.yaml"] {
         workspace.write_manifest(name, &read(&fixture(release, "libraries").join(name))?)?;
     }
-    fs::copy(fixture(release, "request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
+    fs::copy(
+        fixture(release, "request-plugin.wasm"),
+        workspace.path("request-plugin.wasm"),
+    )?;
     Ok(workspace)
 }
 
@@ -44,10 +47,17 @@ fn route_list_keeps_the_released_fields() -> Result<()> {
 }
 
 fn compare_route_list(release: &str) -> Result<()> {
-    let parse = |text: &str| text.lines().map(serde_json::from_str::<Value>).collect::<Result<Value, _>>();
+    let parse = |text: &str| {
+        text.lines()
+            .map(serde_json::from_str::<Value>)
+            .collect::<Result<Value, _>>()
+    };
     let (_, current) = with_recorded_manifests(release)?.run(&["render", "--routes"])?;
     let recorded = read(&fixture(release, "routes.v1.jsonl"))?;
-    assert!(has_fields(&parse(&current)?, &parse(&recorded)?), "{current}\nlacks a part of\n{recorded}");
+    assert!(
+        has_fields(&parse(&current)?, &parse(&recorded)?),
+        "{current}\nlacks a part of\n{recorded}"
+    );
     Ok(())
 }
 
@@ -75,7 +85,9 @@ fn run_route_validator(release: &str) -> Result<()> {
     let report: Value = serde_json::from_str(&output)?;
     let findings = report["findings"].as_array().with_context(|| output.clone())?;
     let is_rejected = |name: &str| {
-        findings.iter().any(|finding| finding["code"] == "RefusedByValidator" && finding["object"]["name"] == name)
+        findings
+            .iter()
+            .any(|finding| finding["code"] == "RefusedByValidator" && finding["object"]["name"] == name)
     };
     assert!(is_rejected("plugin") && !is_rejected("account"), "{output}");
     Ok(())

@@ -42,7 +42,11 @@ fn address(last: u8, port: u16) -> SocketAddr {
 }
 
 async fn served_by(path: &str) -> Option<String> {
-    get(address(1, 8080), HOST, path).await.ok()?.served_by().map(str::to_owned)
+    get(address(1, 8080), HOST, path)
+        .await
+        .ok()?
+        .served_by()
+        .map(str::to_owned)
 }
 
 /// The directory of the manifests in the recorded `last-good-manifests`.
@@ -124,7 +128,13 @@ async fn retained_configuration_of_the_sixth_release_replaces_a_broken_one() -> 
     let mut config: Value = serde_norway::from_str(&read(&fixture(SIXTH_RELEASE, "manifests/config.yaml"))?)?;
     config["spec"]["templateSnippets"]["frontend/40-errors"]["template"] = "{{ typo".into();
     workspace.write_manifest("config.yaml", &config.to_string())?;
-    workspace.spawn(&["run", "--standalone", &workspace.path(MANIFESTS), "--state", &workspace.path("state")])?;
+    workspace.spawn(&[
+        "run",
+        "--standalone",
+        &workspace.path(MANIFESTS),
+        "--state",
+        &workspace.path("state"),
+    ])?;
 
     // Only a new render has this endpoint.
     wait_for_new_endpoint().await;
@@ -146,14 +156,25 @@ async fn replace_a_broken_file(release: &str) -> Result<()> {
     let recorded = read(&fixture(release, "last-good-manifests/shop.yaml.txt"))?;
     let name = hex::encode(Sha256::digest(format!("{manifests}/shop.yaml")));
     fs::create_dir_all(&records)?;
-    fs::write(Path::new(&records).join(name), recorded.replacen(RECORDED_MANIFESTS, &format!("{manifests}/"), 1))?;
+    fs::write(
+        Path::new(&records).join(name),
+        recorded.replacen(RECORDED_MANIFESTS, &format!("{manifests}/"), 1),
+    )?;
     workspace.write_manifest("shop.yaml", "broken: [")?;
     let config = read(&fixture(SECOND_RELEASE, "manifests/config.yaml"))?;
-    workspace.write_manifest("config.yaml", &config.replace("127.63.0.1", &network.address(1).to_string()))?;
+    workspace.write_manifest(
+        "config.yaml",
+        &config.replace("127.63.0.1", &network.address(1).to_string()),
+    )?;
     link_plugin_cache(&workspace)?;
     workspace.spawn(&["run", "--standalone", &manifests, "--state", &workspace.path("state")])?;
     let address = (network.address(1), 8080).into();
-    assert_eq!(eventually("a response", async || get(address, HOST, "/admin").await.ok()).await.status, 401);
+    assert_eq!(
+        eventually("a response", async || get(address, HOST, "/admin").await.ok())
+            .await
+            .status,
+        401
+    );
     Ok(())
 }
 
@@ -169,7 +190,10 @@ async fn check_protection(release: &str) -> Result<()> {
     if release != FIRST_RELEASE {
         let admin = Curl::new(address(1, 8080), &format!("http://{HOST}/admin"));
         assert_eq!(admin.send().await?.status, 401);
-        assert_eq!(admin.arguments(&["--user", ADMIN]).send().await?.served_by(), Some("web"));
+        assert_eq!(
+            admin.arguments(&["--user", ADMIN]).send().await?.served_by(),
+            Some("web")
+        );
     }
     if is_since(release, THIRD_RELEASE) {
         checks::assert_session_continues(&fixture(release, "session-cookie.txt"), address(1, 8080)).await?;
@@ -196,7 +220,11 @@ async fn start_servers(release: &str) -> Result<Servers> {
     } else {
         None
     };
-    Ok(Servers { _backends: backends, _store: store, _claim: claim })
+    Ok(Servers {
+        _backends: backends,
+        _store: store,
+        _claim: claim,
+    })
 }
 
 /// Returns a workspace with the release's state directory, and without manifests.
@@ -221,7 +249,10 @@ fn write_changed_objects(workspace: &Workspace, release: &str) -> Result<()> {
     let shop = read(&fixture(release, "manifests/shop.yaml"))?;
     workspace.write_manifest("shop.yaml", &shop.replace("127.63.0.21", "127.63.0.22"))?;
     if is_since(release, THIRD_RELEASE) {
-        fs::copy(fixture(release, "request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
+        fs::copy(
+            fixture(release, "request-plugin.wasm"),
+            workspace.path("request-plugin.wasm"),
+        )?;
         workspace.write_manifest("policies.yaml", &read(&fixture(release, "manifests/policies.yaml"))?)?;
     }
     Ok(())
@@ -239,7 +270,13 @@ async fn render_again(release: &str) -> Result<()> {
     let mut workspace = restore_state(release)?;
     write_changed_objects(&workspace, release)?;
     write_configuration(&workspace, release)?;
-    workspace.spawn(&["run", "--standalone", &workspace.path(MANIFESTS), "--state", &workspace.path("state")])?;
+    workspace.spawn(&[
+        "run",
+        "--standalone",
+        &workspace.path(MANIFESTS),
+        "--state",
+        &workspace.path("state"),
+    ])?;
 
     wait_for_new_endpoint().await;
     check_protection(release).await?;
@@ -255,7 +292,9 @@ fn write_configuration(workspace: &Workspace, release: &str) -> Result<()> {
 
 fn agent_record(release: &str) -> Result<Value> {
     let record = read(&fixture(release, "state/agent/agent.json"))?;
-    Ok(serde_json::from_str(record.lines().last().context("the record is empty")?)?)
+    Ok(serde_json::from_str(
+        record.lines().last().context("the record is empty")?,
+    )?)
 }
 
 fn agent_state(workspace: &Workspace) -> Result<Value> {
@@ -266,7 +305,10 @@ fn agent_state(workspace: &Workspace) -> Result<Value> {
 fn assert_later_epoch(workspace: &Workspace, release: &str) -> Result<()> {
     let state = agent_state(workspace)?;
     let recorded = agent_record(release)?;
-    assert!(state["token"]["leader_epoch"].as_u64() > recorded["token"]["leader_epoch"].as_u64(), "{state}");
+    assert!(
+        state["token"]["leader_epoch"].as_u64() > recorded["token"]["leader_epoch"].as_u64(),
+        "{state}"
+    );
     Ok(())
 }
 
@@ -279,14 +321,19 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
 
     // There are no manifests yet, so nothing can be rendered.
     workspace.spawn(&["run", "--standalone", &workspace.path(MANIFESTS), "--state", &state])?;
-    assert_eq!(eventually("the stored configuration", async || served_by("/").await).await, "web");
+    assert_eq!(
+        eventually("the stored configuration", async || served_by("/").await).await,
+        "web"
+    );
     assert_eq!(served_by("/api/orders").await.as_deref(), Some("api"));
     let closed = get(address(1, 8080), HOST, "/closed").await?;
     assert_eq!((closed.status, closed.body.as_str()), (503, "the shop is closed\n"));
     assert_eq!(get(address(1, 8080), "other.localhost", "/").await?.status, 404);
     check_protection(release).await?;
     let resumed = eventually("the running plan", async || {
-        agent_state(&workspace).ok().filter(|state| state["running_plan"].is_string())
+        agent_state(&workspace)
+            .ok()
+            .filter(|state| state["running_plan"].is_string())
     })
     .await;
     assert_eq!(resumed["running_plan"], record["applied"]["plan"]);
@@ -297,7 +344,13 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     }
 
     // The configuration comes last, so that the first render sees every object.
-    let load = Load::start(address(1, 8080), &[Target { host: HOST.to_owned(), served_by: "web".to_owned() }]);
+    let load = Load::start(
+        address(1, 8080),
+        &[Target {
+            host: HOST.to_owned(),
+            served_by: "web".to_owned(),
+        }],
+    );
     write_changed_objects(&workspace, release)?;
     write_configuration(&workspace, release)?;
     wait_for_new_endpoint().await;

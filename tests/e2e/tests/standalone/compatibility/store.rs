@@ -16,16 +16,30 @@ use crate::product::read;
 pub(super) async fn restore(commands: &Path, address: SocketAddr) -> Result<Child> {
     let spawn = |program| {
         Command::new(program)
-            .args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string(), "--save", ""])
+            .args([
+                "--bind",
+                &address.ip().to_string(),
+                "--port",
+                &address.port().to_string(),
+                "--save",
+                "",
+            ])
             .stdout(Stdio::null())
             .kill_on_drop(true)
             .spawn()
     };
-    let server = spawn("valkey-server").or_else(|_| spawn("redis-server")).context("install Valkey or Redis")?;
+    let server = spawn("valkey-server")
+        .or_else(|_| spawn("redis-server"))
+        .context("install Valkey or Redis")?;
     let mut connection = eventually("the store", async || TcpStream::connect(address).await.ok()).await;
-    connection.write_all(format!("{}QUIT\n", read(commands)?).as_bytes()).await?;
+    connection
+        .write_all(format!("{}QUIT\n", read(commands)?).as_bytes())
+        .await?;
     let mut replies = String::new();
     connection.read_to_string(&mut replies).await?;
-    ensure!(!replies.lines().any(|reply| reply.starts_with('-')), "the store rejects a command:\n{replies}");
+    ensure!(
+        !replies.lines().any(|reply| reply.starts_with('-')),
+        "the store rejects a command:\n{replies}"
+    );
     Ok(server)
 }

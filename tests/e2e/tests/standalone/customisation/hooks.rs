@@ -64,7 +64,12 @@ async fn a_copy_of_the_bundled_main_template_serves() -> Result<()> {
 
     let mut site = Site::open().await?;
     site.load(&json!({ "haproxyConfig": main })).await?;
-    assert!(site.send(&site.shop.curl_tls("shop.localhost", "/")).await.served_by().is_some());
+    assert!(
+        site.send(&site.shop.curl_tls("shop.localhost", "/"))
+            .await
+            .served_by()
+            .is_some()
+    );
     site.check_guards().await
 }
 
@@ -83,12 +88,22 @@ fn add_listeners(site: &Site) -> Result<()> {
     };
 
     let objects = [
-        gateway_object("Gateway", "streams", &json!({ "gatewayClassName": "haptic", "listeners": listeners })),
+        gateway_object(
+            "Gateway",
+            "streams",
+            &json!({ "gatewayClassName": "haptic", "listeners": listeners }),
+        ),
         route("TCPRoute", "tcp"),
         route("TLSRoute", "tls"),
         http_route("route", &[]),
         service("inner", site.port(GATEWAY_HTTPS), None),
-        ingress("through", "through.test", "/", &[("haptic.rs/tls-passthrough", "true")], "inner"),
+        ingress(
+            "through",
+            "through.test",
+            "/",
+            &[("haptic.rs/tls-passthrough", "true")],
+            "inner",
+        ),
     ];
     site.shop.apply("listeners", &objects)
 }
@@ -97,31 +112,51 @@ async fn check_tcp_frontends(site: &Site, outsider: &str) {
     for (request, status) in [
         (Curl::new(site.port(TCP_SERVICE), "http://any.test/"), 200),
         (Curl::new(site.port(GATEWAY_TCP), "http://any.test/"), 200),
-        (Curl::new(site.port(GATEWAY_TLS), "https://shop.localhost/").arguments(&["--http1.1"]), 200),
+        (
+            Curl::new(site.port(GATEWAY_TLS), "https://shop.localhost/").arguments(&["--http1.1"]),
+            200,
+        ),
         // The Gateway behind it has no route for this host.
         (site.shop.curl_tls("through.test", "/"), 404),
     ] {
         request.until(status).await;
         let denied = request.source(outsider);
-        eventually(&format!("the rejection of {denied:?}"), async || denied.send().await.err()).await;
+        eventually(&format!("the rejection of {denied:?}"), async || {
+            denied.send().await.err()
+        })
+        .await;
     }
 }
 
 async fn check_bind_options(site: &Site) -> Result<()> {
     let config = site.haptic.config()?;
-    let binds: Vec<_> = config.lines().map(str::trim).filter(|line| line.starts_with("bind ")).collect();
-    for port in
-        [site.shop.http().port(), site.shop.https().port(), TCP_SERVICE, GATEWAY_HTTPS, GATEWAY_TCP, GATEWAY_TLS]
-    {
+    let binds: Vec<_> = config
+        .lines()
+        .map(str::trim)
+        .filter(|line| line.starts_with("bind "))
+        .collect();
+    for port in [
+        site.shop.http().port(),
+        site.shop.https().port(),
+        TCP_SERVICE,
+        GATEWAY_HTTPS,
+        GATEWAY_TCP,
+        GATEWAY_TLS,
+    ] {
         let address = site.port(port).to_string();
-        let has_option = binds.iter().any(|line| line.contains(&address) && line.contains(" defer-accept"));
+        let has_option = binds
+            .iter()
+            .any(|line| line.contains(&address) && line.contains(" defer-accept"));
         assert!(has_option, "{address}: {binds:#?}");
     }
 
     for port in [site.shop.https().port(), GATEWAY_HTTPS, GATEWAY_TLS] {
         let request = Curl::new(site.port(port), "https://shop.localhost/").arguments(&["--http1.1"]);
         request.send().await?;
-        assert!(request.arguments(&["--tlsv1.3"]).send().await.is_err(), "port {port} accepts TLS 1.3");
+        assert!(
+            request.arguments(&["--tlsv1.3"]).send().await.is_err(),
+            "port {port} accepts TLS 1.3"
+        );
     }
     Ok(())
 }
@@ -134,6 +169,10 @@ async fn check_backends(site: &Site) {
         (site.shop.curl("fixed.test", "/"), "own"),
     ] {
         let response = site.send(&request).await;
-        assert_eq!((response.status, response.header("x-service")), (200, Some(expected)), "{request:?}");
+        assert_eq!(
+            (response.status, response.header("x-service")),
+            (200, Some(expected)),
+            "{request:?}"
+        );
     }
 }

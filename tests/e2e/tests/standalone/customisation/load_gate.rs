@@ -49,7 +49,11 @@ async fn a_repair_may_skip_an_object_that_was_never_deployed() -> Result<()> {
     let has_failed = async || (!haptic.status("config").ok()?["renderError"].is_null()).then_some(());
     eventually("a failed render", has_failed).await;
 
-    shop.edit(CONFIG, LOOP, r#"{{ render_each("weight", resources.services.list()) }}"#)?;
+    shop.edit(
+        CONFIG,
+        LOOP,
+        r#"{{ render_each("weight", resources.services.list()) }}"#,
+    )?;
     shop.curl("new.test", "/").until(200).await;
     Ok(())
 }
@@ -60,11 +64,22 @@ async fn haproxy_3_0_is_rejected_with_the_version_that_the_libraries_need() -> R
     let shop = Shop::open().await?;
     let haproxy = builds(&["3.0"]).remove(0);
 
-    let command = format!("haptic validate {} --haproxy {}", shop.manifests().display(), haproxy.path.display());
+    let command = format!(
+        "haptic validate {} --haproxy {}",
+        shop.manifests().display(),
+        haproxy.path.display()
+    );
     let output = Directory::new()?.run(&command)?;
     assert!(output.code != 0 && output.err.contains(NEEDED_VERSION), "{output:?}");
 
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { once: true, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            once: true,
+            ..RunOptions::default()
+        },
+    )?;
     assert!(!haptic.wait_for_exit().await.success());
     haptic.wait_for_message(0, &[NEEDED_VERSION]).await;
     Ok(())

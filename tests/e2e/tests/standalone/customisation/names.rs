@@ -23,8 +23,12 @@ const BATCHES: usize = 3;
 async fn own_names_change_no_route_and_a_private_name_is_rejected() -> Result<()> {
     let mut site = Site::open().await?;
     site.shop.apply("routes", &filtered_routes())?;
-    let mut spec =
-        harmless_spec(["filters/61-body-size", "filters/65-policy", "filters/70-rewrite", "filters/75-headers"]);
+    let mut spec = harmless_spec([
+        "filters/61-body-size",
+        "filters/65-policy",
+        "filters/70-rewrite",
+        "filters/75-headers",
+    ]);
     let snippets = &mut spec["templateSnippets"];
     snippets["routing-macros"]["template"] = "{% macro tier() %}gold{% endmacro %}".into();
     snippets["frontend/40-tier"]["template"] =
@@ -34,7 +38,10 @@ async fn own_names_change_no_route_and_a_private_name_is_rejected() -> Result<()
 
     spec["templateSnippets"]["frontend/20-responses"]["template"] = SET_HEADER.into();
     let rejection = site.load(&spec).await.err().context("a private snippet was replaced")?;
-    assert!(format!("{rejection:#}").contains("frontend/20-responses"), "{rejection:#}");
+    assert!(
+        format!("{rejection:#}").contains("frontend/20-responses"),
+        "{rejection:#}"
+    );
     check_filtered_routes(&site).await
 }
 
@@ -43,7 +50,10 @@ async fn own_names_change_no_route_and_a_private_name_is_rejected() -> Result<()
 async fn no_name_of_any_release_opens_a_guard() -> Result<()> {
     let seed = seed()?;
     let mut accepted = Vec::from_iter(without_rejected(released_names()?)?);
-    ensure!(accepted.iter().any(|name| name == "filters/65-policy"), "only these are accepted: {accepted:?}");
+    ensure!(
+        accepted.iter().any(|name| name == "filters/65-policy"),
+        "only these are accepted: {accepted:?}"
+    );
     Rng::with_seed(seed).shuffle(&mut accepted);
 
     let mut site = Site::open().await?;
@@ -59,23 +69,54 @@ fn filtered_routes() -> [String; 4] {
     let remove = json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": { "remove": ["X-User"] } });
     let prefix = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": "/public" });
     [
-        ingress("upload", "upload.test", "/", &[("haptic.rs/max-body-size", "1k")], "web"),
-        ingress("gone", "gone.test", "/", &[("haptic.rs/fixed-response-status", "410")], "web"),
+        ingress(
+            "upload",
+            "upload.test",
+            "/",
+            &[("haptic.rs/max-body-size", "1k")],
+            "web",
+        ),
+        ingress(
+            "gone",
+            "gone.test",
+            "/",
+            &[("haptic.rs/fixed-response-status", "410")],
+            "web",
+        ),
         http_route("strip", &[remove]),
-        http_route("rewrite", &[json!({ "type": "URLRewrite", "urlRewrite": { "path": prefix } })]),
+        http_route(
+            "rewrite",
+            &[json!({ "type": "URLRewrite", "urlRewrite": { "path": prefix } })],
+        ),
     ]
 }
 
 async fn check_filtered_routes(site: &Site) -> Result<()> {
     site.shop.curl("gone.test", "/").until(410).await;
-    let upload = site.shop.curl("upload.test", "/").arguments(&["--data", &"x".repeat(3000)]);
+    let upload = site
+        .shop
+        .curl("upload.test", "/")
+        .arguments(&["--data", &"x".repeat(3000)]);
     assert_eq!(site.send(&upload).await.status, 413);
 
-    let stripped = site.send(&site.gateway("strip.test", "/").header("X-User: admin").header("X-Reflect: 1")).await;
+    let stripped = site
+        .send(
+            &site
+                .gateway("strip.test", "/")
+                .header("X-User: admin")
+                .header("X-Reflect: 1"),
+        )
+        .await;
     assert!(!stripped.body.contains("x-user"), "{}", stripped.body);
-    assert!(stripped.body.contains("x-team: shop") && stripped.body.contains("x-tier: gold"), "{}", stripped.body);
+    assert!(
+        stripped.body.contains("x-team: shop") && stripped.body.contains("x-tier: gold"),
+        "{}",
+        stripped.body
+    );
 
-    let rewritten = site.send(&site.gateway("rewrite.test", "/admin").header("X-Reflect: 1")).await;
+    let rewritten = site
+        .send(&site.gateway("rewrite.test", "/admin").header("X-Reflect: 1"))
+        .await;
     assert!(rewritten.body.starts_with("GET /public/admin "), "{}", rewritten.body);
 
     site.check_guards().await
@@ -101,11 +142,15 @@ fn released_names() -> Result<BTreeSet<String>> {
 fn without_rejected(mut names: BTreeSet<String>) -> Result<BTreeSet<String>> {
     loop {
         let manifest: Value = serde_json::from_str(&config(harmless_spec(&names)))?;
-        let Err(errors) = ConfigObjects::select([raw(&manifest)]).candidate() else { return Ok(names) };
+        let Err(errors) = ConfigObjects::select([raw(&manifest)]).candidate() else {
+            return Ok(names);
+        };
 
         let mut rejected: BTreeSet<&str> = BTreeSet::new();
         for error in &errors {
-            let words = error.message.split(|letter: char| !letter.is_alphanumeric() && !"-_/".contains(letter));
+            let words = error
+                .message
+                .split(|letter: char| !letter.is_alphanumeric() && !"-_/".contains(letter));
             let named: Vec<_> = words.filter(|word| names.contains(*word)).collect();
             ensure!(!named.is_empty(), "this error names no snippet: {error}");
             rejected.extend(named);

@@ -34,7 +34,12 @@ impl Site {
         shop.write(CONFIG, &configuration(&shop, &json!({}), 0))?;
 
         let haptic = Haptic::start(&shop, &builds(&["3.4"])[0], RunOptions::default())?;
-        let mut site = Self { haptic, shop, active: 0, written: 0 };
+        let mut site = Self {
+            haptic,
+            shop,
+            active: 0,
+            written: 0,
+        };
         site.wait_for_outcome(0).await?;
         Ok(site)
     }
@@ -67,14 +72,23 @@ impl Site {
             ensure!(anonymous.status == denial, "{request:?} got {anonymous:?}");
 
             let permitted = self.send(&request.source(INSIDER).arguments(&["--user", USER])).await;
-            ensure!(permitted.served_by().is_some(), "a client with permission got {permitted:?}");
+            ensure!(
+                permitted.served_by().is_some(),
+                "a client with permission got {permitted:?}"
+            );
         }
         Ok(())
     }
 
     /// Returns the response of the active configuration. During a reload, the previous worker may still respond.
     pub(super) async fn send(&self, request: &Curl) -> HttpResponse {
-        let response = async || request.send().await.ok().filter(|response| is_from(response, self.active));
+        let response = async || {
+            request
+                .send()
+                .await
+                .ok()
+                .filter(|response| is_from(response, self.active))
+        };
         eventually(&format!("a response to {request:?}"), response).await
     }
 
@@ -105,7 +119,10 @@ impl Site {
 }
 
 pub(super) fn library_references() -> Value {
-    LIBRARIES.iter().map(|name| json!({ "name": name, "bundled": true })).collect()
+    LIBRARIES
+        .iter()
+        .map(|name| json!({ "name": name, "bundled": true }))
+        .collect()
 }
 
 pub(super) fn gateway_object(kind: &str, name: &str, spec: &Value) -> String {
@@ -137,7 +154,13 @@ fn guarded_routes() -> Vec<String> {
     vec![
         secret.to_string(),
         policy.to_string(),
-        ingress("password", "password.test", "/", &[("haptic.rs/basic-auth-secret", "guard")], "web"),
+        ingress(
+            "password",
+            "password.test",
+            "/",
+            &[("haptic.rs/basic-auth-secret", "guard")],
+            "web",
+        ),
         ingress("list", "list.test", "/", &[("haptic.rs/allow-list", INSIDER)], "web"),
         ingress("policy", "policy.test", "/", &[], "web"),
         http_route("policy-route", &[]),

@@ -20,7 +20,13 @@ fn run(command: &str, lines: &str, mut spec: Value) -> Result<(i32, String)> {
     let workspace = Workspace::new()?;
     spec["haproxyConfig"] = json!({ "template": format!("{MAIN}{lines}\n") });
     workspace.write_manifest("config.json", &config_without_libraries(spec))?;
-    let arguments = [command, "--standalone", &workspace.path(MANIFESTS), "--haproxy", &haproxy()];
+    let arguments = [
+        command,
+        "--standalone",
+        &workspace.path(MANIFESTS),
+        "--haproxy",
+        &haproxy(),
+    ];
     let output = Command::new(binary()).args(arguments).output()?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     Ok((output.status.code().unwrap_or(-1), text))
@@ -28,12 +34,19 @@ fn run(command: &str, lines: &str, mut spec: Value) -> Result<(i32, String)> {
 
 /// Renders the content of a URL as the frontend's description.
 fn render(url: &str, arguments: &str, sources: &Value) -> Result<(i32, String)> {
-    run("render", &format!("description {{{{ http.fetch('{url}'{arguments}) }}}}"), json!({ "httpSources": sources }))
+    run(
+        "render",
+        &format!("description {{{{ http.fetch('{url}'{arguments}) }}}}"),
+        json!({ "httpSources": sources }),
+    )
 }
 
 #[track_caller]
 fn assert_result((code, output): (i32, String), expected: i32, needle: &str) {
-    assert!(code == expected && output.contains(needle), "expected {expected} and `{needle}`, got {code}:\n{output}");
+    assert!(
+        code == expected && output.contains(needle),
+        "expected {expected} and `{needle}`, got {code}:\n{output}"
+    );
 }
 
 #[test]
@@ -50,14 +63,35 @@ fn only_allowed_urls_are_requested_even_after_a_redirect() -> Result<()> {
 
     assert_result(render(&origin.url("/lists/a"), "", &json!([]))?, 1, "no httpSources");
     assert_eq!(origin.requests("/lists/a").len(), 0);
-    assert_result(render(&origin.url("/lists/a"), "", &sources)?, 0, "description one\\ two");
+    assert_result(
+        render(&origin.url("/lists/a"), "", &sources)?,
+        0,
+        "description one\\ two",
+    );
     assert_eq!(origin.requests("/lists/a").len(), 1);
-    for path in ["/private", "/lists/../private", "/lists/%2e%2e/private", "/lists/up", "/lists/away"] {
+    for path in [
+        "/private",
+        "/lists/../private",
+        "/lists/%2e%2e/private",
+        "/lists/up",
+        "/lists/away",
+    ] {
         assert_result(render(&origin.url(path), "", &sources)?, 1, "not allowed");
     }
-    assert_eq!((origin.requests("/private").len(), other.requests("/lists/a").len()), (0, 0));
-    assert_result(render(&origin.url("/lists/loop"), "", &sources)?, 1, "redirects more than");
-    assert_result(render(&origin.url("/lists/a"), "", &json!([{ "url": "lists" }]))?, 1, "httpSources[0].url");
+    assert_eq!(
+        (origin.requests("/private").len(), other.requests("/lists/a").len()),
+        (0, 0)
+    );
+    assert_result(
+        render(&origin.url("/lists/loop"), "", &sources)?,
+        1,
+        "redirects more than",
+    );
+    assert_result(
+        render(&origin.url("/lists/a"), "", &json!([{ "url": "lists" }]))?,
+        1,
+        "httpSources[0].url",
+    );
     Ok(())
 }
 
@@ -73,15 +107,33 @@ fn credentials_reach_only_the_first_url_over_verified_tls() -> Result<()> {
     let trusting = |ca: &str| json!([{ "url": secure.url("/"), "caBundle": ca }, { "url": plain.url("/") }]);
 
     let credentials = ", username='user', password='pass', headers={'X-Key': 'key'}";
-    assert_result(render(&secure.url("/start"), credentials, &trusting(authority.pem()))?, 0, "description done");
+    assert_result(
+        render(&secure.url("/start"), credentials, &trusting(authority.pem()))?,
+        0,
+        "description done",
+    );
     let first = secure.requests("/start").concat();
     let second = secure.requests("/end").concat();
-    assert!(first.contains("authorization: Basic dXNlcjpwYXNz\r\n") && first.contains("x-key: key\r\n"), "{first}");
-    assert!(!second.contains("authorization") && !second.contains("x-key"), "{second}");
+    assert!(
+        first.contains("authorization: Basic dXNlcjpwYXNz\r\n") && first.contains("x-key: key\r\n"),
+        "{first}"
+    );
+    assert!(
+        !second.contains("authorization") && !second.contains("x-key"),
+        "{second}"
+    );
 
-    assert_result(render(&secure.url("/downgrade"), "", &trusting(authority.pem()))?, 1, "from https");
+    assert_result(
+        render(&secure.url("/downgrade"), "", &trusting(authority.pem()))?,
+        1,
+        "from https",
+    );
     assert_eq!(plain.requests("/end").len(), 0);
-    assert_result(render(&secure.url("/end"), "", &trusting(Authority::new("other")?.pem()))?, 1, "certificate");
+    assert_result(
+        render(&secure.url("/end"), "", &trusting(Authority::new("other")?.pem()))?,
+        1,
+        "certificate",
+    );
     Ok(())
 }
 
@@ -103,7 +155,10 @@ fn bad_responses_fail_a_critical_fetch_and_only_warn_otherwise() -> Result<()> {
         origin.set(&format!("/{index}"), reply);
         assert_result(render(&origin.url(&format!("/{index}")), "", &sources)?, 1, needle);
     }
-    let optional = format!("description x{{{{ http.fetch('{}', critical=false) | length }}}}", origin.url("/absent"));
+    let optional = format!(
+        "description x{{{{ http.fetch('{}', critical=false) | length }}}}",
+        origin.url("/absent")
+    );
     let result = run("render", &optional, json!({ "httpSources": sources }))?;
     assert_result(result.clone(), 0, "description x0");
     assert_result(result, 0, "HTTP 404");
@@ -124,12 +179,27 @@ fn validate_checks_dependent_content_with_haproxy_and_tests_use_fixtures() -> Re
         )
     };
     let sources = json!([{ "url": origin.url("/") }]);
-    assert_result(run("validate", &lines(true), json!({ "httpSources": sources }))?, 0, "0 failed");
+    assert_result(
+        run("validate", &lines(true), json!({ "httpSources": sources }))?,
+        0,
+        "0 failed",
+    );
     origin.set("/networks", text("192.0.2.0/99"));
-    assert_result(run("validate", &lines(true), json!({ "httpSources": sources }))?, 1, "was rejected");
-    assert_result(run("validate", &lines(false), json!({ "httpSources": sources }))?, 0, "/networks has no content");
+    assert_result(
+        run("validate", &lines(true), json!({ "httpSources": sources }))?,
+        1,
+        "was rejected",
+    );
+    assert_result(
+        run("validate", &lines(false), json!({ "httpSources": sources }))?,
+        0,
+        "/networks has no content",
+    );
 
-    let line = format!("{{% if tested %}}description {{{{ http.fetch('{}') }}}}{{% endif +%}}", origin.url("/tested"));
+    let line = format!(
+        "{{% if tested %}}description {{{{ http.fetch('{}') }}}}{{% endif +%}}",
+        origin.url("/tested")
+    );
     let spec = |url: String| {
         let assertions = json!([{ "type": "contains", "pattern": "description fixture" }, { "type": "haproxy_valid" }]);
         let fixtures = json!([{ "url": url, "content": "fixture" }]);
@@ -162,7 +232,10 @@ fn gzip_responses_are_decoded_within_the_limit() -> Result<()> {
         (TWO[..TWO.len() - 1].to_vec(), 1, "not valid gzip"),
         (corrupt, 1, "not valid gzip"),
     ] {
-        origin.set("/list", Reply::Raw([&b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n"[..], &body].concat()));
+        origin.set(
+            "/list",
+            Reply::Raw([&b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n"[..], &body].concat()),
+        );
         assert_result(render(&origin.url("/list"), "", &sources)?, code, needle);
     }
     Ok(())
@@ -172,7 +245,10 @@ fn gzip_responses_are_decoded_within_the_limit() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn content_of_all_urls_is_limited() -> Result<()> {
     let origin = Origin::start(None)?;
-    origin.set("/large", Reply::Raw([&b"HTTP/1.1 200 OK\r\n\r\n"[..], &vec![b'a'; 10 << 20]].concat()));
+    origin.set(
+        "/large",
+        Reply::Raw([&b"HTTP/1.1 200 OK\r\n\r\n"[..], &vec![b'a'; 10 << 20]].concat()),
+    );
     let fetch = |count: usize| {
         let fetch = format!("http.fetch('{}?' ~ n, critical=false)", origin.url("/large"));
         let lines = format!("{{% for n in range({count}) if {fetch} %}}# fetched {{{{ n }}}}\n{{% endfor %}}");
@@ -181,6 +257,9 @@ fn content_of_all_urls_is_limited() -> Result<()> {
     let (_, output) = fetch(6)?;
     assert_eq!(output.matches("# fetched").count(), 6, "{output}");
     let (_, output) = fetch(7)?;
-    assert!(output.matches("# fetched").count() <= 6 && output.contains("content of all URLs"), "{output}");
+    assert!(
+        output.matches("# fetched").count() <= 6 && output.contains("content of all URLs"),
+        "{output}"
+    );
     Ok(())
 }

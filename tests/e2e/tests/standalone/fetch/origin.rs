@@ -56,7 +56,11 @@ impl Origin {
         let tls = identity.map(tls_config).transpose()?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let port = listener.local_addr()?.port();
-        let base = if tls.is_some() { format!("https://localhost:{port}") } else { format!("http://127.0.0.1:{port}") };
+        let base = if tls.is_some() {
+            format!("https://localhost:{port}")
+        } else {
+            format!("http://127.0.0.1:{port}")
+        };
         let state = Arc::<Mutex<State>>::default();
         let shared = state.clone();
         thread::spawn(move || {
@@ -82,7 +86,13 @@ impl Origin {
 
     /// Returns the heads of the requests for a path so far.
     pub(super) fn requests(&self, path: &str) -> Vec<String> {
-        self.state.lock().requests.iter().filter(|(known, _)| known == path).map(|(_, head)| head.clone()).collect()
+        self.state
+            .lock()
+            .requests
+            .iter()
+            .filter(|(known, _)| known == path)
+            .map(|(_, head)| head.clone())
+            .collect()
     }
 }
 
@@ -90,7 +100,10 @@ fn tls_config(identity: &Issued) -> Result<Arc<ServerConfig>> {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes())?;
     let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions()?.with_no_client_auth();
-    Ok(Arc::new(builder.with_single_cert(vec![certificate], PrivateKeyDer::from_pem_slice(identity.key.as_bytes())?)?))
+    Ok(Arc::new(builder.with_single_cert(
+        vec![certificate],
+        PrivateKeyDer::from_pem_slice(identity.key.as_bytes())?,
+    )?))
 }
 
 fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Result<()> {
@@ -101,13 +114,20 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Result<()> {
     let reply = state.lock().replies.get(&path).cloned().unwrap_or(Reply::Status(404));
     state.lock().requests.push((path, head.clone()));
     let response = |status: u16, header: &str, body: &str| {
-        format!("HTTP/1.1 {status} X\r\nconnection: close\r\n{header}content-length: {}\r\n\r\n{body}", body.len())
+        format!(
+            "HTTP/1.1 {status} X\r\nconnection: close\r\n{header}content-length: {}\r\n\r\n{body}",
+            body.len()
+        )
     };
     let bytes = match reply {
         Reply::Text(text) => {
             let tag = format!("\"{}\"", haptic_model::Digest::compute(text.as_bytes()));
-            if head.contains(&tag) { response(304, "", "") } else { response(200, &format!("etag: {tag}\r\n"), &text) }
-                .into_bytes()
+            if head.contains(&tag) {
+                response(304, "", "")
+            } else {
+                response(200, &format!("etag: {tag}\r\n"), &text)
+            }
+            .into_bytes()
         }
         Reply::Dated(..) if head.contains("if-modified-since") => response(304, "", "").into_bytes(),
         Reply::Dated(date, text) => response(200, &format!("last-modified: {date}\r\n"), text).into_bytes(),

@@ -11,14 +11,21 @@ fn everything(name: &str) -> Value {
 }
 
 fn admin(name: &str, host: &str) -> Value {
-    let mut route =
-        route(name, json!([{ "matches": [{ "path": { "value": "/admin" } }], "backendRefs": backends("web-2") }]));
+    let mut route = route(
+        name,
+        json!([{ "matches": [{ "path": { "value": "/admin" } }], "backendRefs": backends("web-2") }]),
+    );
     route["spec"]["hostnames"] = json!([host]);
     route
 }
 
 async fn status(shop: &Shop, host: &str, path: &str, source: u8) -> Result<u16> {
-    Ok(curl(shop, host, path).arguments(&["--path-as-is"]).source(&shop.address(source)).send().await?.status)
+    Ok(curl(shop, host, path)
+        .arguments(&["--path-as-is"])
+        .source(&shop.address(source))
+        .send()
+        .await?
+        .status)
 }
 
 async fn access_annotation_closes_a_route(haproxy: HaproxyBuild) -> Result<()> {
@@ -29,13 +36,24 @@ async fn access_annotation_closes_a_route(haproxy: HaproxyBuild) -> Result<()> {
     let mut broken = admin("broken", "other.test");
     broken["metadata"]["annotations"] = json!({ "nginx.ingress.kubernetes.io/auth-url": "http://login.test/" });
     broken["spec"]["rules"][0]["matches"][0]["path"] = json!({ "type": "RegularExpression", "value": "/admin/{id}" });
-    apply(&shop, "routes", &[everything("site"), protected, everything("other"), broken]).await?;
+    apply(
+        &shop,
+        "routes",
+        &[everything("site"), protected, everything("other"), broken],
+    )
+    .await?;
     for path in ["/admin", "/admin/x", "/x/..%2Fadmin", "/admin;x"] {
         assert_eq!(status(&shop, "site.test", path, 7).await?, 403, "{path}");
     }
     assert_eq!(status(&shop, "site.test", "/a%2Fb", 7).await?, 200);
     assert_eq!(status(&shop, "other.test", "/admin/1", 7).await?, 403);
-    expect_condition(&haptic, "httproutes/shop/protected", "/parents/0", "Accepted=False/UnsupportedValue").await;
+    expect_condition(
+        &haptic,
+        "httproutes/shop/protected",
+        "/parents/0",
+        "Accepted=False/UnsupportedValue",
+    )
+    .await;
     Ok(())
 }
 
@@ -48,7 +66,11 @@ on_haproxy!(access_annotation_closes_a_route:
 
 async fn default_access_rules_apply_to_routes(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(http_listener()).await?;
-    shop.edit(CONFIG, "  plugins:\n", "    - {name: annotations, bundled: true}\n  plugins:\n")?;
+    shop.edit(
+        CONFIG,
+        "  plugins:\n",
+        "    - {name: annotations, bundled: true}\n  plugins:\n",
+    )?;
     let defaults = json!({ "haptic.rs/deny-list": shop.address(7), "haptic.rs/basic-auth-secret": "shop/users", "haptic.rs/satisfy": "any",
         "haptic.rs/allow-list": "127.0.0.0/8" });
     shop.configure(&json!({ "default_annotations": defaults }))?;
@@ -58,8 +80,16 @@ async fn default_access_rules_apply_to_routes(haproxy: HaproxyBuild) -> Result<(
     });
     shop.apply("site", &[everything("site"), users])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
-    assert_eq!([status(&shop, "site.test", "/", 7).await?, status(&shop, "site.test", "/", 8).await?], [401, 200]);
-    let login = curl(&shop, "site.test", "/").source(&shop.address(7)).arguments(&["--user", "ann:secret"]);
+    assert_eq!(
+        [
+            status(&shop, "site.test", "/", 7).await?,
+            status(&shop, "site.test", "/", 8).await?
+        ],
+        [401, 200]
+    );
+    let login = curl(&shop, "site.test", "/")
+        .source(&shop.address(7))
+        .arguments(&["--user", "ann:secret"]);
     assert_eq!(login.send().await?.status, 200);
     Ok(())
 }
@@ -83,7 +113,10 @@ async fn untrusted_tenants_gives_a_host_to_its_oldest_namespace() -> Result<()> 
     rival["spec"]["parentRefs"][0]["namespace"] = "shop".into();
     shop.apply("site", &[everything("site"), rival])?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
-    assert_eq!(curl(&shop, "site.test", "/admin").send().await?.served_by(), Some("web-1"));
+    assert_eq!(
+        curl(&shop, "site.test", "/admin").send().await?.served_by(),
+        Some("web-1")
+    );
     let condition = "Accepted=False/NoMatchingListenerHostname";
     expect_condition(&haptic, "httproutes/rival/rival", "/parents/0", condition).await;
     Ok(())

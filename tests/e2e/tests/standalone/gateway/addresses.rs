@@ -25,8 +25,10 @@ async fn open_shared(settings: &Value) -> Result<(Shop, Certificate)> {
     let shop = open(http_listener()).await?;
     shop.configure(&json!({ "shared_gateways": ["shop/shared", "shop/strict"] }))?;
     shop.configure(settings)?;
-    let mut listeners =
-        [json!({ "name": "http", "protocol": "HTTP", "port": 80 }), listener("https", "HTTPS", 443, None, &["wide"])];
+    let mut listeners = [
+        json!({ "name": "http", "protocol": "HTTP", "port": 80 }),
+        listener("https", "HTTPS", 443, None, &["wide"]),
+    ];
     for listener in &mut listeners {
         listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
     }
@@ -60,14 +62,20 @@ fn foreign(mut object: Value) -> Value {
 fn site_with_rsa(host: &str) -> Result<[Value; 2]> {
     let directory = tempfile::tempdir()?;
     let arguments = "req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -days 2 -subj /CN=rsa".split(' ');
-    let output = Command::new("openssl").args(arguments).current_dir(&directory).output()?;
+    let output = Command::new("openssl")
+        .args(arguments)
+        .current_dir(&directory)
+        .output()?;
     ensure!(output.status.success(), "{output:?}");
     let read = |file| fs::read_to_string(directory.path().join(file));
     let data = json!({ "tls.crt": read("crt")?, "tls.key": read("key")? });
     let metadata = json!({ "name": "rsa", "namespace": "shop" });
     let mut site = site("rsa", host, "/", &[])?;
     site["spec"]["tls"] = json!([{ "hosts": [host], "secretName": "rsa" }]);
-    Ok([json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }), site])
+    Ok([
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }),
+        site,
+    ])
 }
 
 /// Returns the backend that serves a request over HTTP and HTTPS, or else the status.
@@ -75,7 +83,11 @@ async fn result(shop: &Shop, host: &str, path: &str) -> Result<String> {
     let mut results = Vec::new();
     for request in [shop.curl(host, path), shop.curl_tls(host, path)] {
         let response = request.send().await?;
-        results.push(response.served_by().map_or_else(|| response.status.to_string(), str::to_owned));
+        results.push(
+            response
+                .served_by()
+                .map_or_else(|| response.status.to_string(), str::to_owned),
+        );
     }
     results.dedup();
     Ok(results.join(" and "))
@@ -104,13 +116,27 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     let addresses = haptic.status("statuses/gateways/shop/shared")?["addresses"].take();
     assert_eq!(addresses, json!([{ "type": "IPAddress", "value": shop.http().ip() }]));
     let processes = haptic.processes()?;
-    let targets = ["moving.test", "a.wild.test", "a.under.test"]
-        .map(|host| Target { host: host.to_owned(), served_by: String::new() });
+    let targets = ["moving.test", "a.wild.test", "a.under.test"].map(|host| Target {
+        host: host.to_owned(),
+        served_by: String::new(),
+    });
     let load = Load::start(shop.http(), &targets);
 
-    shop.apply("route", &[newer(shared_route("moved", &["moving.test", "a.wild.test", "*.under.test"]))])?;
+    shop.apply(
+        "route",
+        &[newer(shared_route(
+            "moved",
+            &["moving.test", "a.wild.test", "*.under.test"],
+        ))],
+    )?;
     expect_result(&shop, "a.wild.test", "new-1").await;
-    expect_condition(&haptic, "httproutes/shop/moved", "/parents/0", "Programmed=False/HostnameConflict").await;
+    expect_condition(
+        &haptic,
+        "httproutes/shop/moved",
+        "/parents/0",
+        "Programmed=False/HostnameConflict",
+    )
+    .await;
     assert_eq!(result(&shop, "b.wild.test", "/").await?, "web-1");
     for _ in 0..2 {
         expect_result(&shop, "moving.test", "web-1").await;
@@ -118,26 +144,49 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
         load.wait_for_requests(50).await;
         shop.remove("common/moving.yaml")?;
         expect_result(&shop, "moving.test", "new-1").await;
-        let has_moved = async || served_certificate(&shop, "moving.test").await.ok().filter(|der| *der == *wide.der);
+        let has_moved = async || {
+            served_certificate(&shop, "moving.test")
+                .await
+                .ok()
+                .filter(|der| *der == *wide.der)
+        };
         eventually("the listener's certificate", has_moved).await;
         load.wait_for_requests(50).await;
         shop.apply("moving", &[&moving])?;
     }
     expect_result(&shop, "moving.test", "web-1").await;
     let (response, _) = tls::get(shop.https(), Sni::Name("shop.localhost"), "a.wild.test").await?;
-    assert_eq!(response.served_by(), Some("new-1"), "a connection for another host gets no 421");
+    assert_eq!(
+        response.served_by(),
+        Some("new-1"),
+        "a connection for another host gets no 421"
+    );
     shop.remove("common/under.yaml")?;
     expect_result(&shop, "a.under.test", "new-1").await;
     let rsa = served_certificate(&shop, "rsa.wide.test").await?;
-    shop.apply("route", &[newer(shared_route("moved", &["*.under.test", "*.wide.test"]))])?;
+    shop.apply(
+        "route",
+        &[newer(shared_route("moved", &["*.under.test", "*.wide.test"]))],
+    )?;
     expect_result(&shop, "a.wild.test", "web-1").await;
-    let is_wide = async |host| served_certificate(&shop, host).await.ok().filter(|der| *der == *wide.der);
+    let is_wide = async |host| {
+        served_certificate(&shop, host)
+            .await
+            .ok()
+            .filter(|der| *der == *wide.der)
+    };
     eventually("the wildcard's certificate", async || is_wide("a.wide.test").await).await;
     assert_eq!(served_certificate(&shop, "rsa.wide.test").await?, rsa);
     shop.remove("common/rsa.yaml")?;
-    eventually("the wildcard's certificate for the moved host", async || is_wide("rsa.wide.test").await).await;
+    eventually("the wildcard's certificate for the moved host", async || {
+        is_wide("rsa.wide.test").await
+    })
+    .await;
     load.finish().await.assert_clean();
-    assert!(haptic.processes()? == processes || haproxy.version != "3.4", "only new backends reload older versions");
+    assert!(
+        haptic.processes()? == processes || haproxy.version != "3.4",
+        "only new backends reload older versions"
+    );
     Ok(())
 }
 
@@ -170,7 +219,12 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
         foreign(site("intruder", "taken.test", "/", &[CLOSED])?),
         newer(shared_route("below", &["a.closed.test"])),
         solver,
-        newer(site("guarded", "guarded.test", "/admin", &[CLOSED, ("haptic.rs/host-aliases", "alias.test")])?),
+        newer(site(
+            "guarded",
+            "guarded.test",
+            "/admin",
+            &[CLOSED, ("haptic.rs/host-aliases", "alias.test")],
+        )?),
         newer(site("partial", "partial.test", "/admin", &[CLOSED])?),
         newer(site("late", "taken.test", "/", &[])?),
         newer(site("challenge", "any.test", CHALLENGE, &[])?),
@@ -202,20 +256,40 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
     }
     assert_eq!(served_certificate(&shop, "a.wide.test").await?, *wide.der);
     assert_ne!(served_certificate(&shop, "partial.test").await?, *wide.der);
-    let forged = shop.curl("any.test", "/").header("ssl-client-verify: SUCCESS").reflect().await?;
+    let forged = shop
+        .curl("any.test", "/")
+        .header("ssl-client-verify: SUCCESS")
+        .reflect()
+        .await?;
     assert_eq!(forged.header("ssl-client-verify"), None);
 
     for name in ["named", "below"] {
         let route = format!("httproutes/shop/{name}");
         expect_condition(&haptic, &route, "/parents/0", "Programmed=False/HostnameConflict").await;
     }
-    for object in ["Ingress shop/late", "Ingress other/intruder", "HTTPRoute shop/hostless", "HTTPRoute shop/wide"] {
+    for object in [
+        "Ingress shop/late",
+        "Ingress other/intruder",
+        "HTTPRoute shop/hostless",
+        "HTTPRoute shop/wide",
+    ] {
         haptic.wait_for_message(0, &[object, "RouteConflict"]).await;
     }
-    let reasons = ["False/UnsupportedValue", "False/UnsupportedProtocol", "True/Accepted", "False/PortUnavailable"];
+    let reasons = [
+        "False/UnsupportedValue",
+        "False/UnsupportedProtocol",
+        "True/Accepted",
+        "False/PortUnavailable",
+    ];
     for (index, reason) in reasons.into_iter().enumerate() {
         let listener = format!("/listeners/{index}");
-        expect_condition(&haptic, "gateways/shop/strict", &listener, &format!("Accepted={reason}")).await;
+        expect_condition(
+            &haptic,
+            "gateways/shop/strict",
+            &listener,
+            &format!("Accepted={reason}"),
+        )
+        .await;
     }
     Ok(())
 }
@@ -249,7 +323,11 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBu
     )?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     apply(&shop, "ready", &[]).await?;
-    for (host, expected) in [("moved.test", "new-1"), ("a.through.test", "new-1"), ("a.wild.test", "web-1")] {
+    for (host, expected) in [
+        ("moved.test", "new-1"),
+        ("a.through.test", "new-1"),
+        ("a.wild.test", "web-1"),
+    ] {
         assert_eq!(result(&shop, host, "/").await?, expected, "{host}");
     }
     for host in ["a.b.own.test", "a.c.own.test"] {
@@ -259,11 +337,23 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBu
     assert_eq!(result(&shop, "api.open.test", "/v1").await?, "new-1");
     // The routes of the other namespace have no Service, so their requests get 500.
     for (host, expected) in [("api", "404"), ("served", "404"), ("certified", "404"), ("free", "500")] {
-        assert_eq!(result(&shop, &format!("{host}.open.test"), "/login").await?, expected, "{host}");
+        assert_eq!(
+            result(&shop, &format!("{host}.open.test"), "/login").await?,
+            expected,
+            "{host}"
+        );
     }
     assert_eq!(served_certificate(&shop, "moved.test").await?, *wide.der);
-    expect_condition(&haptic, "httproutes/other/below", "/parents/0", "Programmed=False/HostnameConflict").await;
-    haptic.wait_for_message(0, &["Ingress other/guarded", "RouteConflict"]).await;
+    expect_condition(
+        &haptic,
+        "httproutes/other/below",
+        "/parents/0",
+        "Programmed=False/HostnameConflict",
+    )
+    .await;
+    haptic
+        .wait_for_message(0, &["Ingress other/guarded", "RouteConflict"])
+        .await;
     Ok(())
 }
 
@@ -296,12 +386,20 @@ async fn a_listener_set_of_a_tenant_replaces_no_certificate() -> Result<()> {
     let [secret, _] = site_with_rsa("own.wide.test")?;
     shop.apply(
         "tenant",
-        &[edge, secret, object("ListenerSet", "other", set), object("ReferenceGrant", "shop", grant)],
+        &[
+            edge,
+            secret,
+            object("ListenerSet", "other", set),
+            object("ReferenceGrant", "shop", grant),
+        ],
     )?;
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     let served = async |port, host| anyhow::Ok(tls::get(address(&shop, port), Sni::Name(host), host).await?.1.to_vec());
     assert_eq!(served(PORT + 1, "free.wide.test").await?, *wide.der);
-    assert_eq!(served(PORT + 1, "own.wide.test").await?, served(PORT, "own.wide.test").await?);
+    assert_eq!(
+        served(PORT + 1, "own.wide.test").await?,
+        served(PORT, "own.wide.test").await?
+    );
     Ok(())
 }
 
@@ -322,7 +420,10 @@ async fn newer_ingresses_leave_policies_and_routes(haproxy: HaproxyBuild) -> Res
     let mut objects = vec![
         gateway("strict", json!([{ "name": "http", "protocol": "HTTP", "port": 80 }])),
         policy("strict", json!({ "allowList": [shop.address(7)] })),
-        policy("shared", json!({ "responseHeaders": [{ "name": "X-Edge", "value": "1" }] })),
+        policy(
+            "shared",
+            json!({ "responseHeaders": [{ "name": "X-Edge", "value": "1" }] }),
+        ),
         shared_route("open", &["team.test", "own.test"]),
         office,
         docs,
@@ -334,12 +435,26 @@ async fn newer_ingresses_leave_policies_and_routes(haproxy: HaproxyBuild) -> Res
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     for host in ["office.test", "a.office.test"] {
         assert_eq!(shop.curl(host, "/").send().await?.status, 403, "{host}");
-        assert_eq!(shop.curl(host, "/").source(&shop.address(7)).send().await?.served_by(), Some("new-1"), "{host}");
-        haptic.wait_for_message(0, &[&format!("Ingress shop/{host}"), "RouteConflict"]).await;
+        assert_eq!(
+            shop.curl(host, "/").source(&shop.address(7)).send().await?.served_by(),
+            Some("new-1"),
+            "{host}"
+        );
+        haptic
+            .wait_for_message(0, &[&format!("Ingress shop/{host}"), "RouteConflict"])
+            .await;
     }
     assert_eq!(result(&shop, "team.test", "/").await?, "new-1");
-    assert_eq!(result(&shop, "team.test", "/docs").await?, "500", "the team's route, which has no Service");
-    assert_eq!(result(&shop, "own.test", "/").await?, "web-1", "nobody else loses anything");
+    assert_eq!(
+        result(&shop, "team.test", "/docs").await?,
+        "500",
+        "the team's route, which has no Service"
+    );
+    assert_eq!(
+        result(&shop, "own.test", "/").await?,
+        "web-1",
+        "nobody else loses anything"
+    );
     Ok(())
 }
 
@@ -367,7 +482,13 @@ async fn defaults_give_no_request_to_the_ingresses() -> Result<()> {
     assert_eq!(result(&shop, "plain.test", "/").await?, "new-1");
     assert_eq!(result(&shop, "guarded.test", "/").await?, "403");
     let own = address(&shop, PORT + 1);
-    assert_eq!(tls::get(own, Sni::Name("shop.localhost"), "shop.localhost").await?.0.status, 404);
+    assert_eq!(
+        tls::get(own, Sni::Name("shop.localhost"), "shop.localhost")
+            .await?
+            .0
+            .status,
+        404
+    );
     Ok(())
 }
 
@@ -396,7 +517,11 @@ async fn half_moved_hosts_keep_their_protection(haproxy: HaproxyBuild) -> Result
         ("/", &[], json!({ "value": "/" })),
         ("/admin/docs", &[], json!({ "value": "/admin/docs" })),
         ("/admin", &[CLOSED], json!({ "value": "/admin" })),
-        ("/report/[0-9]+", &by_pattern, json!({ "type": "RegularExpression", "value": "(?i)/report/[0-9]+.*" })),
+        (
+            "/report/[0-9]+",
+            &by_pattern,
+            json!({ "type": "RegularExpression", "value": "(?i)/report/[0-9]+.*" }),
+        ),
     ];
     // Each bit of a state is an Ingress that remains. The last host is a wildcard, on which only `/` remains.
     let mut hosts: Vec<_> = (0..16).map(|state| (format!("s{state}.wide.test"), state)).collect();
@@ -419,7 +544,14 @@ async fn half_moved_hosts_keep_their_protection(haproxy: HaproxyBuild) -> Result
             let expected = if state & (1 << bit) == 0 { "new-1" } else { "web-1" };
             assert_eq!(result(&shop, &host, path).await?, expected, "{host}{path}");
         }
-        for path in ["/admin", "/admin/users", "/admin;a", "/a/..%2Fadmin", "/report/7", "/REPORT/7/a"] {
+        for path in [
+            "/admin",
+            "/admin/users",
+            "/admin;a",
+            "/a/..%2Fadmin",
+            "/report/7",
+            "/REPORT/7/a",
+        ] {
             assert_eq!(result(&shop, &host, path).await?, "403", "{host}{path}");
         }
     }
@@ -457,8 +589,17 @@ async fn routes_take_paths_from_ingresses_only_with_their_consent() -> Result<()
     ];
     shop.apply("objects", &objects)?;
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
-    for (host, expected) in [("kept", "web-1"), ("joint", "500"), ("guarded", "403"), ("unknown", "403")] {
-        assert_eq!(result(&shop, &format!("{host}.test"), "/admin").await?, expected, "{host}");
+    for (host, expected) in [
+        ("kept", "web-1"),
+        ("joint", "500"),
+        ("guarded", "403"),
+        ("unknown", "403"),
+    ] {
+        assert_eq!(
+            result(&shop, &format!("{host}.test"), "/admin").await?,
+            expected,
+            "{host}"
+        );
     }
     Ok(())
 }
@@ -477,7 +618,11 @@ async fn listener_sets_of_two_namespaces_use_a_wildcard_certificate_for_their_ow
         let listeners = [listener("https", "HTTPS", 443, Some(&host), &["star"])];
         let mut route = shared_route("web", &[&host]);
         route["spec"]["parentRefs"] = json!([{ "kind": "ListenerSet", "name": "web" }]);
-        let set = object("ListenerSet", "web", json!({ "parentRef": parent, "listeners": listeners }));
+        let set = object(
+            "ListenerSet",
+            "web",
+            json!({ "parentRef": parent, "listeners": listeners }),
+        );
         for mut object in [set, route, serde_norway::from_str(&star.manifest("star"))?] {
             object["metadata"]["namespace"] = namespace.into();
             objects.push(object.to_string());
@@ -489,7 +634,11 @@ async fn listener_sets_of_two_namespaces_use_a_wildcard_certificate_for_their_ow
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     for host in ["blog.corp.test", "store.corp.test"] {
         let (response, certificate) = tls::get(shop.https(), Sni::Name(host), host).await?;
-        assert_eq!((response.served_by(), certificate.to_vec()), (Some("new-1"), star.der.to_vec()), "{host}");
+        assert_eq!(
+            (response.served_by(), certificate.to_vec()),
+            (Some("new-1"), star.der.to_vec()),
+            "{host}"
+        );
     }
     Ok(())
 }

@@ -45,7 +45,10 @@ async fn external_names(shop: &Shop, haptic: &Haptic) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": "shop" });
         let spec = json!({ "type": "ExternalName", "externalName": host });
         objects.push(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec }));
-        objects.push(route(name, json!([{ "backendRefs": [{ "name": name, "port": port }] }])));
+        objects.push(route(
+            name,
+            json!([{ "backendRefs": [{ "name": name, "port": port }] }]),
+        ));
     }
     apply(shop, "external", &objects).await?;
     assert_eq!(curl(shop, "outside.test", "/").send().await?.served_by(), Some("new-1"));
@@ -63,7 +66,9 @@ async fn websockets(shop: &Shop) -> Result<()> {
     apply(shop, "websockets", &[route_to("h2c")]).await?;
     for request in [curl(shop, "h2c.test", "/"), shop.curl("h2c.test", "/")] {
         let request = request.header("Connection: upgrade").header("Upgrade: websocket");
-        let request = request.header("Sec-WebSocket-Version: 13").header("Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==");
+        let request = request
+            .header("Sec-WebSocket-Version: 13")
+            .header("Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==");
         assert_eq!(request.send().await?.served_by(), Some("new-1"));
     }
     Ok(())
@@ -78,12 +83,37 @@ async fn tls(shop: &Shop, haptic: &Haptic) -> Result<()> {
     let dns = |name: &str| json!({ "type": "Hostname", "hostname": name });
     let uri = json!({ "type": "URI", "uri": "spiffe://backend.test/web" });
     let cases = [
-        ("listed", names(CERTIFIED, json!([uri, dns(CERTIFIED)])), 200, "True/Accepted"),
-        ("other", names("other.test", json!([dns(CERTIFIED)])), 200, "True/Accepted"),
-        ("unlisted", names(CERTIFIED, json!([dns("other.test")])), 503, "True/Accepted"),
+        (
+            "listed",
+            names(CERTIFIED, json!([uri, dns(CERTIFIED)])),
+            200,
+            "True/Accepted",
+        ),
+        (
+            "other",
+            names("other.test", json!([dns(CERTIFIED)])),
+            200,
+            "True/Accepted",
+        ),
+        (
+            "unlisted",
+            names(CERTIFIED, json!([dns("other.test")])),
+            503,
+            "True/Accepted",
+        ),
         ("uri", names(CERTIFIED, json!([uri])), 503, "False/Invalid"),
-        ("system", json!({ "hostname": CERTIFIED, "wellKnownCACertificates": "System" }), 503, "True/Accepted"),
-        ("unknown", json!({ "hostname": CERTIFIED, "wellKnownCACertificates": "a.test/b" }), 503, "False/Invalid"),
+        (
+            "system",
+            json!({ "hostname": CERTIFIED, "wellKnownCACertificates": "System" }),
+            503,
+            "True/Accepted",
+        ),
+        (
+            "unknown",
+            json!({ "hostname": CERTIFIED, "wellKnownCACertificates": "a.test/b" }),
+            503,
+            "False/Invalid",
+        ),
     ];
     let metadata = json!({ "name": "ca", "namespace": "shop" });
     let mut objects = vec![
@@ -106,24 +136,44 @@ async fn tls(shop: &Shop, haptic: &Haptic) -> Result<()> {
         let policy = format!("backendtlspolicies/shop/{name}");
         expect_condition(haptic, &policy, "/ancestors/0", &format!("Accepted={accepted}")).await;
     }
-    assert!(curl(shop, "listed.test", "/").reflect().await?.body.contains("x-haptic-note: note"));
+    assert!(
+        curl(shop, "listed.test", "/")
+            .reflect()
+            .await?
+            .body
+            .contains("x-haptic-note: note")
+    );
     expect_unavailable(haptic, "uri", "InvalidBackendTLSPolicy").await;
 
     let processes = haptic.processes()?;
-    shop.apply("system-service", &[service("system", endpoint(shop, 32, TLS_PORT)?, None)])?;
+    shop.apply(
+        "system-service",
+        &[service("system", endpoint(shop, 32, TLS_PORT)?, None)],
+    )?;
     apply(shop, "moved", &[]).await?;
-    assert!(haptic.worker("show servers state shop__system_80")?.contains(&shop.address(32)));
+    assert!(
+        haptic
+            .worker("show servers state shop__system_80")?
+            .contains(&shop.address(32))
+    );
     assert_eq!(haptic.processes()?, processes);
     Ok(())
 }
 
 async fn availability(shop: &Shop, haptic: &Haptic) -> Result<()> {
     let healthy = service("changing", endpoint(shop, 31, 9003)?, None);
-    let policy = route_policy("secret", json!({ "backendProtocol": "https", "backendCaSecret": "missing" }));
+    let policy = route_policy(
+        "secret",
+        json!({ "backendProtocol": "https", "backendCaSecret": "missing" }),
+    );
     let secret = route("secret", json!([{ "backendRefs": backends("web-2") }]));
     shop.apply("availability", &[route_to("changing"), secret, policy])?;
     for (from, to, reason) in [
-        (r#""addresses""#, r#""conditions":{"ready":false},"addresses""#, "NoReadyEndpoints"),
+        (
+            r#""addresses""#,
+            r#""conditions":{"ready":false},"addresses""#,
+            "NoReadyEndpoints",
+        ),
         (r#""port":9003"#, r#""port":99999"#, "RenderFailed"),
     ] {
         shop.apply("changing-service", &[healthy.replace(from, to)])?;

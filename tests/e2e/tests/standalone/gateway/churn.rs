@@ -17,14 +17,20 @@ async fn random_route_changes_cause_no_reload_and_no_failed_request() -> Result<
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     let rng = &mut Rng::with_seed(haptic_e2e::seed()?);
     let write = |rng: &mut Rng, number: usize, text: &str| {
-        shop.apply(&format!("churn-{number}"), &[route(&format!("churn-{number}"), random_rules(rng, text))])
+        shop.apply(
+            &format!("churn-{number}"),
+            &[route(&format!("churn-{number}"), random_rules(rng, text))],
+        )
     };
     for number in 0..ROUTES {
         write(rng, number, "first")?;
     }
     apply(&shop, "ready", &[]).await?;
     let processes = haptic.processes()?;
-    let target = |number| Target { host: format!("churn-{number}.test"), served_by: String::new() };
+    let target = |number| Target {
+        host: format!("churn-{number}.test"),
+        served_by: String::new(),
+    };
     let load = Load::start(address(&shop, PORT), &(0..ROUTES).map(target).collect::<Vec<_>>());
     let mut connection = Connection::open(address(&shop, PORT)).await?;
     for change in 0..if is_long_run() { 500 } else { 80 } {
@@ -35,7 +41,11 @@ async fn random_route_changes_cause_no_reload_and_no_failed_request() -> Result<
         eventually(&format!("change {change}"), async || {
             let response = connection.request(&request).await.expect("the connection stays open");
             assert_eq!(response.status, 200, "{response:?}");
-            (response.header("x-rule").expect("a route never serves without its filters") == text).then_some(())
+            (response
+                .header("x-rule")
+                .expect("a route never serves without its filters")
+                == text)
+                .then_some(())
         })
         .await;
     }
@@ -71,7 +81,11 @@ fn random_rule(rng: &mut Rng, text: &str) -> Value {
         json!({ "type": "CORS", "cors": { "allowOrigins": ["https://*.example"] } }),
         json!({ "type": "RequestMirror", "requestMirror": { "backendRef": { "name": "web-2", "port": 80 }, "percent": 10 } }),
     ];
-    let filters: Vec<_> = optional.into_iter().filter(|_| rng.u8(..3) == 0).chain([label(text)]).collect();
+    let filters: Vec<_> = optional
+        .into_iter()
+        .filter(|_| rng.u8(..3) == 0)
+        .chain([label(text)])
+        .collect();
     // Few references, so that backends appear and disappear.
     let backend = |rng: &mut Rng| {
         let name = SERVICES[rng.usize(..SERVICES.len())].0;

@@ -23,8 +23,13 @@ const PASSTHROUGH: u16 = PORT + 4;
 const PLAIN: u16 = PORT + 5;
 /// An HTTPS listener that trusts another CA.
 const OTHER: u16 = PORT + 6;
-const FORGED: [&str; 5] =
-    ["ssl-client-verify", "SSL_Client_Verify", "ssl_client-subject-dn", "ssl-client_cert", "ssl-client-issuer-dn"];
+const FORGED: [&str; 5] = [
+    "ssl-client-verify",
+    "SSL_Client_Verify",
+    "ssl_client-subject-dn",
+    "ssl-client_cert",
+    "ssl-client-issuer-dn",
+];
 
 struct Ca {
     issuer: Issuer<'static, KeyPair>,
@@ -46,7 +51,10 @@ impl Ca {
         let mut params = named(name);
         let key = KeyPair::generate()?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Ok(Self { pem: params.self_signed(&key)?.pem(), issuer: Issuer::new(params, key) })
+        Ok(Self {
+            pem: params.self_signed(&key)?.pem(),
+            issuer: Issuer::new(params, key),
+        })
     }
 
     fn issue(&self, name: &str, serial: u64) -> Result<String> {
@@ -120,9 +128,20 @@ impl Scene {
             attached("TLSRoute", "passthrough", &section("passthrough"), "inner"),
         ];
         // Unlike the echo backends, the HTTP listener closes the connection after its response.
-        shop.apply("inner", &[service("inner", shop.https(), None), service("plain", address(&shop, PLAIN), None)])?;
+        shop.apply(
+            "inner",
+            &[
+                service("inner", shop.https(), None),
+                service("plain", address(&shop, PLAIN), None),
+            ],
+        )?;
         shop.apply("mtls", &[&routes[..], &[gateway]].concat())?;
-        let scene = Self { shop, clients, ca, other };
+        let scene = Self {
+            shop,
+            clients,
+            ca,
+            other,
+        };
         scene.trust("ca", &json!({ "ca.crt": scene.ca.pem }))?;
         scene.trust("other", &json!({ "ca.crt": scene.other.pem }))?;
         Ok(scene)
@@ -130,7 +149,10 @@ impl Scene {
 
     fn trust(&self, name: &str, data: &Value) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": "shop" });
-        self.shop.apply(name, &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data })])
+        self.shop.apply(
+            name,
+            &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data })],
+        )
     }
 
     async fn send(&self, port: u16, arguments: &[&str]) -> Result<String> {
@@ -150,18 +172,35 @@ impl Scene {
         if let Some(client) = client {
             request = request.arguments(&["--cert", &self.clients.path().join(client).to_string_lossy()]);
         }
-        let headers = request.reflect().await?.headers.into_iter().filter(|(name, _)| name.starts_with("ssl"));
+        let headers = request
+            .reflect()
+            .await?
+            .headers
+            .into_iter()
+            .filter(|(name, _)| name.starts_with("ssl"));
         Ok(headers.map(|(name, value)| format!("{name}: {value}")).collect())
     }
 
     /// Saves a session of `client` for each port and TLS version, and returns the arguments that resume them.
     async fn sessions(&self, client: &str) -> Result<Vec<(u16, [String; 3])>> {
         let mut sessions = Vec::new();
-        for (port, version) in [HTTPS, STREAM].into_iter().flat_map(|port| [(port, "-tls1_2"), (port, "-tls1_3")]) {
+        for (port, version) in [HTTPS, STREAM]
+            .into_iter()
+            .flat_map(|port| [(port, "-tls1_2"), (port, "-tls1_3")])
+        {
             let file = format!("{client}-{port}{version}");
-            assert!(self.is_served(port, &[version, "-cert", client, "-sess_out", &file]).await?, "{file}");
-            let resumed = self.send(port, &[version, "-sess_in", &file, "-sess_out", &file]).await?;
-            assert!(resumed.contains("Reused,") && resumed.contains("200 OK"), "{file}: {resumed}");
+            assert!(
+                self.is_served(port, &[version, "-cert", client, "-sess_out", &file])
+                    .await?,
+                "{file}"
+            );
+            let resumed = self
+                .send(port, &[version, "-sess_in", &file, "-sess_out", &file])
+                .await?;
+            assert!(
+                resumed.contains("Reused,") && resumed.contains("200 OK"),
+                "{file}: {resumed}"
+            );
             sessions.push((port, [version.to_owned(), "-sess_in".to_owned(), file]));
         }
         Ok(sessions)
@@ -172,7 +211,10 @@ impl Scene {
         let sessions = self.sessions(rejected).await?;
         let reloads = haptic.processes()?.reloads;
         self.trust("ca", data)?;
-        eventually("a reload", async || haptic.processes().ok().filter(|now| now.reloads > reloads)).await;
+        eventually("a reload", async || {
+            haptic.processes().ok().filter(|now| now.reloads > reloads)
+        })
+        .await;
         for port in [HTTPS, STREAM] {
             eventually("the new worker", async || {
                 let is_rejected = !self.is_served(port, &["-cert", rejected]).await.ok()?;
@@ -181,7 +223,10 @@ impl Scene {
             .await;
         }
         for (port, arguments) in sessions {
-            assert!(!self.is_served(port, &arguments.each_ref().map(String::as_str)).await?, "{arguments:?}");
+            assert!(
+                !self.is_served(port, &arguments.each_ref().map(String::as_str)).await?,
+                "{arguments:?}"
+            );
         }
         Ok(())
     }
@@ -195,41 +240,83 @@ async fn validates_clients(haproxy: HaproxyBuild) -> Result<()> {
 
     let revoked = json!({ "ca.crt": scene.ca.pem, "ca.crl": scene.ca.revoke(1)? });
     scene.withdraw(&haptic, &revoked, "alice", "bob").await?;
-    assert_eq!(scene.identity("https", OPTIONAL, Some("alice")).await?, ["ssl-client-verify: FAILED"]);
-    scene.withdraw(&haptic, &json!({ "ca.crt": scene.other.pem }), "bob", "mallory").await?;
+    assert_eq!(
+        scene.identity("https", OPTIONAL, Some("alice")).await?,
+        ["ssl-client-verify: FAILED"]
+    );
+    scene
+        .withdraw(&haptic, &json!({ "ca.crt": scene.other.pem }), "bob", "mallory")
+        .await?;
 
     scene.trust("ca", &json!({ "ca.crt": scene.other.pem, "ca.crl": "not a list" }))?;
     for listener in ["/listeners/1", "/listeners/2"] {
-        expect_condition(&haptic, "gateways/shop/mtls", listener, "Accepted=False/NoValidCACertificate").await;
+        expect_condition(
+            &haptic,
+            "gateways/shop/mtls",
+            listener,
+            "Accepted=False/NoValidCACertificate",
+        )
+        .await;
     }
     Ok(())
 }
 
 async fn listeners_enforce_or_close(scene: &Scene, haptic: &Haptic) -> Result<()> {
     assert!(scene.is_served(STREAM, &["-cert", "alice"]).await?);
-    assert!(scene.is_served(OTHER, &["-cert", "mallory", "-sess_out", "foreign"]).await?);
+    assert!(
+        scene
+            .is_served(OTHER, &["-cert", "mallory", "-sess_out", "foreign"])
+            .await?
+    );
     for arguments in [&[][..], &["-cert", "mallory"], &["-sess_in", "foreign"]] {
         assert!(!scene.is_served(STREAM, arguments).await?, "{arguments:?}");
     }
-    expect_condition(haptic, "gateways/shop/mtls", "/listeners/0", "Accepted=False/UnsupportedValue").await;
+    expect_condition(
+        haptic,
+        "gateways/shop/mtls",
+        "/listeners/0",
+        "Accepted=False/UnsupportedValue",
+    )
+    .await;
     let host = "shop.localhost";
-    assert!(tls::get(address(&scene.shop, PASSTHROUGH), tls::Sni::Name(host), host).await.is_err());
+    assert!(
+        tls::get(address(&scene.shop, PASSTHROUGH), tls::Sni::Name(host), host)
+            .await
+            .is_err()
+    );
     Ok(())
 }
 
 async fn backends_get_the_verified_identity(scene: &Scene) -> Result<()> {
-    let alice = ["ssl-client-verify: SUCCESS", "ssl-client-subject-dn: CN=alice", "ssl-client-issuer-dn: CN=ca"];
+    let alice = [
+        "ssl-client-verify: SUCCESS",
+        "ssl-client-subject-dn: CN=alice",
+        "ssl-client-issuer-dn: CN=ca",
+    ];
     for port in [HTTPS, OPTIONAL] {
         assert_eq!(scene.identity("https", port, Some("alice")).await?, alice);
     }
-    assert_eq!(scene.identity("https", OPTIONAL, Some("mallory")).await?, ["ssl-client-verify: FAILED"]);
-    assert_eq!(scene.identity("https", OPTIONAL, None).await?, ["ssl-client-verify: NONE"]);
+    assert_eq!(
+        scene.identity("https", OPTIONAL, Some("mallory")).await?,
+        ["ssl-client-verify: FAILED"]
+    );
+    assert_eq!(
+        scene.identity("https", OPTIONAL, None).await?,
+        ["ssl-client-verify: NONE"]
+    );
     assert_eq!(scene.identity("http", PLAIN, None).await?, [""; 0]);
 
     // Another listener has verified this session with its own CA.
-    assert!(scene.is_served(OTHER, &["-cert", "mallory", "-sess_out", "foreign"]).await?);
+    assert!(
+        scene
+            .is_served(OTHER, &["-cert", "mallory", "-sess_out", "foreign"])
+            .await?
+    );
     let resumed = scene.send(OPTIONAL, &["-sess_in", "foreign"]).await?;
-    assert!(resumed.contains("ssl-client-verify: ") && !resumed.contains("SUCCESS"), "{resumed}");
+    assert!(
+        resumed.contains("ssl-client-verify: ") && !resumed.contains("SUCCESS"),
+        "{resumed}"
+    );
     Ok(())
 }
 

@@ -38,14 +38,29 @@ async fn explain_predicts_the_response_of_haproxy() -> Result<()> {
     ]);
     let objects = [
         ingress("site", "site.test", "/", &[], "web-1"),
-        ingress("admin", "site.test", "/admin", &[("haptic.rs/allow-list", &shop.address(7))], "web-2"),
-        ingress("moved", "site.test", "/moved", &[("haptic.rs/redirect", "https://other.test/here")], "web-1"),
+        ingress(
+            "admin",
+            "site.test",
+            "/admin",
+            &[("haptic.rs/allow-list", &shop.address(7))],
+            "web-2",
+        ),
+        ingress(
+            "moved",
+            "site.test",
+            "/moved",
+            &[("haptic.rs/redirect", "https://other.test/here")],
+            "web-1",
+        ),
         ingress("items", "items.test", "/items/(?!private)(.+)", &rewrite, "new-2")
             .replace("Prefix", "ImplementationSpecific"),
         route("match", rules).to_string(),
     ];
     shop.apply("routes", &objects)?;
-    let run = RunOptions { debug: Some(shop.debug()), ..RunOptions::default() };
+    let run = RunOptions {
+        debug: Some(shop.debug()),
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(&shop, &builds(&["3.4"])[0], run)?;
     haptic.wait_until_served(&shop).await;
     for case in CASES {
@@ -59,32 +74,56 @@ async fn compare(shop: &Shop, (method, url, header, client, status): Case) -> Re
     let url = format!("http://{url}");
     let client = shop.address(client);
     let request = Curl::new(if is_gateway { address(shop, PORT) } else { shop.http() }, &url);
-    let request = request.arguments(&["--request", method]).header(header).header("X-Reflect: 1").source(&client);
+    let request = request
+        .arguments(&["--request", method])
+        .header(header)
+        .header("X-Reflect: 1")
+        .source(&client);
     let response = request.until(status).await;
 
     let mut explain = Command::new(binary());
-    explain
-        .args(["explain", "--host", &url, "--method", method, "--header", header, "--client", &client, "-o", "json"]);
-    let output = CommandOutput::capture(explain.arg("--haproxy").arg(&builds(&["3.4"])[0].path).arg(shop.manifests()))?;
+    explain.args([
+        "explain", "--host", &url, "--method", method, "--header", header, "--client", &client, "-o", "json",
+    ]);
+    let output = CommandOutput::capture(
+        explain
+            .arg("--haproxy")
+            .arg(&builds(&["3.4"])[0].path)
+            .arg(shop.manifests()),
+    )?;
     let trace: Value = serde_json::from_str(&output.out)?;
-    let pointer = if is_gateway { "/listeners/0/decision" } else { "/decision" };
+    let pointer = if is_gateway {
+        "/listeners/0/decision"
+    } else {
+        "/decision"
+    };
     let decision = trace.pointer(pointer).unwrap_or(&Value::Null);
     if status == 200 {
         // Each Service is named after its only server.
         let backend = decision["backend"].as_str().unwrap_or_default();
-        assert!(response.header("x-served-by").is_some_and(|name| backend.contains(name)), "{response:?}\n{trace}");
+        assert!(
+            response
+                .header("x-served-by")
+                .is_some_and(|name| backend.contains(name)),
+            "{response:?}\n{trace}"
+        );
         assert_eq!(decision["target"].as_str(), response.body.split(' ').nth(1), "{trace}");
     } else {
         assert_eq!(decision["status"], status, "{trace}");
         assert_eq!(decision["location"].as_str(), response.header("location"), "{trace}");
     }
 
-    let fields = [("host", url.as_str()), ("method", method), ("headers", header), ("client", &client)];
+    let fields = [
+        ("host", url.as_str()),
+        ("method", method),
+        ("headers", header),
+        ("client", &client),
+    ];
     let page = |path: &str| {
         let page = Curl::new(shop.debug(), &format!("http://localhost{path}")).arguments(&["--get"]);
-        fields
-            .iter()
-            .fold(page, |page, (name, value)| page.arguments(&["--data-urlencode", &format!("{name}={value}")]))
+        fields.iter().fold(page, |page, (name, value)| {
+            page.arguments(&["--data-urlencode", &format!("{name}={value}")])
+        })
     };
     let live: Value = serde_json::from_str(&page("/debug/explain").send().await?.body)?;
     assert_eq!(live["route"].pointer(pointer), Some(decision));

@@ -42,18 +42,39 @@ async fn edits_headers(shop: &Shop) -> Result<()> {
     apply(
         shop,
         "headers",
-        &[route("edits", json!([{ "filters": [rule_filter, response], "backendRefs": [backend] }]))],
+        &[route(
+            "edits",
+            json!([{ "filters": [rule_filter, response], "backendRefs": [backend] }]),
+        )],
     )
     .await?;
 
-    let request = curl(shop, "edits.test", "/").header("X-Set: client").header("X-Add: first").header("X-Remove: 1");
+    let request = curl(shop, "edits.test", "/")
+        .header("X-Set: client")
+        .header("X-Add: first")
+        .header("X-Remove: 1");
     let received = request.clone().reflect().await?;
-    let all =
-        |name| received.headers.iter().filter(|(key, _)| key == name).map(|(_, value)| &**value).collect::<Vec<_>>();
-    assert_eq!((all("x-set"), all("x-add"), all("x-both")), (vec![HOSTILE], vec!["first", "second"], vec!["backend"]));
-    assert_eq!((all("x-remove"), all("x-long"), all("host")), (vec![], vec![&*long], vec!["inner"]));
+    let all = |name| {
+        received
+            .headers
+            .iter()
+            .filter(|(key, _)| key == name)
+            .map(|(_, value)| &**value)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (all("x-set"), all("x-add"), all("x-both")),
+        (vec![HOSTILE], vec!["first", "second"], vec!["backend"])
+    );
+    assert_eq!(
+        (all("x-remove"), all("x-long"), all("host")),
+        (vec![], vec![&*long], vec!["inner"])
+    );
     let response = request.send().await?;
-    assert_eq!((response.header("x-served-by"), response.header("content-type")), (Some(HOSTILE), None));
+    assert_eq!(
+        (response.header("x-served-by"), response.header("content-type")),
+        (Some(HOSTILE), None)
+    );
     Ok(())
 }
 
@@ -83,7 +104,10 @@ async fn rewrites_and_redirects(shop: &Shop) -> Result<()> {
         assert_eq!(received.body.split(' ').nth(1), Some(to), "{from}");
     }
     let response = curl(shop, "rewrite.test", "/moved/x?y=1").send().await?;
-    assert_eq!((response.status, response.header("location")), (307, Some("http://rewrite.test:9200/here/x?y=1")));
+    assert_eq!(
+        (response.status, response.header("location")),
+        (307, Some("http://rewrite.test:9200/here/x?y=1"))
+    );
     Ok(())
 }
 
@@ -102,10 +126,16 @@ async fn answers_cors(shop: &Shop) -> Result<()> {
     ] {
         let request = curl(shop, "cors.test", "/").header(&format!("Origin: {origin}"));
         let response = request.send().await?;
-        assert_eq!(response.header("access-control-allow-origin"), is_allowed.then_some(origin));
+        assert_eq!(
+            response.header("access-control-allow-origin"),
+            is_allowed.then_some(origin)
+        );
         assert_eq!((response.status, response.header("vary")), (200, Some("Origin")));
-        let response =
-            request.arguments(&["-X", "OPTIONS"]).header("Access-Control-Request-Method: PUT").send().await?;
+        let response = request
+            .arguments(&["-X", "OPTIONS"])
+            .header("Access-Control-Request-Method: PUT")
+            .send()
+            .await?;
         assert_eq!(
             (response.status, response.header("access-control-allow-methods")),
             (204, is_allowed.then_some("PUT"))
@@ -123,21 +153,25 @@ async fn mirrors_whole_requests(shop: &Shop) -> Result<()> {
     let rules = json!([{ "filters": [mirror], "backendRefs": backends("new-1") }]);
     apply(shop, "mirrors", &[route("mirror", rules)]).await?;
     let post = |path, body: &str| {
-        curl(shop, "mirror.test", path).header("Expect:").header("Connection: close").arguments(&[
-            "-X",
-            "PATCH",
-            "--data-binary",
-            body,
-        ])
+        curl(shop, "mirror.test", path)
+            .header("Expect:")
+            .header("Connection: close")
+            .arguments(&["-X", "PATCH", "--data-binary", body])
     };
-    assert_eq!(post("/large", &"x".repeat(100_000)).send().await?.served_by(), Some("new-1"));
+    assert_eq!(
+        post("/large", &"x".repeat(100_000)).send().await?.served_by(),
+        Some("new-1")
+    );
     assert_eq!(post("/small?a=1", "the body").send().await?.served_by(), Some("new-1"));
     let (mut stream, _) = listener.accept().await?;
     let mut copy = String::new();
     while !copy.ends_with("the body") {
         copy.push(stream.read_u8().await?.into());
     }
-    assert!(copy.starts_with("PATCH /small?a=1 HTTP/1.1\r\n") && copy.contains("host: mirror.test\r\n"), "{copy}");
+    assert!(
+        copy.starts_with("PATCH /small?a=1 HTTP/1.1\r\n") && copy.contains("host: mirror.test\r\n"),
+        "{copy}"
+    );
     assert!(!copy.contains("x-haptic-mirror"), "{copy}");
     Ok(())
 }
@@ -168,8 +202,18 @@ async fn routes_of_the_ingress_ports_can_have_filters() -> Result<()> {
 "#;
     shop.edit(CONFIG, "  templateSnippets:\n", snippet)?;
     let _haptic = Haptic::serve(&shop, &haptic_e2e::builds(&["3.4"])[0]).await?;
-    assert_eq!(shop.curl("shared.test", "/").reflect().await?.header("x-note"), Some("shared"));
-    assert_eq!(shop.curl("shared.test", "/").arguments(&["-X", "DELETE"]).send().await?.status, 404);
+    assert_eq!(
+        shop.curl("shared.test", "/").reflect().await?.header("x-note"),
+        Some("shared")
+    );
+    assert_eq!(
+        shop.curl("shared.test", "/")
+            .arguments(&["-X", "DELETE"])
+            .send()
+            .await?
+            .status,
+        404
+    );
     // The ports of Gateways and Ingresses do not serve each other's routes.
     assert_eq!(curl(&shop, "shop.localhost", "/").send().await?.status, 404);
     Ok(())
@@ -181,18 +225,27 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let shop = open(http_listener()).await?;
     let token = json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": { "set": [{ "name": "Authorization", "value": "x" }] } });
     let canary = json!({ "path": { "value": "/cart" }, "headers": [{ "name": "X-Canary", "value": "a b" }] });
-    let canary =
-        route("canary", json!([{ "matches": [canary], "filters": [token], "backendRefs": backends("new-1") }]));
+    let canary = route(
+        "canary",
+        json!([{ "matches": [canary], "filters": [token], "backendRefs": backends("new-1") }]),
+    );
     let split = json!([{ "name": "web-1", "port": 80, "weight": 9 }, { "name": "web-2", "port": 80 }]);
     let mut wide = route("wide", json!([{ "backendRefs": split }]));
     wide["spec"]["hostnames"] = json!(["*.test"]);
     let rule = |kind: &str, path: &str| json!({ "matches": [{ "path": { "type": kind, "value": path } }], "backendRefs": backends("web-1") });
     let patterns = ["/.*/1", "/cart/.*", ".*"].map(|path| rule("RegularExpression", path));
-    let patterns = route("patterns", json!([&patterns[..], &[rule("PathPrefix", "/cart")]].concat()));
+    let patterns = route(
+        "patterns",
+        json!([&patterns[..], &[rule("PathPrefix", "/cart")]].concat()),
+    );
     shop.apply("routes", &[canary, wide, patterns])?;
     let explain = |host: &str| {
         let arguments = ["--host", host, "--path", "/cart/1", "--output", "json"];
-        Command::new(binary()).args(["explain", "--standalone"]).arg(shop.manifests()).args(arguments).output()
+        Command::new(binary())
+            .args(["explain", "--standalone"])
+            .arg(shop.manifests())
+            .args(arguments)
+            .output()
     };
     let output = explain("canary.test")?;
     assert!(output.status.success(), "{output:?}");
@@ -213,8 +266,14 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let result: Value = serde_json::from_slice(&explain("patterns.test")?.stdout)?;
     let candidates = result["listeners"][0]["candidates"].as_array().into_iter().flatten();
     assert_eq!(
-        candidates.map(|candidate| candidate["conditions"].clone()).collect::<Value>(),
-        json!([["path matches /.*/1", "a pattern that names the prefix matches too"], ["path matches /cart/.*"], []])
+        candidates
+            .map(|candidate| candidate["conditions"].clone())
+            .collect::<Value>(),
+        json!([
+            ["path matches /.*/1", "a pattern that names the prefix matches too"],
+            ["path matches /cart/.*"],
+            []
+        ])
     );
     assert_eq!(explain("other.example")?.status.code(), Some(1));
     Ok(())

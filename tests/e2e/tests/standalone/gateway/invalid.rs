@@ -21,13 +21,22 @@ async fn invalid_objects_become_conditions() -> Result<()> {
             "extension",
             json!({ "type": "ExtensionRef", "extensionRef": { "group": "a.test", "kind": "Auth", "name": "a" } }),
         ),
-        ("auth", json!({ "type": "ExternalAuth", "externalAuth": { "protocol": "HTTP" } })),
+        (
+            "auth",
+            json!({ "type": "ExternalAuth", "externalAuth": { "protocol": "HTTP" } }),
+        ),
         ("newline", header("X-A", "a\r\nX-B: b")),
         ("large", header("X-A", &"a".repeat(17_000))),
         ("framing", header("Content-Length", "0")),
-        ("rewrite", json!({ "type": "URLRewrite", "urlRewrite": { "hostname": "a|b" } })),
+        (
+            "rewrite",
+            json!({ "type": "URLRewrite", "urlRewrite": { "hostname": "a|b" } }),
+        ),
     ];
-    let mut objects: Vec<_> = closed.iter().map(|(name, filter)| route(name, guarded(filter.clone()))).collect();
+    let mut objects: Vec<_> = closed
+        .iter()
+        .map(|(name, filter)| route(name, guarded(filter.clone())))
+        .collect();
     let pattern = |text: &str| json!([{ "matches": [{ "path": { "type": "RegularExpression", "value": text } }], "backendRefs": backends("web-1") }]);
     let mut late = gateway(
         "late",
@@ -40,7 +49,10 @@ async fn invalid_objects_become_conditions() -> Result<()> {
         route("stars", pattern("/a/.**")),
         route("slow", pattern("/(a+)+b?c")),
         route("malformed", json!([{ "filters": [{ "type": "RequestMirror" }] }])),
-        route("foreign", json!([{ "backendRefs": [{ "name": "web-1", "namespace": "other", "port": 80 }] }])),
+        route(
+            "foreign",
+            json!([{ "backendRefs": [{ "name": "web-1", "namespace": "other", "port": 80 }] }]),
+        ),
         route("thrift", json!([{ "backendRefs": backends("thrift") }])),
         late,
     ]);
@@ -53,9 +65,18 @@ async fn invalid_objects_become_conditions() -> Result<()> {
         expect_condition(&haptic, &format!("httproutes/shop/{name}"), "/parents/0", condition).await
     };
     for (name, _) in closed {
-        assert_eq!((status(name, "/admin").await?, status(name, "/").await?), (500, 200), "{name}");
+        assert_eq!(
+            (status(name, "/admin").await?, status(name, "/").await?),
+            (500, 200),
+            "{name}"
+        );
         let condition = expect(name, "PartiallyInvalid=True/UnsupportedValue").await;
-        assert!(condition["message"].as_str().is_some_and(|text| text.contains("spec.rules[0]")), "{condition}");
+        assert!(
+            condition["message"]
+                .as_str()
+                .is_some_and(|text| text.contains("spec.rules[0]")),
+            "{condition}"
+        );
     }
     for name in ["pattern", "stars", "malformed"] {
         expect(name, "Accepted=False/UnsupportedValue").await;
@@ -63,9 +84,21 @@ async fn invalid_objects_become_conditions() -> Result<()> {
     expect("foreign", "ResolvedRefs=False/RefNotPermitted").await;
     expect("thrift", "ResolvedRefs=False/UnsupportedProtocol").await;
     assert_eq!(status("foreign", "/").await?, 500);
-    assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 404));
+    assert_eq!(
+        (
+            status("slow", "/aac").await?,
+            status("slow", &format!("/{}xc", "a".repeat(5000))).await?
+        ),
+        (200, 404)
+    );
     for listener in ["/listeners/0", "/listeners/1"] {
-        expect_condition(&haptic, "gateways/shop/late", listener, "Accepted=False/PortUnavailable").await;
+        expect_condition(
+            &haptic,
+            "gateways/shop/late",
+            listener,
+            "Accepted=False/PortUnavailable",
+        )
+        .await;
     }
 
     expect("good", "Accepted=True/Accepted").await;
@@ -89,7 +122,10 @@ async fn listener_sets_cannot_break_their_gateway() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let mut openssl = Command::new("openssl");
     openssl.args("req -x509 -newkey rsa:512 -nodes -subj /CN=weak.test -keyout key -out crt".split(' '));
-    ensure!(openssl.current_dir(&directory).output()?.status.success(), "openssl failed");
+    ensure!(
+        openssl.current_dir(&directory).output()?.status.success(),
+        "openssl failed"
+    );
     let [certificate, key] = ["crt", "key"].map(|name| fs::read_to_string(directory.path().join(name)));
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "weak", "namespace": "shop" },
         "stringData": { "tls.crt": certificate?, "tls.key": key? } });
@@ -97,7 +133,11 @@ async fn listener_sets_cannot_break_their_gateway() -> Result<()> {
     let mut edge = gateway("edge", listeners);
     edge["spec"]["allowedListeners"] = json!({ "namespaces": { "from": "All" } });
     let set = |name, listener| {
-        object("ListenerSet", name, json!({ "parentRef": { "name": "edge" }, "listeners": [listener] }))
+        object(
+            "ListenerSet",
+            name,
+            json!({ "parentRef": { "name": "edge" }, "listeners": [listener] }),
+        )
     };
     let busy = set("busy", json!({ "name": "http", "protocol": "HTTP", "port": PORT + 2 }));
     let good = route("good", json!([{ "backendRefs": backends("web-1") }]));
@@ -105,11 +145,18 @@ async fn listener_sets_cannot_break_their_gateway() -> Result<()> {
 
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     for name in ["weak", "busy"] {
-        expect_condition(&haptic, &format!("listenersets/shop/{name}"), "/listeners/0", "Programmed=False/Invalid")
-            .await;
+        expect_condition(
+            &haptic,
+            &format!("listenersets/shop/{name}"),
+            "/listeners/0",
+            "Programmed=False/Invalid",
+        )
+        .await;
     }
     curl(&shop, "good.test", "/").until(200).await;
-    Curl::new(address(&shop, PORT + 1), "https://good.test/").until(200).await;
+    Curl::new(address(&shop, PORT + 1), "https://good.test/")
+        .until(200)
+        .await;
     expect_condition(&haptic, "gateways/shop/edge", "", "Programmed=True/Programmed").await;
     Ok(())
 }

@@ -49,8 +49,13 @@ struct Client {
     stream: Option<BufReader<TcpStream>>,
 }
 
-const SUBJECTS: [Subject; 5] =
-    [Subject::Targeted, Subject::Referenced, Subject::Ingress, Subject::Gateway, Subject::Inner];
+const SUBJECTS: [Subject; 5] = [
+    Subject::Targeted,
+    Subject::Referenced,
+    Subject::Ingress,
+    Subject::Gateway,
+    Subject::Inner,
+];
 const GUARDED_PORT: u16 = PORT + 1;
 /// The last address octets of the client that every version denies, and of one that every valid version admits.
 const EXCLUDED: u8 = 7;
@@ -81,7 +86,10 @@ async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_mom
     let processes = haptic.processes()?;
 
     // These routes share their hosts and their Service with the protected ones.
-    let target = |name| Target { host: format!("{name}.test"), served_by: "web-1".to_owned() };
+    let target = |name| Target {
+        host: format!("{name}.test"),
+        served_by: "web-1".to_owned(),
+    };
     let loads = [
         Load::start(address(&shop, PORT), &["targeted", "referenced", "ready"].map(target)),
         Load::start(shop.http(), &[target("ingress")]),
@@ -92,11 +100,19 @@ async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_mom
         is_done.store(true, Ordering::Relaxed);
         anyhow::Ok(())
     };
-    tokio::try_join!(changes, try_join_all(SUBJECTS.map(|subject| stays_denied(&shop, subject, &is_done))))?;
+    tokio::try_join!(
+        changes,
+        try_join_all(SUBJECTS.map(|subject| stays_denied(&shop, subject, &is_done)))
+    )?;
     for load in loads {
         load.finish().await.assert_clean();
     }
-    assert_eq!(haptic.processes()?, processes, "{:#?}", haptic.lines_with(0, &["reload", "because"]));
+    assert_eq!(
+        haptic.processes()?,
+        processes,
+        "{:#?}",
+        haptic.lines_with(0, &["reload", "because"])
+    );
     Ok(())
 }
 
@@ -120,7 +136,9 @@ async fn change_policies(shop: &Shop, rng: &mut Rng, count: usize) -> Result<()>
         let mut member = Client::new(shop, subject, MEMBER)?;
         eventually(&format!("change {change}: {}", json!(version.objects)), async || {
             let response = member.get(subject, CREDENTIALS).await.ok()?;
-            let is_current = response.header(&format!("x-{}", subject.name())).is_some_and(|found| found == text);
+            let is_current = response
+                .header(&format!("x-{}", subject.name()))
+                .is_some_and(|found| found == text);
             (response.word(1) == version.status.to_string() && (is_current || version.status != 200)).then_some(())
         })
         .await;
@@ -135,7 +153,10 @@ async fn stays_denied(shop: &Shop, subject: Subject, is_done: &AtomicBool) -> Re
     let headers = format!("X-Client: {}\r\n", shop.address(MEMBER));
     while !is_done.load(Ordering::Relaxed) {
         ticks.tick().await;
-        let response = excluded.get(subject, &headers).await.with_context(|| format!("probe {subject:?}"))?;
+        let response = excluded
+            .get(subject, &headers)
+            .await
+            .with_context(|| format!("probe {subject:?}"))?;
         let is_denied = matches!(response.word(1), "302" | "401" | "403" | "500");
         ensure!(
             is_denied,
@@ -166,7 +187,10 @@ fn routes() -> Result<Vec<Value>> {
         route("referenced", json!([referring, everything])),
         serde_json::from_str(&ingress("ingress", "ingress.test", "/admin", &[], "web-1"))?,
         serde_json::from_str(&ingress("beside", "ingress.test", "/", &[], "web-1"))?,
-        gateway("guarded", json!([{ "name": "http", "protocol": "HTTP", "port": GUARDED_PORT }])),
+        gateway(
+            "guarded",
+            json!([{ "name": "http", "protocol": "HTTP", "port": GUARDED_PORT }]),
+        ),
         guarded("gateway"),
         guarded("inner"),
     ])
@@ -210,7 +234,10 @@ impl Subject {
             json!({ "serverMaxConnections": rng.u32(100..104) }),
             json!({ "affinityCookie": "route" }),
         ];
-        optional.iter().filter(|_| rng.u8(..4) == 0).for_each(|fields| extend(&mut spec, fields));
+        optional
+            .iter()
+            .filter(|_| rng.u8(..4) == 0)
+            .for_each(|fields| extend(&mut spec, fields));
         spec["responseHeaders"] = json!([{ "name": format!("X-{}", self.name()), "value": text }]);
         extend(&mut spec, &self.targets(rng));
         let mut policy = object("RoutePolicy", self.name(), spec);
@@ -219,7 +246,10 @@ impl Subject {
             "apiVersion": "v1", "kind": "Secret", "metadata": { "name": secret, "namespace": "shop" },
             "stringData": { "auth": format!("ann:{{PLAIN}}secret\nuser-{text}:{{PLAIN}}{text}") },
         });
-        Version { objects: vec![policy, users], status: 200 }
+        Version {
+            objects: vec![policy, users],
+            status: 200,
+        }
     }
 
     fn guards(self, shop: &Shop, secret: &str) -> Vec<Value> {
@@ -250,9 +280,18 @@ impl Subject {
         let group = "gateway.networking.k8s.io";
         let (mut target, section) = match self {
             Self::Referenced => return json!({}),
-            Self::Ingress => (json!({ "group": "networking.k8s.io", "kind": "Ingress", "name": self.name() }), None),
-            Self::Gateway => (json!({ "group": group, "kind": "Gateway", "name": "guarded" }), Some("http")),
-            _ => (json!({ "group": group, "kind": "HTTPRoute", "name": self.name() }), Some("admin")),
+            Self::Ingress => (
+                json!({ "group": "networking.k8s.io", "kind": "Ingress", "name": self.name() }),
+                None,
+            ),
+            Self::Gateway => (
+                json!({ "group": group, "kind": "Gateway", "name": "guarded" }),
+                Some("http"),
+            ),
+            _ => (
+                json!({ "group": group, "kind": "HTTPRoute", "name": self.name() }),
+                Some("admin"),
+            ),
         };
         if let Some(section) = section.filter(|_| rng.bool()) {
             target["sectionName"] = json!(section);
@@ -292,7 +331,11 @@ impl Client {
             Subject::Ingress => shop.http(),
             Subject::Gateway | Subject::Inner => address(shop, GUARDED_PORT),
         };
-        Ok(Self { source: SocketAddr::new(shop.address(source).parse()?, 0), address, stream: None })
+        Ok(Self {
+            source: SocketAddr::new(shop.address(source).parse()?, 0),
+            address,
+            stream: None,
+        })
     }
 
     async fn get(&mut self, subject: Subject, headers: &str) -> Result<Message> {

@@ -11,8 +11,15 @@ use serde_json::{Value, json};
 use super::{PORT, address, apply, backends, label, object, open};
 
 const LISTENERS: [&str; 4] = ["", "*.example.com", "a.example.com", "*.b.example.com"];
-const ROUTE_HOSTS: [&str; 7] =
-    ["a.example.com", "c.example.com", "x.b.example.com", "*.example.com", "*.b.example.com", "*.com", "*.org"];
+const ROUTE_HOSTS: [&str; 7] = [
+    "a.example.com",
+    "c.example.com",
+    "x.b.example.com",
+    "*.example.com",
+    "*.b.example.com",
+    "*.com",
+    "*.org",
+];
 const HOSTS: [&str; 8] = [
     "a.example.com",
     "c.example.com",
@@ -66,7 +73,10 @@ async fn agrees_with_the_specification(haproxy: HaproxyBuild) -> Result<()> {
     for seed in 0..if is_long_run() { 100 } else { 8 } {
         let rng = &mut Rng::with_seed(seed);
         let routes: Vec<_> = (0..rng.usize(3..14)).map(|number| Route::random(rng, number)).collect();
-        let objects = routes.iter().map(Route::manifest).chain(routes.iter().filter_map(Route::policy));
+        let objects = routes
+            .iter()
+            .map(Route::manifest)
+            .chain(routes.iter().filter_map(Route::policy));
         apply(&shop, "random", &objects.collect::<Vec<_>>()).await?;
         let mut connection = Connection::open(address(&shop, PORT)).await?;
         for _ in 0..300 {
@@ -76,23 +86,43 @@ async fn agrees_with_the_specification(haproxy: HaproxyBuild) -> Result<()> {
             let response = connection.request(&text).await?;
             let expected = expected_rule(&routes, host, &request);
             assert_eq!(response.header("x-rule"), expected.as_deref(), "seed {seed}: {text}");
-            assert_eq!(response.status, if expected.is_some() { 200 } else { 404 }, "seed {seed}: {text}");
+            assert_eq!(
+                response.status,
+                if expected.is_some() { 200 } else { 404 },
+                "seed {seed}: {text}"
+            );
             *(if expected.is_some() { &mut served } else { &mut missed }) += 1;
         }
     }
-    assert!(served > 500 && missed > 100, "the requests are one-sided: {served} served, {missed} missed");
+    assert!(
+        served > 500 && missed > 100,
+        "the requests are one-sided: {served} served, {missed} missed"
+    );
     Ok(())
 }
 
 fn expected_rule(routes: &[Route], host: &str, request: &Match) -> Option<String> {
     let listener = (0..LISTENERS.len()).max_by_key(|index| specificity(LISTENERS[*index], host))?;
     let mut candidates = Vec::new();
-    for route in routes.iter().filter(|route| route.listener.is_none_or(|wanted| wanted == listener)) {
-        let hosts = if route.hosts.is_empty() { &[""][..] } else { &route.hosts };
-        let Some(host_rank) = hosts.iter().filter_map(|name| specificity(name, host)).max() else { continue };
+    for route in routes
+        .iter()
+        .filter(|route| route.listener.is_none_or(|wanted| wanted == listener))
+    {
+        let hosts = if route.hosts.is_empty() {
+            &[""][..]
+        } else {
+            &route.hosts
+        };
+        let Some(host_rank) = hosts.iter().filter_map(|name| specificity(name, host)).max() else {
+            continue;
+        };
         for (index, rule) in route.rules.iter().enumerate() {
             for found in rule.iter().filter(|found| found.accepts(request)) {
-                let stem = if found.pattern.is_some() { "" } else { found.path.trim_end_matches('/') };
+                let stem = if found.pattern.is_some() {
+                    ""
+                } else {
+                    found.path.trim_end_matches('/')
+                };
                 let path = (found.pattern.is_none() && found.exact, stem, found.pattern.is_some());
                 let tests = (found.method.is_some(), found.headers.len(), found.query.len());
                 let rank = (Reverse((host_rank, path, tests)), route.created, &route.name, index);
@@ -102,10 +132,18 @@ fn expected_rule(routes: &[Route], host: &str, request: &Match) -> Option<String
     }
     candidates.sort_unstable();
     let best @ ((Reverse((host_rank, (exact, stem, _), _)), ..), guarded, _) = candidates.first()?;
-    let mut patterns = candidates.iter().filter(|(rank, _, pattern)| pattern.is_some() && rank.0.0.0 == *host_rank);
-    let is_named =
-        !exact && patterns.clone().filter_map(|pattern| pattern.2).any(|index| PATTERNS[index].1.contains(stem));
-    let ((_, _, name, index), ..) = patterns.next().filter(|first| is_named && (first.1 || !guarded)).unwrap_or(best);
+    let mut patterns = candidates
+        .iter()
+        .filter(|(rank, _, pattern)| pattern.is_some() && rank.0.0.0 == *host_rank);
+    let is_named = !exact
+        && patterns
+            .clone()
+            .filter_map(|pattern| pattern.2)
+            .any(|index| PATTERNS[index].1.contains(stem));
+    let ((_, _, name, index), ..) = patterns
+        .next()
+        .filter(|first| is_named && (first.1 || !guarded))
+        .unwrap_or(best);
     Some(format!("{name}/{index}"))
 }
 
@@ -159,8 +197,11 @@ impl Route {
     /// Returns the access control of a guarded route, which admits the test's requests.
     fn policy(&self) -> Option<Value> {
         let target = json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": self.name });
-        let mut policy =
-            object("RoutePolicy", &self.name, json!({ "targetRefs": [target], "denyList": ["192.0.2.1"] }));
+        let mut policy = object(
+            "RoutePolicy",
+            &self.name,
+            json!({ "targetRefs": [target], "denyList": ["192.0.2.1"] }),
+        );
         policy["apiVersion"] = "haptic.rs/v1alpha1".into();
         self.guarded.then_some(policy)
     }
@@ -188,19 +229,31 @@ impl Match {
     fn accepts(&self, request: &Self) -> bool {
         let rest = request.path.strip_prefix(self.path.trim_end_matches('/'));
         let is_below = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let is_literal = if self.exact { self.path == request.path } else { is_below };
-        self.pattern.map_or(is_literal, |index| PATTERNS[index].2.contains(&request.path))
-            && self.method.is_none_or(|method| method == request.method.unwrap_or("GET"))
+        let is_literal = if self.exact {
+            self.path == request.path
+        } else {
+            is_below
+        };
+        self.pattern
+            .map_or(is_literal, |index| PATTERNS[index].2.contains(&request.path))
+            && self
+                .method
+                .is_none_or(|method| method == request.method.unwrap_or("GET"))
             && self.headers.iter().all(|header| request.headers.contains(header))
             && self.query.iter().all(|parameter| request.query.contains(parameter))
     }
 
     fn manifest(&self) -> Value {
         let pairs = |pairs: &[(&str, &str)]| -> Vec<Value> {
-            pairs.iter().map(|(name, value)| json!({ "name": name, "value": value })).collect()
+            pairs
+                .iter()
+                .map(|(name, value)| json!({ "name": name, "value": value }))
+                .collect()
         };
         let literal = (if self.exact { "Exact" } else { "PathPrefix" }, self.path);
-        let (kind, value) = self.pattern.map_or(literal, |index| ("RegularExpression", PATTERNS[index].0));
+        let (kind, value) = self
+            .pattern
+            .map_or(literal, |index| ("RegularExpression", PATTERNS[index].0));
         json!({
             "path": { "type": kind, "value": value },
             "method": self.method, "headers": pairs(&self.headers), "queryParams": pairs(&self.query),

@@ -10,10 +10,14 @@ use super::{PORT, address, expect_condition, gateway, http_listener, object, ope
 
 /// Renders the owned Services, sorted by name.
 fn services(shop: &Shop) -> Result<Vec<Value>> {
-    let output =
-        Command::new(binary()).args(["render", "--resources", "--standalone"]).arg(shop.manifests()).output()?;
+    let output = Command::new(binary())
+        .args(["render", "--resources", "--standalone"])
+        .arg(shop.manifests())
+        .output()?;
     ensure!(!output.stdout.is_empty(), "{output:?}");
-    Ok(serde_norway::from_slice::<BTreeMap<String, Value>>(&output.stdout)?.into_values().collect())
+    Ok(serde_norway::from_slice::<BTreeMap<String, Value>>(&output.stdout)?
+        .into_values()
+        .collect())
 }
 
 #[tokio::test]
@@ -98,11 +102,21 @@ async fn shared_gateway_has_the_service_of_the_ingresses() -> Result<()> {
     let listeners =
         json!([80, PORT].map(|port| json!({ "name": format!("p{port}"), "protocol": "HTTP", "port": port })));
     let shop = open(listeners).await?;
-    shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  controller: {ingressStatus: {publishService: {name: haproxy}}}\n")?;
+    shop.edit(
+        CONFIG,
+        "\nspec:\n",
+        "\nspec:\n  controller: {ingressStatus: {publishService: {name: haproxy}}}\n",
+    )?;
     shop.configure(&json!({ "gateway_services": { "enabled": true }, "shared_gateways": ["shop/edge"] }))?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     expect_condition(&haptic, "gateways/shop/edge", "", "Programmed=False/AddressNotAssigned").await;
-    expect_condition(&haptic, "gateways/shop/edge", "/listeners/1", "Accepted=False/PortUnavailable").await;
+    expect_condition(
+        &haptic,
+        "gateways/shop/edge",
+        "/listeners/1",
+        "Accepted=False/PortUnavailable",
+    )
+    .await;
     shop.apply("haproxy", &[json!({
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": "haproxy", "namespace": "haptic" },
         "spec": { "type": "LoadBalancer" }, "status": { "loadBalancer": { "ingress": [{ "hostname": "lb.example" }] } },

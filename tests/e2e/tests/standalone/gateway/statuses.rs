@@ -32,9 +32,17 @@ async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
         &[
             on("http", "taken", plain()),
             on("tls", "pending", plain()),
-            on("http", "events", json!({ "filters": filters, "backendRefs": backends("web-1") })),
+            on(
+                "http",
+                "events",
+                json!({ "filters": filters, "backendRefs": backends("web-1") }),
+            ),
             on("http", "verified", json!({ "backendRefs": backends("new-1") })),
-            object("BackendTLSPolicy", "verified", json!({ "targetRefs": targets, "validation": validation })),
+            object(
+                "BackendTLSPolicy",
+                "verified",
+                json!({ "targetRefs": targets, "validation": validation }),
+            ),
         ],
     )?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
@@ -52,7 +60,12 @@ async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
     let response = curl(&shop, "events.test", "/").send().await?;
     assert_eq!((response.status, response.header("x-kept")), (200, Some("1")));
     let partial = condition("events", "PartiallyInvalid=True/UnsupportedValue").await;
-    assert!(partial["message"].as_str().is_some_and(|message| message.starts_with("Fall Back")), "{partial}");
+    assert!(
+        partial["message"]
+            .as_str()
+            .is_some_and(|message| message.starts_with("Fall Back")),
+        "{partial}"
+    );
     Ok(())
 }
 
@@ -60,7 +73,12 @@ async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
     let shop = open(super::http_listener()).await?;
-    let labelled = |name: &str| route(name, json!([{ "filters": [label(name)], "backendRefs": backends("web-1") }]));
+    let labelled = |name: &str| {
+        route(
+            name,
+            json!([{ "filters": [label(name)], "backendRefs": backends("web-1") }]),
+        )
+    };
     let grpc = |name: &str, host: &str| {
         let mut route = labelled(name);
         route["kind"] = "GRPCRoute".into();
@@ -68,7 +86,14 @@ async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
         route["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z".into();
         route
     };
-    shop.apply("routes", &[labelled("page"), grpc("calls", "page.test"), grpc("alone", "alone.test")])?;
+    shop.apply(
+        "routes",
+        &[
+            labelled("page"),
+            grpc("calls", "page.test"),
+            grpc("alone", "alone.test"),
+        ],
+    )?;
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     for (host, content_type, expected) in [
         ("page.test", "text/html", "page"),
@@ -77,7 +102,10 @@ async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
         ("alone.test", "application/json", "alone"),
     ] {
         let header = format!("Content-Type: {content_type}");
-        let response = curl(&shop, host, "/a.B/C").arguments(&["--header", &header]).send().await?;
+        let response = curl(&shop, host, "/a.B/C")
+            .arguments(&["--header", &header])
+            .send()
+            .await?;
         assert_eq!(response.header("x-rule"), Some(expected), "{host} {content_type}");
     }
     Ok(())
@@ -105,17 +133,23 @@ fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Res
         });
         workspace.write_manifest("policy.json", &policy.to_string())?;
         workspace.write_manifest("secret.json", &secret.to_string())?;
-        for (name, host, path) in
-            [("alone", "a.test", "/app"), ("app", "b.test", "/app"), ("callback", "b.test", "/oauth2")]
-        {
+        for (name, host, path) in [
+            ("alone", "a.test", "/app"),
+            ("app", "b.test", "/app"),
+            ("callback", "b.test", "/oauth2"),
+        ] {
             let mut route = route(name, json!([{ "matches": [{ "path": { "value": path } }] }]));
             route["metadata"] = json!({ "name": name });
             route["spec"]["hostnames"] = json!([host]);
             workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
         }
         let (code, findings) = findings(&workspace)?;
-        let warned = findings.iter().filter(|finding| finding.contains("redirect path /oauth2/callback"));
-        let routes: Vec<_> = warned.filter_map(|finding| finding.strip_prefix("warning ")?.split('.').next()).collect();
+        let warned = findings
+            .iter()
+            .filter(|finding| finding.contains("redirect path /oauth2/callback"));
+        let routes: Vec<_> = warned
+            .filter_map(|finding| finding.strip_prefix("warning ")?.split('.').next())
+            .collect();
         assert_eq!((code, routes), (Some(0), expected), "{findings:#?}");
     }
     Ok(())
@@ -126,7 +160,11 @@ fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Res
 fn a_cookie_domain_without_a_host_of_the_route_gets_a_warning() -> Result<()> {
     let issuer = "http://127.0.0.1:1";
     let workspace = gateway_workspace(json!({ "request_checks": { "allowed_urls": [issuer] } }))?;
-    let routes = [("inside", "a.shop.test"), ("outside", "workshop.test"), ("wide", "*.test")];
+    let routes = [
+        ("inside", "a.shop.test"),
+        ("outside", "workshop.test"),
+        ("wide", "*.test"),
+    ];
     let targets =
         routes.map(|(name, _)| json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name }));
     let policy = json!({
@@ -149,7 +187,13 @@ fn a_cookie_domain_without_a_host_of_the_route_gets_a_warning() -> Result<()> {
         workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
     }
     let (_, findings) = findings(&workspace)?;
-    let warned: Vec<_> = findings.iter().filter(|finding| finding.contains("cookie domain shop.test")).collect();
-    assert!(matches!(warned[..], [finding] if finding.starts_with("warning outside")), "{findings:#?}");
+    let warned: Vec<_> = findings
+        .iter()
+        .filter(|finding| finding.contains("cookie domain shop.test"))
+        .collect();
+    assert!(
+        matches!(warned[..], [finding] if finding.starts_with("warning outside")),
+        "{findings:#?}"
+    );
     Ok(())
 }

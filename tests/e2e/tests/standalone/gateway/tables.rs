@@ -8,13 +8,17 @@ use super::{PORT, address, apply, backends, expect_condition, http_listener, lab
 
 async fn get(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<HttpResponse> {
     let mut connection = Connection::open(address(shop, PORT)).await?;
-    connection.request(&format!("GET {path} HTTP/1.1\r\nHost: {host}.test\r\n{headers}\r\n")).await
+    connection
+        .request(&format!("GET {path} HTTP/1.1\r\nHost: {host}.test\r\n{headers}\r\n"))
+        .await
 }
 
 /// Returns the label of the rule that serves a request, or else the status.
 async fn matched_rule(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<String> {
     let response = get(shop, host, path, headers).await?;
-    Ok(response.header("x-rule").map_or_else(|| response.status.to_string(), str::to_owned))
+    Ok(response
+        .header("x-rule")
+        .map_or_else(|| response.status.to_string(), str::to_owned))
 }
 
 fn rule(text: &str, matches: Value) -> Value {
@@ -53,8 +57,14 @@ fn with_headers(mut rule: Value, count: usize, letter: &str) -> Value {
 /// Returns a route with the most rules, matches, backends and host names that the API allows.
 fn largest_route() -> Value {
     let rule = |number: usize| {
-        let matches = (0..8).map(|index| pattern(&format!("/v[0-9]+/{number}/{index}"))).collect();
-        let mut rule = with_headers(rule(&number.to_string(), matches), if number == 15 { 4 } else { 0 }, "r");
+        let matches = (0..8)
+            .map(|index| pattern(&format!("/v[0-9]+/{number}/{index}")))
+            .collect();
+        let mut rule = with_headers(
+            rule(&number.to_string(), matches),
+            if number == 15 { 4 } else { 0 },
+            "r",
+        );
         let own = |index| {
             let set = json!({ "set": [{ "name": "X-Backend", "value": format!("{index:0200}") }] });
             let filters = [json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": set })];
@@ -75,8 +85,15 @@ fn wide_value(number: usize) -> String {
 async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(http_listener()).await?;
     let tenants = |number: u32| {
-        let matches = (0..50).map(|index| header("X-Tenant", &(number * 50 + index).to_string())).collect();
-        route_on("many", &format!("tenants-{number}"), 3, json!([rule(&format!("tenants-{number}"), matches)]))
+        let matches = (0..50)
+            .map(|index| header("X-Tenant", &(number * 50 + index).to_string()))
+            .collect();
+        route_on(
+            "many",
+            &format!("tenants-{number}"),
+            3,
+            json!([rule(&format!("tenants-{number}"), matches)]),
+        )
     };
     let mut objects: Vec<_> = (0..20).map(tenants).collect();
     let long = "l ".repeat(2047) + "l";
@@ -88,20 +105,41 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
         route_on("wide", &name, 3, json!([rule(&name, (0..64).map(test).collect())]))
     };
     objects.extend((0..5).flat_map(|number| [wide(number, "Exact"), wide(number, "RegularExpression")]));
-    let oversized = [with_headers(rule("", json!([prefix("/admin")])), 16, "o"), rule("rest", json!([]))];
+    let oversized = [
+        with_headers(rule("", json!([prefix("/admin")])), 16, "o"),
+        rule("rest", json!([])),
+    ];
     objects.extend([
         largest_route(),
         route(
             "long",
-            (0..4).map(|index| rule(&index.to_string(), json!([header(&format!("X-{index}"), &long)]))).collect(),
+            (0..4)
+                .map(|index| rule(&index.to_string(), json!([header(&format!("X-{index}"), &long)])))
+                .collect(),
         ),
         route("oversized", json!(oversized)),
-        route_on("many", "early", 1, json!([rule("early", json!([header("X-Early", "1")]))])),
-        route_on("many", "deep", 1, json!([rule("deep", json!([{ "path": { "value": "/a" }, "method": "PUT" }]))])),
+        route_on(
+            "many",
+            "early",
+            1,
+            json!([rule("early", json!([header("X-Early", "1")]))]),
+        ),
+        route_on(
+            "many",
+            "deep",
+            1,
+            json!([rule("deep", json!([{ "path": { "value": "/a" }, "method": "PUT" }]))]),
+        ),
     ]);
     shop.apply("objects", &objects)?;
-    let changing =
-        |text: &str| [route_on("many", "changing", 4, json!([with_headers(rule(text, json!([])), 2, text)]))];
+    let changing = |text: &str| {
+        [route_on(
+            "many",
+            "changing",
+            4,
+            json!([with_headers(rule(text, json!([])), 2, text)]),
+        )]
+    };
     shop.apply("last", &changing("a"))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
@@ -118,13 +156,25 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
         ("wide", "/", "", "404"),
         ("wide", "/", &format!("Exact: {}\r\n", wide_value(319)), "wide-5-4"),
         ("wide", "/", &format!("Exact: {}\r\n", wide_value(320)), "404"),
-        ("wide", "/", &format!("RegularExpression: {}\r\n", wide_value(1)), "wide-17-0"),
+        (
+            "wide",
+            "/",
+            &format!("RegularExpression: {}\r\n", wide_value(1)),
+            "wide-17-0",
+        ),
         ("oversized", "/admin", "", "500"),
         ("oversized", "/", "", "rest"),
     ] {
-        assert_eq!(matched_rule(&shop, host, path, headers).await?, expected, "{host}{path}");
+        assert_eq!(
+            matched_rule(&shop, host, path, headers).await?,
+            expected,
+            "{host}{path}"
+        );
     }
-    assert_eq!(get(&shop, "large-7", "/v2/15/0", "").await?.header("x-3"), Some(&*"r".repeat(4000)));
+    assert_eq!(
+        get(&shop, "large-7", "/v2/15/0", "").await?.header("x-3"),
+        Some(&*"r".repeat(4000))
+    );
     let expect = async |name: &str, condition| {
         expect_condition(&haptic, &format!("httproutes/shop/{name}"), "/parents/0", condition).await
     };
@@ -134,12 +184,20 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
     expect("oversized", "PartiallyInvalid=True/UnsupportedValue").await;
 
     let processes = haptic.processes()?;
-    let load = Load::start(address(&shop, PORT), &[Target { host: "many.test".to_owned(), served_by: String::new() }]);
+    let load = Load::start(
+        address(&shop, PORT),
+        &[Target {
+            host: "many.test".to_owned(),
+            served_by: String::new(),
+        }],
+    );
     for text in ["b", "c", "d", "e", "f", "g"] {
         shop.apply("last", &changing(text))?;
         haptic_e2e::eventually(&format!("version {text}"), async || {
             let response = get(&shop, "many", "/", "").await.expect("HAProxy responds");
-            let version = response.header("x-rule").expect("a route never serves without its filters");
+            let version = response
+                .header("x-rule")
+                .expect("a route never serves without its filters");
             assert_eq!(response.header("x-1"), Some(&*version.repeat(4000)));
             (version == text).then_some(())
         })
@@ -172,12 +230,26 @@ async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;
     let snippet = json!({ "template": WEIGHTED });
-    shop.edit(CONFIG, "  templateSnippets:\n", &format!("  templateSnippets:\n    units/99-weighted: {snippet}\n"))?;
+    shop.edit(
+        CONFIG,
+        "  templateSnippets:\n",
+        &format!("  templateSnippets:\n    units/99-weighted: {snippet}\n"),
+    )?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
-    let patterns = ["/api/[0-9]+/.*", "/(app|web)(/.*)?", "(?i)/docs/.*", "/api/v1.0/.*", r".*\.css"].map(pattern);
+    let patterns = [
+        "/api/[0-9]+/.*",
+        "/(app|web)(/.*)?",
+        "(?i)/docs/.*",
+        "/api/v1.0/.*",
+        r".*\.css",
+    ]
+    .map(pattern);
     let prefixes = ["/", "/api", "/app", "/web", "/docs", "/api/v1.0"].map(prefix);
     let exact = json!({ "path": { "type": "Exact", "value": "/api/1/" } });
-    let plain = json!([rule("prefix", json!(prefixes)), rule("longer", json!([prefix("/api/2"), exact]))]);
+    let plain = json!([
+        rule("prefix", json!(prefixes)),
+        rule("longer", json!([prefix("/api/2"), exact]))
+    ]);
     let mut closed = route_on("site", "closed", 1, json!([rule("closed", json!([prefix("/admin")]))]));
     closed["metadata"]["annotations"] = json!({ "haptic.rs/allow-list": "10.0.0.0/8" });
     let mut sections = json!([
@@ -188,32 +260,75 @@ async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
     sections[0]["name"] = "guarded".into();
     let target =
         json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "one", "sectionName": "guarded" });
-    let mut policy = object("RoutePolicy", "one", json!({ "targetRefs": [target], "allowList": ["10.0.0.0/8"] }));
+    let mut policy = object(
+        "RoutePolicy",
+        "one",
+        json!({ "targetRefs": [target], "allowList": ["10.0.0.0/8"] }),
+    );
     policy["apiVersion"] = "haptic.rs/v1alpha1".into();
     let objects = [
         route_on("one", "one", 1, sections),
         policy,
-        route_on("site", "deep", 1, json!([rule("deep", json!([pattern("/admin/open/.*")]))])),
+        route_on(
+            "site",
+            "deep",
+            1,
+            json!([rule("deep", json!([pattern("/admin/open/.*")]))]),
+        ),
         route_on("site", "plain", 1, plain),
         route_on("site", "patterns", 2, json!([rule("pattern", json!(patterns))])),
         closed,
-        route_on("site", "newer", 2, json!([rule("newer", json!([pattern("/admin/.*")]))])),
+        route_on(
+            "site",
+            "newer",
+            2,
+            json!([rule("newer", json!([pattern("/admin/.*")]))]),
+        ),
         route("dead", json!([rule("dead", json!([pattern(r"\.php$"), prefix("/a")]))])),
     ];
     apply(&shop, "routes", &objects).await?;
     for (expected, paths) in [
-        ("pattern", &["/api/7/x", "/app", "/web/x", "/docs/x", "/DOCS/x", "/api/v1.0/x", "/x/a.css"][..]),
+        (
+            "pattern",
+            &[
+                "/api/7/x",
+                "/app",
+                "/web/x",
+                "/docs/x",
+                "/DOCS/x",
+                "/api/v1.0/x",
+                "/x/a.css",
+            ][..],
+        ),
         ("prefix", &["/api/x", "/apple", "/docs", "/api/a.css"]),
         ("longer", &["/api/2/x", "/api/1/"]),
-        ("403", &["/admin/x", "/admin/open/x", "/admin/a.css", "/api/7/..%2F..%2Fadmin/x", "/x/..%2Fweighted"]),
+        (
+            "403",
+            &[
+                "/admin/x",
+                "/admin/open/x",
+                "/admin/a.css",
+                "/api/7/..%2F..%2Fadmin/x",
+                "/x/..%2Fweighted",
+            ],
+        ),
     ] {
         for path in paths {
             assert_eq!(matched_rule(&shop, "site", path, "").await?, expected, "{path}");
         }
     }
-    for (path, status) in [("/admin/x", 403), ("/shop/admin/x", 403), ("/app/admin/x", 403), ("/shop/x", 200)] {
+    for (path, status) in [
+        ("/admin/x", 403),
+        ("/shop/admin/x", 403),
+        ("/app/admin/x", 403),
+        ("/shop/x", 200),
+    ] {
         let response = get(&shop, "one", path, "").await?;
-        assert_eq!((response.status, response.header("x-rule") == Some("open")), (status, status == 200), "{path}");
+        assert_eq!(
+            (response.status, response.header("x-rule") == Some("open")),
+            (status, status == 200),
+            "{path}"
+        );
     }
     for name in ["newer", "deep", "one", "dead"] {
         for condition in ["Accepted=True/Accepted", "PartiallyInvalid=True/UnsupportedValue"] {

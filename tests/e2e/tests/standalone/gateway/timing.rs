@@ -37,7 +37,12 @@ async fn timing(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let scene = Scene { shop, haptic, backend };
     scene.old_worker_can_take_the_hop().await?;
-    try_join!(scene.ends_at_deadlines(), scene.retries(), scene.keeps_the_request(), scene.edits_large_responses())?;
+    try_join!(
+        scene.ends_at_deadlines(),
+        scene.retries(),
+        scene.keeps_the_request(),
+        scene.edits_large_responses()
+    )?;
     scene.changes_without_a_reload().await?;
     scene.add_annotations().await?;
     try_join!(scene.takes_both_hops(), scene.keeps_quiet_streams_open())?;
@@ -64,15 +69,30 @@ fn routes(deadline: &str, attempts: u8) -> Vec<Value> {
         ("ample", json!({ "filters": long, "timeouts": { "request": "1m" } })),
         ("unlimited", json!({ "timeouts": { "request": "0s" } })),
         ("total", json!({ "timeouts": { "request": deadline } })),
-        ("each", json!({ "timeouts": { "backendRequest": "1s" }, "retry": { "attempts": 1 } })),
-        ("both", json!({ "timeouts": { "request": "1500ms", "backendRequest": "1s" }, "retry": { "attempts": 9 } })),
+        (
+            "each",
+            json!({ "timeouts": { "backendRequest": "1s" }, "retry": { "attempts": 1 } }),
+        ),
+        (
+            "both",
+            json!({ "timeouts": { "request": "1500ms", "backendRequest": "1s" }, "retry": { "attempts": 9 } }),
+        ),
         ("native", json!({ "retry": { "attempts": 2, "codes": [503] } })),
         ("default", json!({ "retry": {} })),
         ("never", json!({ "retry": { "attempts": 0, "codes": [503] } })),
-        ("backoff", json!({ "retry": { "attempts": attempts, "codes": [429, 503], "backoff": "100ms" } })),
-        ("late", json!({ "timeouts": { "request": "1s" }, "retry": { "codes": [503], "backoff": "1h" } })),
+        (
+            "backoff",
+            json!({ "retry": { "attempts": attempts, "codes": [429, 503], "backoff": "100ms" } }),
+        ),
+        (
+            "late",
+            json!({ "timeouts": { "request": "1s" }, "retry": { "codes": [503], "backoff": "1h" } }),
+        ),
     ];
-    rules.into_iter().map(|(name, rule)| scripted_route(name, rule)).collect()
+    rules
+        .into_iter()
+        .map(|(name, rule)| scripted_route(name, rule))
+        .collect()
 }
 
 /// Sends the parts with a pause between them, and returns the status line.
@@ -101,29 +121,54 @@ impl Scene {
     }
 
     fn worker(&self) -> Option<String> {
-        self.haptic.worker("show info").ok()?.lines().find(|line| line.starts_with("Pid:")).map(str::to_owned)
+        self.haptic
+            .worker("show info")
+            .ok()?
+            .lines()
+            .find(|line| line.starts_with("Pid:"))
+            .map(str::to_owned)
     }
 
     async fn wait_for_another_worker(&self, old: Option<String>) {
-        eventually("a reload", async || self.worker().filter(|new| Some(new) != old.as_ref())).await;
+        eventually("a reload", async || {
+            self.worker().filter(|new| Some(new) != old.as_ref())
+        })
+        .await;
     }
 
     async fn old_worker_can_take_the_hop(&self) -> Result<()> {
         self.request("plain", "200").until(200).await;
         let mut connection = Connection::open(address(&self.shop, PORT)).await?;
-        connection.request("GET /200 HTTP/1.1\r\nHost: plain.test\r\n\r\n").await?;
+        connection
+            .request("GET /200 HTTP/1.1\r\nHost: plain.test\r\n\r\n")
+            .await?;
         let old = self.worker();
-        self.shop.configure(&json!({ "client_timeout": "3s", "server_timeout": "3s" }))?;
+        self.shop
+            .configure(&json!({ "client_timeout": "3s", "server_timeout": "3s" }))?;
         self.wait_for_another_worker(old).await;
-        assert_eq!(connection.request("GET /200 HTTP/1.1\r\nHost: ample.test\r\n\r\n").await?.status, 200);
+        assert_eq!(
+            connection
+                .request("GET /200 HTTP/1.1\r\nHost: ample.test\r\n\r\n")
+                .await?
+                .status,
+            200
+        );
         Ok(())
     }
 
     async fn ends_at_deadlines(&self) -> Result<()> {
         let is_cut = async |request: Curl| {
-            let error = request.send().await.err().map(|error| error.to_string()).unwrap_or_default();
+            let error = request
+                .send()
+                .await
+                .err()
+                .map(|error| error.to_string())
+                .unwrap_or_default();
             // These are curl's codes for a partial body and a reset stream.
-            anyhow::ensure!(["(18)", "(92)"].iter().any(|code| error.contains(code)), "not cut: {error}");
+            anyhow::ensure!(
+                ["(18)", "(92)"].iter().any(|code| error.contains(code)),
+                "not cut: {error}"
+            );
             Ok(())
         };
         let grpc = self.request("total", "drip").arguments(&["--http2-prior-knowledge"]);
@@ -157,7 +202,11 @@ impl Scene {
         }
         for name in ["default", "native", "backoff"] {
             let post = self.request(name, "post/reset,200").arguments(&["--data", "x"]);
-            assert_eq!(post.send().await?.status, 502, "{name} has repeated a POST that the backend has read");
+            assert_eq!(
+                post.send().await?.status,
+                502,
+                "{name} has repeated a POST that the backend has read"
+            );
         }
         let attempts = self.backend.finished("/backoff/429").await;
         assert!(attempts.windows(2).all(|pair| pair[1].time - pair[0].time >= BACKOFF));
@@ -165,24 +214,45 @@ impl Scene {
         for name in ["native", "backoff"] {
             let connect = || TcpStream::connect(address(&self.shop, PORT));
             let head = format!("POST /{name}/post/503,200 HTTP/1.1\r\nHost: {name}.test\r\nContent-Length: 1\r\n\r\n");
-            assert_eq!(send_parts(connect().await?, &[&head, "x"]).await?, "HTTP/1.1 200", "{name}");
+            assert_eq!(
+                send_parts(connect().await?, &[&head, "x"]).await?,
+                "HTTP/1.1 200",
+                "{name}"
+            );
             // The backend responds to a stream that never ends.
             let head = format!("POST /early HTTP/1.1\r\nHost: {name}.test\r\nTransfer-Encoding: chunked\r\n\r\n");
-            assert_eq!(send_parts(connect().await?, &[&head, "1\r\nx\r\n"]).await?, "HTTP/1.1 200", "{name}");
+            assert_eq!(
+                send_parts(connect().await?, &[&head, "1\r\nx\r\n"]).await?,
+                "HTTP/1.1 200",
+                "{name}"
+            );
         }
         Ok(())
     }
 
     async fn keeps_the_request(&self) -> Result<()> {
         let client = self.shop.address(99);
-        let request = self.request("ample", "200").source(&client).header("Host: ample.test:80");
-        let response = request.header("X-Request-ID: across-the-hop").header("X-Haptic-Internal: mine").send().await?;
+        let request = self
+            .request("ample", "200")
+            .source(&client)
+            .header("Host: ample.test:80");
+        let response = request
+            .header("X-Request-ID: across-the-hop")
+            .header("X-Haptic-Internal: mine")
+            .send()
+            .await?;
         assert_eq!((response.status, response.header("x-haptic-hop")), (200, None));
         let head = self.backend.finished("/ample/200").await.remove(0).head;
-        assert!(head.contains("host: ample.test:80\r\n") && head.contains(&client), "{head}");
+        assert!(
+            head.contains("host: ample.test:80\r\n") && head.contains(&client),
+            "{head}"
+        );
         assert!(!head.contains("x-haptic"), "{head}");
         let line = self.haptic.wait_for_message(0, &["across-the-hop"]).await;
-        assert!(line.contains(r#""service":"scripted""#) && !line.contains("internal"), "{line}");
+        assert!(
+            line.contains(r#""service":"scripted""#) && !line.contains("internal"),
+            "{line}"
+        );
 
         let mut stream = TcpStream::connect(address(&self.shop, PORT)).await?;
         stream
@@ -212,7 +282,10 @@ impl Scene {
         self.request("marker", "200").until(200).await;
         eventually("a third retry", async || {
             let script = format!("{}/503,503,503,200", fastrand::u64(..));
-            self.outcome("backoff", &script).await.ok().filter(|outcome| *outcome == (200, 4))
+            self.outcome("backoff", &script)
+                .await
+                .ok()
+                .filter(|outcome| *outcome == (200, 4))
         })
         .await;
         assert_eq!(self.worker(), worker);
@@ -225,23 +298,37 @@ impl Scene {
         policy["apiVersion"] = "haptic.rs/v1alpha1".into();
         let reference = json!({ "group": "haptic.rs", "kind": "RoutePolicy", "name": "small" });
         let filters = json!([{ "type": "ExtensionRef", "extensionRef": reference }]);
-        let metered = scripted_route("metered", json!({ "filters": filters, "timeouts": { "request": "2s" } }));
+        let metered = scripted_route(
+            "metered",
+            json!({ "filters": filters, "timeouts": { "request": "2s" } }),
+        );
         self.shop.apply("policies", &[policy, metered])?;
         self.request("metered", "200").until(200).await;
         let annotations = [("haptic.rs/response-timeout", "1h"), ("haptic.rs/max-body-size", "1m")];
-        self.shop.apply("quiet", &[ingress("quiet", "quiet.test", "/", &annotations, "scripted")])?;
+        self.shop.apply(
+            "quiet",
+            &[ingress("quiet", "quiet.test", "/", &annotations, "scripted")],
+        )?;
         self.shop.curl("quiet.test", "/200").until(200).await;
         Ok(())
     }
 
     async fn takes_both_hops(&self) -> Result<()> {
         let post = |script, bytes| {
-            let request = self.request("metered", script).header("Transfer-Encoding: chunked").header("Expect:");
+            let request = self
+                .request("metered", script)
+                .header("Transfer-Encoding: chunked")
+                .header("Expect:");
             request.arguments(&["--data-binary", &"x".repeat(bytes)])
         };
         assert_eq!(post("200", 90_000).send().await?.status, 200);
         assert_eq!(post("200", 120_000).send().await?.status, 413);
-        assert!(post("drip", 90_000).send().await.is_err_and(|error| error.to_string().contains("(18)")));
+        assert!(
+            post("drip", 90_000)
+                .send()
+                .await
+                .is_err_and(|error| error.to_string().contains("(18)"))
+        );
         Ok(())
     }
 
@@ -249,7 +336,9 @@ impl Scene {
         let begin = async |socket, host: &str, content_type: &str| {
             let mut stream = TcpStream::connect(socket).await?;
             let fields = format!("Host: {host}\r\nContent-Type: {content_type}\r\nTransfer-Encoding: chunked");
-            stream.write_all(format!("POST /200 HTTP/1.1\r\n{fields}\r\n\r\n").as_bytes()).await?;
+            stream
+                .write_all(format!("POST /200 HTTP/1.1\r\n{fields}\r\n\r\n").as_bytes())
+                .await?;
             anyhow::Ok(stream)
         };
         let gateway = address(&self.shop, PORT);
@@ -283,11 +372,23 @@ async fn a_route_with_a_deadline_is_served_at_the_connection_limit() -> Result<(
     let mut connections = Vec::new();
     for _ in 0..LIMIT {
         let mut connection = haptic_e2e::Connection::open(address(&shop, PORT)).await?;
-        assert_eq!(connection.request("GET / HTTP/1.1\r\nHost: none.test\r\n\r\n").await?.status, 404);
+        assert_eq!(
+            connection
+                .request("GET / HTTP/1.1\r\nHost: none.test\r\n\r\n")
+                .await?
+                .status,
+            404
+        );
         connections.push(connection);
     }
     for connection in &mut connections {
-        assert_eq!(connection.request("GET / HTTP/1.1\r\nHost: timed.test\r\n\r\n").await?.status, 200);
+        assert_eq!(
+            connection
+                .request("GET / HTTP/1.1\r\nHost: timed.test\r\n\r\n")
+                .await?
+                .status,
+            200
+        );
     }
     Ok(())
 }

@@ -27,7 +27,11 @@ pub(super) fn listener(name: &str, protocol: &str, port: u16, host: Option<&str>
 }
 
 pub(super) fn attached(kind: &str, name: &str, parent: &Value, backend: &str) -> Value {
-    object(kind, name, json!({ "parentRefs": [parent], "rules": [{ "backendRefs": backends(backend) }] }))
+    object(
+        kind,
+        name,
+        json!({ "parentRefs": [parent], "rules": [{ "backendRefs": backends(backend) }] }),
+    )
 }
 
 async fn expect_certificate(address: SocketAddr, host: &str, certificate: &Certificate, backend: &str) {
@@ -70,9 +74,16 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     expect_certificate(port, "named.test", &named?, "web-2").await;
     expect_certificate(port, "stream.test", &stream?, "new-1").await;
     expect_certificate(port, "shop.localhost", &through, "web-").await;
-    assert_eq!(tls::get(port, Sni::Name("app.shop.test"), "app.shop.test").await?.1, exact.der);
+    assert_eq!(
+        tls::get(port, Sni::Name("app.shop.test"), "app.shop.test").await?.1,
+        exact.der
+    );
     for host in ["named.test", "stream.test", "shop.localhost"] {
-        assert_eq!(tls::get(port, Sni::Name("unknown.test"), host).await?.0.status, 421, "{host}");
+        assert_eq!(
+            tls::get(port, Sni::Name("unknown.test"), host).await?.0.status,
+            421,
+            "{host}"
+        );
     }
 
     let processes = haptic.processes()?;
@@ -84,7 +95,13 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
 
     let broken = Certificate::issue("named.test")?.with_key_from(&first);
     shop.write("common/generated/named.yaml", &broken.manifest("named"))?;
-    expect_condition(&haptic, "gateways/shop/edge", "/listeners/2", "ResolvedRefs=False/InvalidCertificateRef").await;
+    expect_condition(
+        &haptic,
+        "gateways/shop/edge",
+        "/listeners/2",
+        "ResolvedRefs=False/InvalidCertificateRef",
+    )
+    .await;
     expect_certificate(port, "named.test", &named, "web-2").await;
     Ok(())
 }
@@ -112,7 +129,11 @@ async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
             json!({ "frontend": { "default": { "validation": { "caCertificateRefs": references } } } });
         let metadata = json!({ "name": name, "namespace": "shop" });
         let bundle = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "ca.crt": authority.pem() } });
-        objects.extend([gateway, bundle, attached("HTTPRoute", name, &json!({ "name": name }), "web-1")]);
+        objects.extend([
+            gateway,
+            bundle,
+            attached("HTTPRoute", name, &json!({ "name": name }), "web-1"),
+        ]);
     }
     shop.apply("mtls", &objects)?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -122,10 +143,20 @@ async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
         };
         assert!(!send(PORT + 1, &[]).await?.contains("200 OK"));
         assert!(!send(PORT + 2, &["-cert", "one"]).await?.contains("200 OK"));
-        assert!(send(PORT + 1, &["-cert", "one", "-sess_out", "session"]).await?.contains("200 OK"));
+        assert!(
+            send(PORT + 1, &["-cert", "one", "-sess_out", "session"])
+                .await?
+                .contains("200 OK")
+        );
         let resumed = send(PORT + 1, &["-sess_in", "session", "-sess_out", "session"]).await?;
-        assert!(resumed.contains("Reused,") && resumed.contains("200 OK"), "{version}: {resumed}");
-        assert!(!send(PORT + 2, &["-sess_in", "session"]).await?.contains("200 OK"), "{version}");
+        assert!(
+            resumed.contains("Reused,") && resumed.contains("200 OK"),
+            "{version}: {resumed}"
+        );
+        assert!(
+            !send(PORT + 2, &["-sess_in", "session"]).await?.contains("200 OK"),
+            "{version}"
+        );
     }
     Ok(())
 }
@@ -133,12 +164,26 @@ async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
 /// Sends one request with `openssl s_client`, and returns its output.
 pub(super) async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new("openssl");
-    command.args(["s_client", "-ign_eof", "-servername", "mtls.test", "-connect", &address(shop, port).to_string()]);
-    command.args(arguments).current_dir(directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command.args([
+        "s_client",
+        "-ign_eof",
+        "-servername",
+        "mtls.test",
+        "-connect",
+        &address(shop, port).to_string(),
+    ]);
+    command
+        .args(arguments)
+        .current_dir(directory)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
     let mut child = command.spawn()?;
     let mut input = child.stdin.take().expect("standard input is piped");
     // The client may already have been rejected.
-    let _ = input.write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\nX-Reflect: 1\r\nConnection: close\r\n\r\n").await;
+    let _ = input
+        .write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\nX-Reflect: 1\r\nConnection: close\r\n\r\n")
+        .await;
     drop(input);
     Ok(String::from_utf8_lossy(&child.wait_with_output().await?.stdout).into_owned())
 }
@@ -173,22 +218,50 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
     let metadata = json!({ "name": "ca", "namespace": "shop" });
     let data = json!({ "ca.crt": Authority::new("clients")?.pem() });
     let bundle = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
-    shop.apply("quic", &[gateway, bundle, attached("HTTPRoute", "quic", &json!({ "name": "quic" }), "web-1")])?;
+    shop.apply(
+        "quic",
+        &[
+            gateway,
+            bundle,
+            attached("HTTPRoute", "quic", &json!({ "name": "quic" }), "web-1"),
+        ],
+    )?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    for (port, advertised) in [(MIXED, Some("h3=\":9443\"; ma=86400")), (VALIDATED, None), (TAKEN, None)] {
+    for (port, advertised) in [
+        (MIXED, Some("h3=\":9443\"; ma=86400")),
+        (VALIDATED, None),
+        (TAKEN, None),
+    ] {
         let (response, _) = tls::get(address(&shop, port), Sni::Name("quic.test"), "quic.test").await?;
         assert_eq!((response.status, response.header("alt-svc")), (200, advertised));
     }
     UdpSocket::bind(address(&shop, VALIDATED)).context("a port that validates clients has no QUIC socket")?;
     let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
-    command.args(["http3-relay", "--host", "quic.test", "--address", &address(&shop, MIXED).to_string()]);
-    let mut child =
-        command.args(["--source", &shop.address(99)]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    command.args([
+        "http3-relay",
+        "--host",
+        "quic.test",
+        "--address",
+        &address(&shop, MIXED).to_string(),
+    ]);
+    let mut child = command
+        .args(["--source", &shop.address(99)])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()?;
     let request = b"GET / HTTP/1.1\r\nHost: quic.test\r\nX-Reflect: 1\r\nSSL-Client-Verify: forged\r\n\r\n";
-    child.stdin.take().expect("standard input is piped").write_all(request).await?;
+    child
+        .stdin
+        .take()
+        .expect("standard input is piped")
+        .write_all(request)
+        .await?;
     let response = String::from_utf8(child.wait_with_output().await?.stdout)?;
-    assert!(response.contains("x-forwarded-proto: https") && !response.contains("forged"), "{response}");
+    assert!(
+        response.contains("x-forwarded-proto: https") && !response.contains("forged"),
+        "{response}"
+    );
     Ok(())
 }
 

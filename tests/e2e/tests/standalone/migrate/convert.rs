@@ -16,13 +16,20 @@ use super::{ingress, items, object, on_own_host, service};
 
 fn run(path: &Path, arguments: &[&str]) -> Result<CommandOutput> {
     CommandOutput::capture(
-        Command::new(binary()).args(["migrate", "convert"]).arg(path).args(arguments).env("PATH", ""),
+        Command::new(binary())
+            .args(["migrate", "convert"])
+            .arg(path)
+            .args(arguments)
+            .env("PATH", ""),
     )
 }
 
 fn convert(objects: &[Value], arguments: &[&str]) -> Result<CommandOutput> {
     let file = tempfile::Builder::new().suffix(".json").tempfile()?;
-    fs::write(&file, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
+    fs::write(
+        &file,
+        json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string(),
+    )?;
     run(file.path(), arguments)
 }
 
@@ -49,7 +56,9 @@ fn is_kept(result: &Value) -> bool {
 
 /// Returns the object of this kind that an Ingress has become.
 fn written<'a>(result: &'a Value, kind: &str) -> &'a Value {
-    items(&result["objects"]).find(|object| object["kind"] == kind).unwrap_or(&Value::Null)
+    items(&result["objects"])
+        .find(|object| object["kind"] == kind)
+        .unwrap_or(&Value::Null)
 }
 
 fn with_tls(mut ingress: Value, host: &str) -> Value {
@@ -74,10 +83,14 @@ fn the_examples_give_their_expected_output() -> Result<()> {
 fn the_order_of_the_input_does_not_matter() -> Result<()> {
     let directory = crate::product::root().join("tests/cases/convert");
     let text = fs::read_to_string(directory.join("ingresses.yaml"))?;
-    let mut objects =
-        serde_norway::Deserializer::from_str(&text).map(Value::deserialize).collect::<Result<Vec<_>, _>>()?;
+    let mut objects = serde_norway::Deserializer::from_str(&text)
+        .map(Value::deserialize)
+        .collect::<Result<Vec<_>, _>>()?;
     objects.reverse();
-    assert_eq!(convert(&objects, &[])?.out, fs::read_to_string(directory.join("ingresses.converted.yaml"))?);
+    assert_eq!(
+        convert(&objects, &[])?.out,
+        fs::read_to_string(directory.join("ingresses.converted.yaml"))?
+    );
     Ok(())
 }
 
@@ -86,14 +99,21 @@ fn the_order_of_the_input_does_not_matter() -> Result<()> {
 fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> {
     let mut objects = [
         ingress("a-open", "shop.example", "/admin", &[]),
-        ingress("z-protected", "shop.example", "/admin", &[("allowlist-source-range", "10.0.0.0/8")]),
+        ingress(
+            "z-protected",
+            "shop.example",
+            "/admin",
+            &[("allowlist-source-range", "10.0.0.0/8")],
+        ),
     ];
     objects[0]["metadata"]["creationTimestamp"] = json!("2026-02-01T00:00:00Z");
     objects[1]["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
     assert!(is_kept(&result_for("z-protected", &objects, 1)?));
     let ordered: Value = serde_json::from_str(&convert(&objects, &["--ordered", "--output", "json"])?.out)?;
-    let counts: Vec<_> =
-        items(&ordered["converted"]).skip(1).map(|converted| items(&converted["objects"]).count()).collect();
+    let counts: Vec<_> = items(&ordered["converted"])
+        .skip(1)
+        .map(|converted| items(&converted["objects"]).count())
+        .collect();
     assert_eq!(counts, [0, 2], "{ordered:#}");
     Ok(())
 }
@@ -105,13 +125,19 @@ fn the_check_keeps_an_ingress_whose_route_admits_a_denied_request() -> Result<()
     let mut older = ingress("older", "shop.example", "/a", &[("auth-tls-secret", "team/ca")]);
     older["metadata"]["namespace"] = json!("team");
     older["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
-    let mut objects = [older, ingress("newer", "shop.example", "/b", &[("auth-tls-secret", "shop/ca")])];
+    let mut objects = [
+        older,
+        ingress("newer", "shop.example", "/b", &[("auth-tls-secret", "shop/ca")]),
+    ];
     objects[1]["metadata"]["creationTimestamp"] = json!("2026-02-01T00:00:00Z");
     for object in &mut objects {
         object["spec"]["tls"] = json!([{ "hosts": ["shop.example"], "secretName": "tls" }]);
     }
     let result = result_for("newer", &objects, 1)?;
-    assert!(is_kept(&result) && result["unconverted"].to_string().contains("would admit"), "{result:#}");
+    assert!(
+        is_kept(&result) && result["unconverted"].to_string().contains("would admit"),
+        "{result:#}"
+    );
     Ok(())
 }
 
@@ -119,8 +145,15 @@ fn the_check_keeps_an_ingress_whose_route_admits_a_denied_request() -> Result<()
 #[ignore = "make test-proxy"]
 fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
     let protected = on_own_host("web", &[("auth-type", "basic"), ("auth-secret", "empty")]);
-    let result = result_for("web", &[protected, object("Secret", "shop", "empty", "data", json!({}))], 1)?;
-    assert!(is_kept(&result) && result["unconverted"].to_string().contains("Secret shop/empty"), "{result:#}");
+    let result = result_for(
+        "web",
+        &[protected, object("Secret", "shop", "empty", "data", json!({}))],
+        1,
+    )?;
+    assert!(
+        is_kept(&result) && result["unconverted"].to_string().contains("Secret shop/empty"),
+        "{result:#}"
+    );
     Ok(())
 }
 
@@ -140,8 +173,16 @@ fn a_plugin_that_cannot_be_loaded_keeps_only_its_ingresses() -> Result<()> {
         on_own_host("plain", &[]),
         on_own_host("handled", &[("haptic.rs/plugins", "[{name: handler}]")]),
         own("HAProxyTemplateConfig", "haptic", config),
-        own("HAProxyPlugin", "lint", json!({ "module": in_cluster, "sha256": sha256 })),
-        own("HAProxyPlugin", "handler", json!({ "module": unreachable, "sha256": sha256, "request": {} })),
+        own(
+            "HAProxyPlugin",
+            "lint",
+            json!({ "module": in_cluster, "sha256": sha256 }),
+        ),
+        own(
+            "HAProxyPlugin",
+            "handler",
+            json!({ "module": unreachable, "sha256": sha256, "request": {} }),
+        ),
     ];
     for ingress in &mut objects[..2] {
         ingress["spec"]["ingressClassName"] = json!("haptic");
@@ -150,7 +191,11 @@ fn a_plugin_that_cannot_be_loaded_keeps_only_its_ingresses() -> Result<()> {
     objects.swap(0, 1);
     let output = convert(&objects[1..], &[])?;
     assert!(output.code == 0 && output.out.contains("kind: HTTPRoute"), "{output:?}");
-    assert!(["`lint`", "`handler`"].iter().all(|name| output.out.contains(name)), "{}", output.out);
+    assert!(
+        ["`lint`", "`handler`"].iter().all(|name| output.out.contains(name)),
+        "{}",
+        output.out
+    );
     Ok(())
 }
 
@@ -176,7 +221,10 @@ fn a_validator_that_fails_during_a_call_is_named() -> Result<()> {
     objects[0]["spec"]["ingressClassName"] = json!("haptic");
     let output = convert(&objects, &[])?;
     assert!(output.code == 0 && output.out.contains("kind: HTTPRoute"), "{output:?}");
-    let notes = output.out.lines().filter(|line| line.contains("`lint`") && line.contains("path-prefix.map"));
+    let notes = output
+        .out
+        .lines()
+        .filter(|line| line.contains("`lint`") && line.contains("path-prefix.map"));
     assert_eq!(notes.count(), 1, "{}", output.out);
     Ok(())
 }
@@ -190,18 +238,27 @@ fn a_named_port_needs_its_service() -> Result<()> {
     web["spec"]["ports"] = json!([{ "name": "http", "port": 8080 }]);
     assert!(is_kept(&result_for("web", std::slice::from_ref(&named), 1)?));
     let result = result_for("web", &[named, web], 0)?;
-    assert_eq!(written(&result, "HTTPRoute")["spec"]["rules"][0]["backendRefs"][0]["port"], 8080);
+    assert_eq!(
+        written(&result, "HTTPRoute")["spec"]["rules"][0]["backendRefs"][0]["port"],
+        8080
+    );
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy"]
 fn a_value_cannot_end_its_comment() -> Result<()> {
-    let output = convert(&[on_own_host("web", &[("limit-rps", "x\n---\nkind: Injected\u{1b}[2J")])], &[])?;
+    let output = convert(
+        &[on_own_host("web", &[("limit-rps", "x\n---\nkind: Injected\u{1b}[2J")])],
+        &[],
+    )?;
     assert_eq!(output.code, 1, "{}", output.err);
     let mentions: Vec<_> = output.out.lines().filter(|line| line.contains("Injected")).collect();
     assert!(
-        !mentions.is_empty() && mentions.iter().all(|line| line.starts_with('#') && !line.contains('\u{1b}')),
+        !mentions.is_empty()
+            && mentions
+                .iter()
+                .all(|line| line.starts_with('#') && !line.contains('\u{1b}')),
         "{}",
         output.out
     );

@@ -17,7 +17,9 @@ fn tenant(name: &str, age: u8, url: &str, annotations: Annotations<'_>) -> Value
 }
 
 fn request<'a>(report: &'a Value, name: &str) -> &'a str {
-    find(&report["ingresses"], "name", name)["differences"][0]["request"].as_str().unwrap_or_default()
+    find(&report["ingresses"], "name", name)["differences"][0]["request"]
+        .as_str()
+        .unwrap_or_default()
 }
 
 #[test]
@@ -26,22 +28,53 @@ fn the_values_decide_whether_an_ingress_differs() -> Result<()> {
     let cases: [(&str, Annotations<'_>, &str); 10] = [
         ("round-robin", &[("load-balance", "round_robin")], ""),
         ("ewma", &[("load-balance", "ewma")], "ewma"),
-        ("timeouts", &[("proxy-read-timeout", "600"), ("proxy-send-timeout", "600")], ""),
-        ("long-send", &[("proxy-read-timeout", "5"), ("proxy-send-timeout", "600")], "read-timeout"),
-        ("snippet", &[("configuration-snippet", "add_header A b;\naccess_log off;")], ""),
-        ("rewrite", &[("configuration-snippet", "rewrite ^/app/(.*) /$1 last;")], "rewrite-stays-on-route"),
+        (
+            "timeouts",
+            &[("proxy-read-timeout", "600"), ("proxy-send-timeout", "600")],
+            "",
+        ),
+        (
+            "long-send",
+            &[("proxy-read-timeout", "5"), ("proxy-send-timeout", "600")],
+            "read-timeout",
+        ),
+        (
+            "snippet",
+            &[("configuration-snippet", "add_header A b;\naccess_log off;")],
+            "",
+        ),
+        (
+            "rewrite",
+            &[("configuration-snippet", "rewrite ^/app/(.*) /$1 last;")],
+            "rewrite-stays-on-route",
+        ),
         ("regex", &[("use-regex", "true"), ("enable-rewrite-log", "true")], ""),
         ("no-type", &[("auth-secret", "users")], "password-without-type"),
-        ("pages", &[("custom-http-errors", "404"), ("default-backend", "pages")], "large-error-page"),
+        (
+            "pages",
+            &[("custom-http-errors", "404"), ("default-backend", "pages")],
+            "large-error-page",
+        ),
         ("buffer", &[("proxy-buffer-size", "128k")], "large-response-headers"),
     ];
-    let report = report(&cases.map(|(name, keys, _)| tenant(name, 0, &format!("{name}.example/app"), keys)), &[], 0)?;
+    let report = report(
+        &cases.map(|(name, keys, _)| tenant(name, 0, &format!("{name}.example/app"), keys)),
+        &[],
+        0,
+    )?;
     for (name, _, expected) in cases {
         let found = find(&report["ingresses"], "name", name);
         let verdict = if expected.is_empty() { "works" } else { "differs" };
-        assert_eq!((&*ids(&report, name), &found["verdict"]), (expected, &json!(verdict)), "{found:#}");
+        assert_eq!(
+            (&*ids(&report, name), &found["verdict"]),
+            (expected, &json!(verdict)),
+            "{found:#}"
+        );
         assert!(expected.is_empty() || request(&report, name).starts_with(&format!("GET http://{name}.example/app")));
-        assert!(!expected.is_empty() || !column(&found["keys"], "class").contains("approximated"), "{found:#}");
+        assert!(
+            !expected.is_empty() || !column(&found["keys"], "class").contains("approximated"),
+            "{found:#}"
+        );
     }
     Ok(())
 }
@@ -56,24 +89,52 @@ fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
     let cases = [
         (tenant("deny", 0, "deny.example/app", &deny), ""),
         (tenant("deny-near", 1, "deny.example/near", &[]), ""),
-        (tenant("other/deny-far", 2, "deny.example/", &[]), "restricting-snippet-of-host"),
         (
-            tenant("regex", 0, "regex.example/a/(.*)", &[("rewrite-target", "/$1"), ("app-root", "/a/")]),
+            tenant("other/deny-far", 2, "deny.example/", &[]),
+            "restricting-snippet-of-host",
+        ),
+        (
+            tenant(
+                "regex",
+                0,
+                "regex.example/a/(.*)",
+                &[("rewrite-target", "/$1"), ("app-root", "/a/")],
+            ),
             "app-root-of-host",
         ),
         (tenant("regex-near", 1, "regex.example/near", &[]), ""),
-        (tenant("other/regex-far", 2, "regex.example/far", &[]), "regex-mode-of-host"),
+        (
+            tenant("other/regex-far", 2, "regex.example/far", &[]),
+            "regex-mode-of-host",
+        ),
         (tenant("third/root-far", 3, "regex.example/", &[]), "app-root-of-host"),
         (tenant("root", 0, "order.example/", &[]), "pattern-order"),
-        (tenant("other/pattern", 1, "order.example/(api|graphql)", &[("use-regex", "true")]), "pattern-order"),
-        (tenant("alias", 0, "alias.example/", &[("server-alias", "www.example")]), "alias-certificate"),
+        (
+            tenant(
+                "other/pattern",
+                1,
+                "order.example/(api|graphql)",
+                &[("use-regex", "true")],
+            ),
+            "pattern-order",
+        ),
+        (
+            tenant("alias", 0, "alias.example/", &[("server-alias", "www.example")]),
+            "alias-certificate",
+        ),
         (tenant("alias-near", 1, "alias.example/near", &[]), ""),
         (tenant("other/alias-far", 2, "alias.example/far", &[]), "alias-of-host"),
         (tls, ""),
         (tenant("tls-near", 1, "tls.example/near", &[]), ""),
-        (tenant("other/tls-far", 2, "tls.example/far", &[]), "https-redirect-of-host"),
+        (
+            tenant("other/tls-far", 2, "tls.example/far", &[]),
+            "https-redirect-of-host",
+        ),
         (tenant("main", 0, "canary.example/", &[]), "canary-of-other-namespace"),
-        (tenant("other/canary", 1, "canary.example/", &canary), "canary-of-other-namespace"),
+        (
+            tenant("other/canary", 1, "canary.example/", &canary),
+            "canary-of-other-namespace",
+        ),
         (tenant("older", 0, "contested.example/", &[]), ""),
         (tenant("newer", 1, "contested.example/", &[]), ""),
         (tenant("twin-a", 0, "twins.example/", &[]), "same-age"),
@@ -115,7 +176,10 @@ fn a_path_that_relied_on_the_client_certificates_of_its_host_is_less_protected()
 
     let text = run(&[&objects], &[])?.out;
     assert!(text.starts_with("Summary of 4 Ingresses\n"), "{text}");
-    assert!(text.lines().find(|line| line.starts_with("Ingress ")) == Some("Ingress shop/lost: unsupported"), "{text}");
+    assert!(
+        text.lines().find(|line| line.starts_with("Ingress ")) == Some("Ingress shop/lost: unsupported"),
+        "{text}"
+    );
     Ok(())
 }
 
@@ -129,13 +193,24 @@ fn differences_of_the_controller_are_listed_once() -> Result<()> {
             "own",
             0,
             "own.example/",
-            &[("denylist-source-range", "192.0.2.1"), ("server-snippet", "add_header C d;")],
+            &[
+                ("denylist-source-range", "192.0.2.1"),
+                ("server-snippet", "add_header C d;"),
+            ],
         ),
-        tenant("allow", 0, "allow.example/", &[("allowlist-source-range", "198.51.0.0/16")]),
+        tenant(
+            "allow",
+            0,
+            "allow.example/",
+            &[("allowlist-source-range", "198.51.0.0/16")],
+        ),
         config_map("edge", "ingress-nginx-controller", data),
     ];
     let report = report(&objects, &[], 0)?;
-    assert_eq!(["plain", "own", "allow"].map(|name| ids(&report, name)), ["", "", "block-cidrs-and-allow-list"]);
+    assert_eq!(
+        ["plain", "own", "allow"].map(|name| ids(&report, name)),
+        ["", "", "block-cidrs-and-allow-list"]
+    );
     for id in [
         "ewma",
         "header-case",
@@ -145,7 +220,13 @@ fn differences_of_the_controller_are_listed_once() -> Result<()> {
         "connect-error-status",
         "https-redirect-slash",
     ] {
-        assert_eq!(items(&report["differences"]).filter(|difference| difference["id"] == id).count(), 1, "{id}");
+        assert_eq!(
+            items(&report["differences"])
+                .filter(|difference| difference["id"] == id)
+                .count(),
+            1,
+            "{id}"
+        );
     }
     assert!(!column(&report["differences"], "request").contains('<'), "{report:#}");
     Ok(())
@@ -158,9 +239,17 @@ fn a_snippet_differs_if_the_installed_version_ignores_it_by_default() -> Result<
         let mut controller = workload("edge", &["--configmap=edge/settings"]);
         controller["spec"]["template"]["spec"]["containers"][0]["image"] =
             format!("registry.k8s.io/ingress-nginx/controller:v{version}").into();
-        let web = tenant("web", 0, "web.example/", &[("configuration-snippet", "add_header A b;")]);
+        let web = tenant(
+            "web",
+            0,
+            "web.example/",
+            &[("configuration-snippet", "add_header A b;")],
+        );
         assert_eq!(
-            ids(&report(&[web, controller, config_map("edge", "settings", json!({}))], &[], 0)?, "web"),
+            ids(
+                &report(&[web, controller, config_map("edge", "settings", json!({}))], &[], 0)?,
+                "web"
+            ),
             expected
         );
     }
@@ -174,11 +263,19 @@ fn a_canary_differs_on_the_other_paths_of_its_main_service() -> Result<()> {
         tenant("cart", 0, "shop.example/cart", &[]),
         tenant("account", 1, "shop.example/account", &[]),
         tenant("blog", 2, "shop.example/blog", &[]),
-        tenant("next", 3, "shop.example/cart", &[("canary", "true"), ("canary-weight", "10")]),
+        tenant(
+            "next",
+            3,
+            "shop.example/cart",
+            &[("canary", "true"), ("canary-weight", "10")],
+        ),
     ];
     objects[1]["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "cart".into();
     let report = report(&objects, &[], 0)?;
-    assert_eq!(["cart", "account", "blog"].map(|name| ids(&report, name)), ["", "canary-of-service", ""]);
+    assert_eq!(
+        ["cart", "account", "blog"].map(|name| ids(&report, name)),
+        ["", "canary-of-service", ""]
+    );
     Ok(())
 }
 
@@ -189,7 +286,10 @@ fn global_keys_have_no_further_effect() -> Result<()> {
         "enable-real-ip": "true", "use-proxy-protocol": "true", "proxy-real-ip-cidr": "10.0.0.0/8", "client-body-timeout": "5",
         "proxy-read-timeout": "3", "worker-shutdown-timeout": "600", "allowlist-source-range": "192.0.2.1",
     });
-    let objects = [tenant("web", 0, "shop.example/", &[]), config_map("edge", "ingress-nginx-controller", data)];
+    let objects = [
+        tenant("web", 0, "shop.example/", &[]),
+        config_map("edge", "ingress-nginx-controller", data),
+    ];
     let report = report(&objects, &[], 0)?;
     let expected = json!({
         "proxy_protocol_sources": ["10.0.0.0/8"], "client_timeout": "60s", "hard_stop_after": "600s",
@@ -197,7 +297,10 @@ fn global_keys_have_no_further_effect() -> Result<()> {
     });
     assert_eq!(report["values"]["config"]["extraContext"], expected);
     assert_eq!(report["values"]["haproxy"]["drainSeconds"], 600);
-    assert_eq!(find(&report["differences"], "id", "unlisted-balancer")["harm"], "failure");
+    assert_eq!(
+        find(&report["differences"], "id", "unlisted-balancer")["harm"],
+        "failure"
+    );
     Ok(())
 }
 
@@ -217,6 +320,9 @@ fn a_note_names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
     let controller = workload("edge", &["--ingress-class=legacy"]);
     let objects = [annotated("old", "legacy"), annotated("new", "nginx"), class, controller];
     let notes = report(&objects, &["--class", "nginx"], 0)?["notes"].to_string();
-    assert!(notes.contains("ingress-nginx ignores (1 here)") && notes.contains("legacy (1 here)"), "{notes}");
+    assert!(
+        notes.contains("ingress-nginx ignores (1 here)") && notes.contains("legacy (1 here)"),
+        "{notes}"
+    );
     Ok(())
 }

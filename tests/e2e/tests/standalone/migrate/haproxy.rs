@@ -33,7 +33,11 @@ fn ingress_with_class(class: &str, name: &str, annotations: Annotations<'_>) -> 
 
 fn haproxytech(data: Value) -> Vec<Value> {
     let image = "registry.example:5000/haproxytech/kubernetes-ingress:3.2.11";
-    vec![class("haproxy", HAPROXYTECH, None), controller(image), config_map("edge", "settings", data)]
+    vec![
+        class("haproxy", HAPROXYTECH, None),
+        controller(image),
+        config_map("edge", "settings", data),
+    ]
 }
 
 fn defaults(report: &Value) -> &Value {
@@ -52,7 +56,10 @@ async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
         let insider = shop.address(7);
         let mut objects = if is_parameter {
             let data = json!({ "allowlist-source-range": insider });
-            vec![class("haproxy", HAPROXY_INGRESS, Some("internal")), config_map("edge", "internal", data)]
+            vec![
+                class("haproxy", HAPROXY_INGRESS, Some("internal")),
+                config_map("edge", "internal", data),
+            ]
         } else {
             haproxytech(json!({ "allow-list": insider, "timeout-client": "10s" }))
         };
@@ -65,7 +72,14 @@ async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
         shop.configure(&report["values"]["config"]["extraContext"])?;
         let _haptic = Haptic::start(&shop, &builds(&["3.4"])[0], haptic_e2e::RunOptions::default())?;
         shop.curl_tls("shop.localhost", "/").source(&insider).until(200).await;
-        assert_eq!(shop.curl_tls("shop.localhost", "/").source(&shop.address(8)).send().await?.status, 403);
+        assert_eq!(
+            shop.curl_tls("shop.localhost", "/")
+                .source(&shop.address(8))
+                .send()
+                .await?
+                .status,
+            403
+        );
     }
     Ok(())
 }
@@ -80,7 +94,11 @@ fn reports_global_protection_that_the_values_lack() -> Result<()> {
         ("auth-secret", "users"),
     ] {
         let data = json!({ key: text, "deny-list": OFFICE, "global-config-snippet": "# no deny\ntune.bufsize 32768" });
-        let report = report(&[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[])]].concat(), &[], 1)?;
+        let report = report(
+            &[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[])]].concat(),
+            &[],
+            1,
+        )?;
         assert_eq!(reasons(&report, "web"), "LessProtected", "{report:#}");
         assert_eq!(find(&report["settings"], "key", key)["class"], "unsupported");
         assert_eq!(*defaults(&report), json!({ "haproxy.org/deny-list": OFFICE }));
@@ -91,10 +109,15 @@ fn reports_global_protection_that_the_values_lack() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
-    let objects =
-        [haproxytech(json!({ "allow-list": "patterns/office" })), vec![ingress_with_class("haproxy", "web", &[])]];
+    let objects = [
+        haproxytech(json!({ "allow-list": "patterns/office" })),
+        vec![ingress_with_class("haproxy", "web", &[])],
+    ];
     let report = report(&objects.concat(), &[], 1)?;
-    assert_eq!(*defaults(&report), json!({ "haproxy.org/allow-list": "patterns/office" }));
+    assert_eq!(
+        *defaults(&report),
+        json!({ "haproxy.org/allow-list": "patterns/office" })
+    );
     Ok(())
 }
 
@@ -113,7 +136,10 @@ fn an_own_list_beside_the_global_one_loses_no_protection() -> Result<()> {
     let report = report(&objects, &[], 0)?;
     let found = ["unprefixed", "older-name", "same", "denied"].map(|name| reasons(&report, name));
     assert_eq!(found, [""; 4]);
-    assert_eq!(column(&find(&report["ingresses"], "name", "unprefixed")["keys"], "key"), "allow-list");
+    assert_eq!(
+        column(&find(&report["ingresses"], "name", "unprefixed")["keys"], "key"),
+        "allow-list"
+    );
     Ok(())
 }
 
@@ -139,7 +165,10 @@ fn a_restriction_without_a_prefix_loads_its_library() -> Result<()> {
     let report = report(&[web], &[], 1)?;
     assert_eq!(report["values"]["libraries"][3], "haproxytech");
     let found = &report["ingresses"][0];
-    assert_eq!((&found["closed"], &*column(&found["keys"], "class")), (&json!(true), "unsupported"));
+    assert_eq!(
+        (&found["closed"], &*column(&found["keys"], "class")),
+        (&json!(true), "unsupported")
+    );
     Ok(())
 }
 
@@ -159,25 +188,43 @@ fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
     ];
     let all = report(&objects, &[], 1)?;
     assert_eq!(["web", "admin"].map(|name| reasons(&all, name)), ["", "LessProtected"]);
-    assert_eq!(*defaults(&all), json!({ "haproxy-ingress.github.io/denylist-source-range": "198.51.100.7" }));
+    assert_eq!(
+        *defaults(&all),
+        json!({ "haproxy-ingress.github.io/denylist-source-range": "198.51.100.7" })
+    );
 
     let public = report(&objects, &["--class", "public"], 1)?;
     assert_eq!(column(&public["findings"], "reason"), "LessProtected");
-    assert!(column(&public["findings"], "message").contains("shop/admin"), "{public:#}");
+    assert!(
+        column(&public["findings"], "message").contains("shop/admin"),
+        "{public:#}"
+    );
 
     let internal = report(&objects, &["--class", "internal"], 0)?;
-    assert_eq!(defaults(&internal)["haproxy-ingress.github.io/allowlist-source-range"], OFFICE);
-    assert_eq!(column(&internal["findings"], "reason"), "GlobalSettingAdded GlobalSettingAdded");
+    assert_eq!(
+        defaults(&internal)["haproxy-ingress.github.io/allowlist-source-range"],
+        OFFICE
+    );
+    assert_eq!(
+        column(&internal["findings"], "reason"),
+        "GlobalSettingAdded GlobalSettingAdded"
+    );
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy"]
 fn reports_parameters_that_were_not_read() -> Result<()> {
-    let objects = [class("haproxy", HAPROXY_INGRESS, Some("internal")), ingress_with_class("haproxy", "web", &[])];
+    let objects = [
+        class("haproxy", HAPROXY_INGRESS, Some("internal")),
+        ingress_with_class("haproxy", "web", &[]),
+    ];
     let report = report(&objects, &[], 1)?;
     assert_eq!(reasons(&report, "web"), "LessProtected");
-    assert!(items(&report["notes"]).any(|note| note.to_string().contains("--configmap")), "{report:#}");
+    assert!(
+        items(&report["notes"]).any(|note| note.to_string().contains("--configmap")),
+        "{report:#}"
+    );
     Ok(())
 }
 
@@ -190,7 +237,10 @@ fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
         ingress_with_class("haproxy", "web", &[]),
     ];
     let report = report(&objects, &["--configmap", "edge/custom"], 0)?;
-    assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", "haproxytech"]));
+    assert_eq!(
+        report["values"]["libraries"],
+        json!(["base", "ssl", "ingress", "haproxytech"])
+    );
     assert_eq!(*defaults(&report), json!({ "haproxy.org/allow-list": OFFICE }));
     Ok(())
 }
@@ -199,7 +249,12 @@ fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result<()> {
     let mut objects = [
-        ingress("mtls", "a.example", "/", &[("haproxy-ingress.github.io/auth-tls-secret", "ca")]),
+        ingress(
+            "mtls",
+            "a.example",
+            "/",
+            &[("haproxy-ingress.github.io/auth-tls-secret", "ca")],
+        ),
         ingress("api", "a.example", "/api", &[]),
     ];
     for object in &mut objects {
@@ -218,16 +273,29 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
         "global-config-snippet": "tune.bufsize 32768", "tpyo": "1",
     });
     let own = ingress_with_class("haproxy", "own", &[("haproxy.org/response-set-header", "X-Own b")]);
-    let report = report(&[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[]), own]].concat(), &[], 1)?;
+    let report = report(
+        &[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[]), own]].concat(),
+        &[],
+        1,
+    )?;
     let expected = json!({
         "client_timeout": "10s", "server_timeout": "90000ms", "max_connections": 5000,
         "proxy_protocol_sources": ["10.0.0.0/8", "192.0.2.1"],
         "default_annotations": { "haproxy.org/ssl-redirect-code": "301", "haproxy.org/response-set-header": "X-Edge a" },
     });
     assert_eq!(report["values"]["config"]["extraContext"], expected, "{report:#}");
-    let classes = ["proxy-protocol", "scale-server-slots", "syslog-server", "global-config-snippet", "tpyo"]
-        .map(|key| &find(&report["settings"], "key", key)["class"]);
-    assert_eq!(json!(classes), json!(["supported", "no-effect", "approximated", "unsupported", "unknown"]));
+    let classes = [
+        "proxy-protocol",
+        "scale-server-slots",
+        "syslog-server",
+        "global-config-snippet",
+        "tpyo",
+    ]
+    .map(|key| &find(&report["settings"], "key", key)["class"]);
+    assert_eq!(
+        json!(classes),
+        json!(["supported", "no-effect", "approximated", "unsupported", "unknown"])
+    );
     assert_eq!(["own", "web"].map(|name| ids(&report, name)), ["", ""]);
     Ok(())
 }
@@ -241,8 +309,14 @@ fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
         config_map("other", "ingress-nginx-controller", json!({ "proxy-body-size": "8m" })),
     ];
     let report = report(&objects, &[], 0)?;
-    assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", "haproxytech"]));
-    assert_eq!((defaults(&report), &report["ingresses"][0]["verdict"]), (&Value::Null, &json!("works")));
+    assert_eq!(
+        report["values"]["libraries"],
+        json!(["base", "ssl", "ingress", "haproxytech"])
+    );
+    assert_eq!(
+        (defaults(&report), &report["ingresses"][0]["verdict"]),
+        (&Value::Null, &json!("works"))
+    );
     Ok(())
 }
 
@@ -253,11 +327,18 @@ fn reports_a_key_that_applied_to_the_whole_backend() -> Result<()> {
     other_service["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "other".into();
     let objects = [
         class("haproxy", HAPROXY_INGRESS, None),
-        ingress_with_class("haproxy", "tls", &[("haproxy-ingress.github.io/backend-protocol", "h1-ssl")]),
+        ingress_with_class(
+            "haproxy",
+            "tls",
+            &[("haproxy-ingress.github.io/backend-protocol", "h1-ssl")],
+        ),
         ingress_with_class("haproxy", "plain", &[]),
         other_service,
     ];
     let report = report(&objects, &[], 0)?;
-    assert_eq!(["tls", "plain", "other-service"].map(|name| ids(&report, name)), ["", "backend-protocol", ""]);
+    assert_eq!(
+        ["tls", "plain", "other-service"].map(|name| ids(&report, name)),
+        ["", "backend-protocol", ""]
+    );
     Ok(())
 }

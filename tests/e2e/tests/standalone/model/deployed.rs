@@ -50,9 +50,15 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
                 continue;
             }
         };
-        let fresh = FreshHaproxy::start(run, &files).await.context("load the deployed files into a fresh HAProxy")?;
+        let fresh = FreshHaproxy::start(run, &files)
+            .await
+            .context("load the deployed files into a fresh HAProxy")?;
         let differences = view.differences(&View::observe(&fresh.instance, &probes).await?);
-        ensure!(differences.is_empty(), "plan {} is reported as deployed, but: {differences:#?}", deployment.plan);
+        ensure!(
+            differences.is_empty(),
+            "plan {} is reported as deployed, but: {differences:#?}",
+            deployment.plan
+        );
         run.comparisons += 1;
         missing = run.world.differences(&run.shop, &view);
         if missing.is_empty() {
@@ -61,12 +67,18 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
         }
         compared = Some(deployment);
     }
-    let status = ["config", "pods", "objects"].map(|name| run.haptic().status_text(name)).join("---\n");
+    let status = ["config", "pods", "objects"]
+        .map(|name| run.haptic().status_text(name))
+        .join("---\n");
     bail!("changes did not arrive: {missing:#?}\nlast skipped comparison: {skipped:?}\n{status}")
 }
 
 pub(crate) fn live_instance(shop: &Shop) -> Instance {
-    Instance { http: shop.http(), https: shop.https(), socket: shop.state().join("run/worker.sock") }
+    Instance {
+        http: shop.http(),
+        https: shop.https(),
+        socket: shop.state().join("run/worker.sock"),
+    }
 }
 
 /// Returns whether the status reports the running plan as deployed.
@@ -82,22 +94,41 @@ async fn snapshot(run: &Run, probes: &Probes, compared: Option<&Deployment>) -> 
         "no newer deployment"
     );
     let processes = send(&run.shop.state().join("run/master.sock"), "show proc").await?;
-    let workers = processes.lines().filter(|line| line.split_whitespace().nth(1) == Some("worker")).count();
+    let workers = processes
+        .lines()
+        .filter(|line| line.split_whitespace().nth(1) == Some("worker"))
+        .count();
     ensure!(workers == 1, "an old worker can still take requests:\n{processes}");
     let files = run.haptic().file_set()?;
     let view = View::observe(&live_instance(&run.shop), probes).await?;
-    ensure!(deployment(run).await? == before, "another apply ran during the snapshot");
+    ensure!(
+        deployment(run).await? == before,
+        "another apply ran during the snapshot"
+    );
     Ok((before, files, view))
 }
 
 /// The status files lag by 100 ms, so the agent has to confirm that no newer apply has begun.
 async fn deployment(run: &Run) -> Result<Deployment> {
-    let plan = run.haptic().deployed_plan().context("the status does not report a deployed plan")?;
-    let state = AgentClient::unix(&run.shop.state().join("run/agent.sock")).state(false).await?;
-    let has_plan =
-        [state.applied_plan, state.running_plan].iter().all(|id| id.is_some_and(|id| id.to_string() == plan));
-    ensure!(has_plan && !state.reload_pending, "the pod has moved on from the reported plan {plan}");
-    Ok(Deployment { plan, worker: state.haproxy.context("no worker")?.worker, last_apply: state.last_apply })
+    let plan = run
+        .haptic()
+        .deployed_plan()
+        .context("the status does not report a deployed plan")?;
+    let state = AgentClient::unix(&run.shop.state().join("run/agent.sock"))
+        .state(false)
+        .await?;
+    let has_plan = [state.applied_plan, state.running_plan]
+        .iter()
+        .all(|id| id.is_some_and(|id| id.to_string() == plan));
+    ensure!(
+        has_plan && !state.reload_pending,
+        "the pod has moved on from the reported plan {plan}"
+    );
+    Ok(Deployment {
+        plan,
+        worker: state.haproxy.context("no worker")?.worker,
+        last_apply: state.last_apply,
+    })
 }
 
 /// An HAProxy process that runs a copy of the files on another loopback address.
@@ -125,7 +156,10 @@ impl FreshHaproxy {
         // The internal sockets belong to the network namespace, which the live worker shares.
         fs::write(root.join("haproxy.cfg"), moved.replace("abns@haptic-", "abns@fresh-"))?;
         let socket = root.join("worker.sock");
-        fs::write(root.join("socket.cfg"), format!("global\n  stats socket {} level admin\n", socket.display()))?;
+        fs::write(
+            root.join("socket.cfg"),
+            format!("global\n  stats socket {} level admin\n", socket.display()),
+        )?;
         let child = Command::new(&run.haproxy.path)
             .args(["-db", "-n", "100", "-f", "socket.cfg", "-f", "haproxy.cfg"])
             .current_dir(root)
@@ -135,12 +169,20 @@ impl FreshHaproxy {
             .spawn()?;
         let address = address.parse()?;
         let [http, https] = [run.shop.http(), run.shop.https()].map(|live| SocketAddr::new(address, live.port()));
-        let mut fresh = Self { instance: Instance { http, https, socket }, child, directory };
+        let mut fresh = Self {
+            instance: Instance { http, https, socket },
+            child,
+            directory,
+        };
         let started = eventually("a fresh HAProxy", async || match fresh.child.try_wait() {
             Ok(None) => fresh.instance.command("show version").await.ok().map(|_| true),
             _ => Some(false),
         });
-        ensure!(started.await, "{}", fs::read_to_string(fresh.directory.path().join("log"))?);
+        ensure!(
+            started.await,
+            "{}",
+            fs::read_to_string(fresh.directory.path().join("log"))?
+        );
         Ok(fresh)
     }
 }

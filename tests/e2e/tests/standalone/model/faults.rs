@@ -82,8 +82,15 @@ impl Fault {
             Self::TamperWithMap => {
                 let live = live_instance(&run.shop);
                 eventually("a map to tamper with", async || {
-                    let map = loaded_files(&live, "map").await.ok()?.into_iter().find(|map| map.contains("path"))?;
-                    let response = live.command(&format!("add map {map} {STRAY_KEY} haptic-default")).await.ok()?;
+                    let map = loaded_files(&live, "map")
+                        .await
+                        .ok()?
+                        .into_iter()
+                        .find(|map| map.contains("path"))?;
+                    let response = live
+                        .command(&format!("add map {map} {STRAY_KEY} haptic-default"))
+                        .await
+                        .ok()?;
                     (response == "\n").then_some(())
                 })
                 .await;
@@ -91,23 +98,44 @@ impl Fault {
             Self::KillWorker | Self::KillMaster => {
                 run.traffic.allow_outage();
                 let current = eventually("the worker", async || run.haptic().processes().ok()).await;
-                signal(if self == Self::KillWorker { current.worker } else { current.master }, Signal::KILL);
+                signal(
+                    if self == Self::KillWorker {
+                        current.worker
+                    } else {
+                        current.master
+                    },
+                    Signal::KILL,
+                );
                 eventually("the worker's exit", async || (!is_alive(current.worker)).then_some(())).await;
             }
             Self::Restart => {
                 run.traffic.allow_outage();
-                ensure!(run.haptic.take().context("haptic is running")?.stop().await.success(), "the stop failed");
-                run.haptic = Some(Haptic::start(&run.shop, &run.haproxy, haptic_e2e::RunOptions::default())?);
+                ensure!(
+                    run.haptic.take().context("haptic is running")?.stop().await.success(),
+                    "the stop failed"
+                );
+                run.haptic = Some(Haptic::start(
+                    &run.shop,
+                    &run.haproxy,
+                    haptic_e2e::RunOptions::default(),
+                )?);
             }
             Self::KeepConnections => {
                 run.kept = Some(KeptConnections::open(&run.shop).await?);
                 run.world.change_page(&run.shop)?;
-                eventually("a reload", async || (run.haptic().processes().ok()?.worker != worker).then_some(())).await;
+                eventually("a reload", async || {
+                    (run.haptic().processes().ok()?.worker != worker).then_some(())
+                })
+                .await;
             }
             Self::RestartWithBadInput => restart::with_bad_input(run).await?,
             Self::KillAgent => {
                 run.haptic.take().context("haptic is running")?.kill().await;
-                run.haptic = Some(Haptic::start(&run.shop, &run.haproxy, haptic_e2e::RunOptions::default())?);
+                run.haptic = Some(Haptic::start(
+                    &run.shop,
+                    &run.haproxy,
+                    haptic_e2e::RunOptions::default(),
+                )?);
             }
             Self::RejectFile => run.world.set_gate_unit(&run.shop, GateUnit::BrokenFile)?,
             Self::RejectDirective => run.world.set_gate_unit(&run.shop, GateUnit::BrokenDirective)?,
@@ -137,7 +165,9 @@ impl Fault {
             }
             Self::KillWorker | Self::KillMaster | Self::KillAgent | Self::Restart => {}
             Self::RestartWithBadInput => {
-                converge(run).await.context("follow endpoints and routes with the restored configuration")?;
+                converge(run)
+                    .await
+                    .context("follow endpoints and routes with the restored configuration")?;
                 restart::repair(run).await?;
             }
             Self::KeepConnections => {
@@ -155,7 +185,9 @@ impl Fault {
                     (is_excluded || is_kept).then_some(())
                 })
                 .await;
-                converge(run).await.context("deploy the other tenants' changes beside a rejected unit")?;
+                converge(run)
+                    .await
+                    .context("deploy the other tenants' changes beside a rejected unit")?;
                 run.world.set_gate_unit(&run.shop, GateUnit::Valid)?;
                 run.world.end_round(&run.shop)?;
                 eventually("the finding to clear", async || (!is_blamed(run)).then_some(())).await;
@@ -189,7 +221,8 @@ impl Schedule {
         }
         if self.remaining.is_empty() {
             self.remaining.extend(QUICK);
-            self.remaining.extend(SLOW.into_iter().filter(|_| self.cycles.is_multiple_of(4)));
+            self.remaining
+                .extend(SLOW.into_iter().filter(|_| self.cycles.is_multiple_of(4)));
             random.shuffle(&mut self.remaining);
             self.cycles += 1;
         }

@@ -26,7 +26,14 @@ pub(crate) const GATEWAY_PATHS: [&str; 3] = ["/", "/old", "/old/er"];
 
 impl Policy {
     pub(crate) fn random(random: &mut Rng) -> Self {
-        let all = [Self::Plain, Self::AllowsClient, Self::DeniesClient, Self::Password, Self::Redirect, Self::Rewrite];
+        let all = [
+            Self::Plain,
+            Self::AllowsClient,
+            Self::DeniesClient,
+            Self::Password,
+            Self::Redirect,
+            Self::Rewrite,
+        ];
         all[random.usize(..all.len())]
     }
 
@@ -73,7 +80,10 @@ impl HttpRoute {
 
     /// Returns the status for one of [`GATEWAY_PATHS`], unless its requests go to the Service.
     pub(crate) fn status(&self, path: &str) -> Option<String> {
-        self.0.iter().rfind(|(prefix, _)| path.starts_with(**prefix)).map(|(_, status)| status.to_string())
+        self.0
+            .iter()
+            .rfind(|(prefix, _)| path.starts_with(**prefix))
+            .map(|(_, status)| status.to_string())
     }
 
     pub(crate) fn manifest(&self, name: &str, host: &str) -> Value {
@@ -82,8 +92,10 @@ impl HttpRoute {
                 json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https", "statusCode": status}});
             json!({"matches": [{"path": {"type": "PathPrefix", "value": path}}], "filters": [filter]})
         });
-        let rules: Value =
-            [json!({"backendRefs": [{"name": name, "port": 80}]})].into_iter().chain(redirects).collect();
+        let rules: Value = [json!({"backendRefs": [{"name": name, "port": 80}]})]
+            .into_iter()
+            .chain(redirects)
+            .collect();
         json!({
             "apiVersion": "gateway.networking.k8s.io/v1",
             "kind": "HTTPRoute",

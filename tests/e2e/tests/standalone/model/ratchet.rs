@@ -23,16 +23,29 @@ pub(crate) fn write(shop: &Shop, round: u32) -> Result<()> {
     let paths = open["spec"]["rules"][0]["http"].take();
     let open_hosts = hosts(round + 1).into_iter().chain([MOVING.to_owned()]);
     open["spec"]["rules"] = open_hosts.map(|host| json!({"host": host, "http": paths})).collect();
-    let protected =
-        ingress("ratchet-protected", &hosts(round)[0], "/", &[("haptic.rs/allow-list", "192.0.2.0/24")], "web");
-    let endpoint = SocketAddr::new(shop.address(if round.is_multiple_of(2) { 31 } else { 32 }).parse()?, 9003);
-    shop.apply("ratchet", &[open.to_string(), protected, service("ratchet", endpoint, None)])
+    let protected = ingress(
+        "ratchet-protected",
+        &hosts(round)[0],
+        "/",
+        &[("haptic.rs/allow-list", "192.0.2.0/24")],
+        "web",
+    );
+    let endpoint = SocketAddr::new(
+        shop.address(if round.is_multiple_of(2) { 31 } else { 32 }).parse()?,
+        9003,
+    );
+    shop.apply(
+        "ratchet",
+        &[open.to_string(), protected, service("ratchet", endpoint, None)],
+    )
 }
 
 /// Returns whether the current worker has the changes of this round.
 pub(crate) async fn has_arrived(shop: &Shop, round: u32) -> bool {
     let [next, _] = hosts(round + 1);
-    get(shop.http(), &next, "/").await.is_ok_and(|response| response.served_by() == Some(endpoint(round)))
+    get(shop.http(), &next, "/")
+        .await
+        .is_ok_and(|response| response.served_by() == Some(endpoint(round)))
 }
 
 pub(crate) fn is_closed(response: &HttpResponse) -> bool {
@@ -64,11 +77,17 @@ impl KeptConnections {
     pub(crate) async fn check(mut self, round: u32) -> Result<()> {
         for (connection, host) in self.0.iter_mut().zip(hosts(round)) {
             let response = connection.request(&request(&host)).await?;
-            ensure!(is_closed(&response), "{host} is open on a kept connection: {response:?}");
+            ensure!(
+                is_closed(&response),
+                "{host} is open on a kept connection: {response:?}"
+            );
         }
         let response = self.0[2].request(&request(MOVING)).await?;
         ensure!(response.wants_close(), "the connection is not on an old worker");
-        ensure!(response.served_by() == Some(endpoint(round)), "a kept connection has an old endpoint: {response:?}");
+        ensure!(
+            response.served_by() == Some(endpoint(round)),
+            "a kept connection has an old endpoint: {response:?}"
+        );
         Ok(())
     }
 }

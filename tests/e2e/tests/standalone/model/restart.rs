@@ -30,18 +30,30 @@ pub(crate) async fn with_bad_input(run: &mut Run) -> Result<()> {
     let mut probes = run.world.probes();
     probes.server_names.push(SHOP.to_owned());
     let before = View::observe(&live_instance(&run.shop), &probes).await?;
-    let renewal = Certificate::issue(SHOP)?.with_key_from(&Certificate::issue("other.test")?).manifest("shop-tls");
+    let renewal = Certificate::issue(SHOP)?
+        .with_key_from(&Certificate::issue("other.test")?)
+        .manifest("shop-tls");
     run.shop.write("common/generated/shop-tls.yaml", &renewal)?;
     run.shop.edit(CONFIG, SPEC, REJECTED_SPEC)?;
     fs::remove_file(run.shop.manifests().join(MODULE))?;
 
     run.traffic.allow_outage();
-    ensure!(run.haptic.take().context("haptic is running")?.stop().await.success(), "the stop failed");
+    ensure!(
+        run.haptic.take().context("haptic is running")?.stop().await.success(),
+        "the stop failed"
+    );
     fs::remove_dir_all(run.shop.state().join("status"))?;
-    run.haptic = Some(Haptic::start(&run.shop, &run.haproxy, haptic_e2e::RunOptions::default())?);
+    run.haptic = Some(Haptic::start(
+        &run.shop,
+        &run.haproxy,
+        haptic_e2e::RunOptions::default(),
+    )?);
     converge(run).await?;
     let differences = before.differences(&View::observe(&live_instance(&run.shop), &probes).await?);
-    ensure!(differences.is_empty(), "the restart changed responses: {differences:#?}");
+    ensure!(
+        differences.is_empty(),
+        "the restart changed responses: {differences:#?}"
+    );
     wait_for_accepted(run, "False").await;
     Ok(())
 }

@@ -32,7 +32,10 @@ struct Tally {
 impl Traffic {
     pub(crate) fn start(address: SocketAddr) -> Self {
         let tally = Arc::new(Mutex::new(Tally::default()));
-        Self { client: tokio::spawn(send_requests(address, Arc::clone(&tally))), tally }
+        Self {
+            client: tokio::spawn(send_requests(address, Arc::clone(&tally))),
+            tally,
+        }
     }
 
     /// Tolerates requests without a response until the next [`Self::check`].
@@ -47,7 +50,11 @@ impl Traffic {
     pub(crate) fn check(&self) -> Result<()> {
         let mut tally = self.tally.lock();
         tally.outage = false;
-        ensure!(tally.failures.is_empty(), "requests failed, or a change was undone: {:#?}", tally.failures);
+        ensure!(
+            tally.failures.is_empty(),
+            "requests failed, or a change was undone: {:#?}",
+            tally.failures
+        );
         Ok(())
     }
 
@@ -68,14 +75,25 @@ async fn send_requests(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
     for (index, target) in Shop::targets().iter().enumerate().cycle() {
         ticks.tick().await;
         let host = &ratchet::hosts(tally.lock().acknowledged)[index];
-        if let Some(response) = get(address, host, "/").await.ok().filter(|response| !ratchet::is_closed(response)) {
-            tally.lock().failures.push(format!("{host} is open again: {response:?}"));
+        if let Some(response) = get(address, host, "/")
+            .await
+            .ok()
+            .filter(|response| !ratchet::is_closed(response))
+        {
+            tally
+                .lock()
+                .failures
+                .push(format!("{host} is open again: {response:?}"));
         }
         let began_in_outage = tally.lock().outage;
         let result = get(address, &target.host, "/").await;
         let mut tally = tally.lock();
         match result {
-            Ok(response) if response.served_by().is_some_and(|name| name.starts_with(&target.served_by)) => {
+            Ok(response)
+                if response
+                    .served_by()
+                    .is_some_and(|name| name.starts_with(&target.served_by)) =>
+            {
                 tally.succeeded += 1;
             }
             Err(_) if began_in_outage || tally.outage => {}

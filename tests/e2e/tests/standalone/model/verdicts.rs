@@ -46,7 +46,12 @@ fn verdict(from: &str, to: &str) -> Result<Value> {
     std::fs::write(new.path().join("config.yaml"), CONFIG.replace(from, to))?;
     let mut command = Command::new(binary());
     command.args(["diff", "--haproxy-version", "3.4", "--output", "json"]);
-    let output = command.arg("--standalone").arg(new.path()).arg("--from").arg(old.path()).output()?;
+    let output = command
+        .arg("--standalone")
+        .arg(new.path())
+        .arg("--from")
+        .arg(old.path())
+        .output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(serde_json::from_slice::<Value>(&output.stdout)?["verdict"].take())
 }
@@ -63,8 +68,17 @@ fn a_changed_file_takes_effect_unless_its_author_opts_out() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn a_new_backend_reloads_if_it_compresses_or_caches() -> Result<()> {
-    for (name, expected) in [("plain", "runtime"), ("own", "reload"), ("inherited", "reload"), ("cached", "reload")] {
-        assert_eq!(verdict(&format!("\"{name}-1\""), &format!("\"{name}-1\", \"{name}-2\""))?, expected, "{name}");
+    for (name, expected) in [
+        ("plain", "runtime"),
+        ("own", "reload"),
+        ("inherited", "reload"),
+        ("cached", "reload"),
+    ] {
+        assert_eq!(
+            verdict(&format!("\"{name}-1\""), &format!("\"{name}-1\", \"{name}-2\""))?,
+            expected,
+            "{name}"
+        );
     }
     Ok(())
 }

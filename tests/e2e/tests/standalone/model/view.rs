@@ -84,7 +84,13 @@ impl View {
         let facts: BTreeSet<_> = self.0.keys().chain(fresh.0.keys()).collect();
         let differing = facts.into_iter().filter(|fact| self.get(fact) != fresh.get(fact));
         differing
-            .map(|fact| format!("{fact}: {:?}, but a fresh worker has {:?}", self.get(fact), fresh.get(fact)))
+            .map(|fact| {
+                format!(
+                    "{fact}: {:?}, but a fresh worker has {:?}",
+                    self.get(fact),
+                    fresh.get(fact)
+                )
+            })
             .collect()
     }
 
@@ -93,7 +99,10 @@ impl View {
             for file in loaded_files(instance, kind).await? {
                 let entries = instance.command(&format!("show {kind} {file}")).await?;
                 // Each line starts with a memory address.
-                let entries = entries.lines().filter_map(|line| line.split_once(' ')).map(|(_, entry)| entry);
+                let entries = entries
+                    .lines()
+                    .filter_map(|line| line.split_once(' '))
+                    .map(|(_, entry)| entry);
                 self.0.insert(format!("{kind} {file}"), sorted(entries, "\n"));
             }
         }
@@ -111,10 +120,17 @@ impl View {
     /// Skips unpublished backends and servers in maintenance: they take no requests, and may be waiting for deletion.
     async fn read_servers(&mut self, instance: &Instance) -> Result<()> {
         let text = instance.command("show stat -1 6 -1").await?;
-        let mut rows = text.lines().filter(|line| !line.is_empty()).map(|line| line.split(',').collect::<Vec<_>>());
+        let mut rows = text
+            .lines()
+            .filter(|line| !line.is_empty())
+            .map(|line| line.split(',').collect::<Vec<_>>());
         let header = rows.next().context("`show stat` has no header")?;
-        let column =
-            |name: &str| header.iter().position(|column| *column == name).with_context(|| format!("no column {name}"));
+        let column = |name: &str| {
+            header
+                .iter()
+                .position(|column| *column == name)
+                .with_context(|| format!("no column {name}"))
+        };
         let status = column("status")?;
         let address = column("addr")?;
         let weight = column("uweight")?;
@@ -123,11 +139,17 @@ impl View {
         for row in rows {
             match row[1] {
                 "BACKEND" if row[status].contains("UNPUB") => addresses.clear(),
-                "BACKEND" => drop(self.0.insert(format!("backend {}", row[0]), sorted(addresses.drain(..), " "))),
+                "BACKEND" => drop(
+                    self.0
+                        .insert(format!("backend {}", row[0]), sorted(addresses.drain(..), " ")),
+                ),
                 _ if row[status].starts_with("MAINT") => {}
                 server => {
                     addresses.push(row[address]);
-                    self.0.insert(format!("server {}/{server}", row[0]), format!("{} {}", row[address], row[weight]));
+                    self.0.insert(
+                        format!("server {}/{server}", row[0]),
+                        format!("{} {}", row[address], row[weight]),
+                    );
                 }
             }
         }
@@ -153,13 +175,19 @@ pub(crate) async fn send(socket: &std::path::Path, command: &str) -> Result<Stri
         stream.read_to_string(&mut response).await.map(|_| response)
     };
     let response = tokio::time::timeout(SOCKET_TIMEOUT, exchange).await;
-    response.map_err(std::io::Error::from).and_then(|result| result).with_context(|| format!("run `{command}`"))
+    response
+        .map_err(std::io::Error::from)
+        .and_then(|result| result)
+        .with_context(|| format!("run `{command}`"))
 }
 
 /// Lists the files in the output of `show map` or `show acl`.
 pub(crate) async fn loaded_files(instance: &Instance, kind: &str) -> Result<Vec<String>> {
     let listing = instance.command(&format!("show {kind}")).await?;
-    let names = listing.lines().skip(1).filter_map(|line| Some(line.split_once('(')?.1.split_once(')')?.0));
+    let names = listing
+        .lines()
+        .skip(1)
+        .filter_map(|line| Some(line.split_once('(')?.1.split_once(')')?.0));
     Ok(names.filter(|name| !name.is_empty()).map(str::to_owned).collect())
 }
 

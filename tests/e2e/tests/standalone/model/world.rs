@@ -93,7 +93,11 @@ impl World {
     /// Starts the tenants' servers and writes the first manifests.
     pub(crate) async fn create(shop: &Shop, random: &mut Rng, libraries: Libraries) -> Result<Self> {
         shop.write("common/model.yaml", include_str!("library.yaml"))?;
-        shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: model, revision: \"1\"}\n")?;
+        shop.edit(
+            CONFIG,
+            "  libraryRefs:\n",
+            "  libraryRefs:\n    - {name: model, revision: \"1\"}\n",
+        )?;
         let deployment = "{driftPreventionInterval: 700ms, minDeploymentInterval: 200ms}";
         shop.edit(CONFIG, "\nspec:\n", &format!("\nspec:\n  deployment: {deployment}\n"))?;
         if libraries == Libraries::Large {
@@ -107,9 +111,21 @@ impl World {
         let mut tenants = Vec::new();
         let mut servers = Vec::new();
         for number in 0..TENANTS {
-            let pods = [Some(Pod { address: 0, ready: true }), None, None];
-            let mut tenant =
-                Tenant { number, route: Some(Route::random(random)), pods, policy: Policy::Plain, http_route: None };
+            let pods = [
+                Some(Pod {
+                    address: 0,
+                    ready: true,
+                }),
+                None,
+                None,
+            ];
+            let mut tenant = Tenant {
+                number,
+                route: Some(Route::random(random)),
+                pods,
+                policy: Policy::Plain,
+                http_route: None,
+            };
             if libraries != Libraries::Shop {
                 tenant.change_policies(shop, random)?;
             }
@@ -124,7 +140,15 @@ impl World {
         let secrets = [const { Secret::Absent }; SECRETS];
         let denied = BTreeSet::new();
         let gate = GateUnit::Valid;
-        let mut world = Self { tenants, secrets, denied, page: 0, round: 0, gate, _servers: servers };
+        let mut world = Self {
+            tenants,
+            secrets,
+            denied,
+            page: 0,
+            round: 0,
+            gate,
+            _servers: servers,
+        };
         world.set_gate_unit(shop, gate)?;
         world.end_round(shop)?;
         Ok(world)
@@ -138,7 +162,10 @@ impl World {
         }
         match random.u8(..if changes == Changes::Any { 20 } else { 14 }) {
             0..4 => {
-                let pod = Pod { address: random.u8(..ADDRESSES), ready: random.u8(..4) > 0 };
+                let pod = Pod {
+                    address: random.u8(..ADDRESSES),
+                    ready: random.u8(..4) > 0,
+                };
                 tenant.pods[random.usize(..3)] = (random.u8(..4) > 0).then_some(pod);
                 tenant.write_pods(shop)
             }
@@ -183,17 +210,37 @@ impl World {
 
     pub(crate) fn set_gate_unit(&mut self, shop: &Shop, gate: GateUnit) -> Result<()> {
         self.gate = gate;
-        let page = if gate == GateUnit::BrokenFile { "no response\n" } else { "HTTP/1.1 503 Unavailable\r\n\r\n" };
-        let timeout = if gate == GateUnit::BrokenDirective { "of-nothing" } else { "server" };
+        let page = if gate == GateUnit::BrokenFile {
+            "no response\n"
+        } else {
+            "HTTP/1.1 503 Unavailable\r\n\r\n"
+        };
+        let timeout = if gate == GateUnit::BrokenDirective {
+            "of-nothing"
+        } else {
+            "server"
+        };
         write_config_map(shop, "gate", &json!({"page": page, "timeout": timeout}))
     }
 
     pub(crate) fn probes(&self) -> Probes {
-        let hosts: Vec<_> = self.tenants.iter().flat_map(|tenant| HOSTS.map(|host| tenant.host(host))).collect();
-        let routed = hosts.iter().flat_map(|host| RULES.map(|(.., path)| (host.clone(), path.to_owned())));
-        let shop_paths = DENIABLE.map(str::to_owned).into_iter().chain([self.round_path(), "/".to_owned()]);
+        let hosts: Vec<_> = self
+            .tenants
+            .iter()
+            .flat_map(|tenant| HOSTS.map(|host| tenant.host(host)))
+            .collect();
+        let routed = hosts
+            .iter()
+            .flat_map(|host| RULES.map(|(.., path)| (host.clone(), path.to_owned())));
+        let shop_paths = DENIABLE
+            .map(str::to_owned)
+            .into_iter()
+            .chain([self.round_path(), "/".to_owned()]);
         let open = ratchet::hosts(self.round + 1).map(|host| (host, "/".to_owned()));
-        let requests = routed.chain(open).chain(shop_paths.map(|path| (SHOP.to_owned(), path))).collect();
+        let requests = routed
+            .chain(open)
+            .chain(shop_paths.map(|path| (SHOP.to_owned(), path)))
+            .collect();
         let with_routes = self.tenants.iter().filter(|tenant| tenant.http_route.is_some());
         let gateway_requests = with_routes
             .flat_map(|namespace| GATEWAY_PATHS.map(|path| (namespace.host("g"), path.to_owned())))
@@ -211,8 +258,13 @@ impl World {
         let mut expect = |key: String, expected: &str| {
             let seen = view.get(&key);
             // A bare 403 stands for any page.
-            if seen.map(|seen| if expected == "403" { seen.split(' ').next().unwrap_or(seen) } else { seen })
-                != Some(expected)
+            if seen.map(|seen| {
+                if expected == "403" {
+                    seen.split(' ').next().unwrap_or(seen)
+                } else {
+                    seen
+                }
+            }) != Some(expected)
             {
                 found.push(format!("{key}: {seen:?}, but the model has {expected:?}"));
             }
@@ -221,7 +273,10 @@ impl World {
         let default = view.get(&format!("TLS {UNKNOWN_HOST}"));
         expect(format!("GET {SHOP}{}", self.round_path()), &denied);
         for path in DENIABLE {
-            expect(format!("GET {SHOP}{path}"), if self.denied.contains(path) { &denied } else { "200 web" });
+            expect(
+                format!("GET {SHOP}{path}"),
+                if self.denied.contains(path) { &denied } else { "200 web" },
+            );
         }
         for host in ratchet::hosts(self.round + 1) {
             expect(format!("GET {host}/"), "200 new");
@@ -231,16 +286,24 @@ impl World {
         }
         for tenant in &self.tenants {
             let ready = tenant.pods.iter().flatten().filter(|pod| pod.ready);
-            let mut addresses: Vec<_> =
-                ready.map(|pod| format!("{}:{PORT}", tenant.address(shop, pod.address))).collect();
+            let mut addresses: Vec<_> = ready
+                .map(|pod| format!("{}:{PORT}", tenant.address(shop, pod.address)))
+                .collect();
             addresses.sort();
-            let routed = if addresses.is_empty() { "503".to_owned() } else { format!("200 {}", tenant.name()) };
+            let routed = if addresses.is_empty() {
+                "503".to_owned()
+            } else {
+                format!("200 {}", tenant.name())
+            };
             if tenant.route.is_some() {
                 expect(format!("backend shop_{0}_{0}_80", tenant.name()), &addresses.join(" "));
             }
             if let Some(route) = &tenant.http_route {
                 for path in GATEWAY_PATHS {
-                    expect(format!("GET {}{path}", tenant.host("g")), route.status(path).as_ref().unwrap_or(&routed));
+                    expect(
+                        format!("GET {}{path}", tenant.host("g")),
+                        route.status(path).as_ref().unwrap_or(&routed),
+                    );
                 }
             }
             let routed = tenant.policy.status().unwrap_or(&routed);
@@ -251,7 +314,10 @@ impl World {
                     let matches = route.is_some_and(|(rules, _)| rules.contains(&rule) || rules.contains(&0));
                     expect(format!("GET {host}{path}"), if matches { routed } else { "404" });
                 }
-                match route.and_then(|(_, secret)| *secret).map(|secret| &self.secrets[secret]) {
+                match route
+                    .and_then(|(_, secret)| *secret)
+                    .map(|secret| &self.secrets[secret])
+                {
                     Some(Secret::Valid(certificate)) => expect(format!("TLS {host}"), &fingerprint(&certificate.der)),
                     Some(Secret::Absent) | None => expect(format!("TLS {host}"), default.unwrap_or_default()),
                     // Either the default certificate or the last valid one, depending on which versions haptic saw.
@@ -268,7 +334,12 @@ impl World {
         let certificate = Certificate::issue("tenant.test")?;
         let (manifest, secret) = match random.u8(..8) {
             0..2 => (String::new(), Secret::Absent),
-            2 => (certificate.with_key_from(&Certificate::issue("other.test")?).manifest(&name), Secret::WrongKey),
+            2 => (
+                certificate
+                    .with_key_from(&Certificate::issue("other.test")?)
+                    .manifest(&name),
+                Secret::WrongKey,
+            ),
             _ => (certificate.manifest(&name), Secret::Valid(certificate)),
         };
         self.secrets[number] = secret;
@@ -280,7 +351,10 @@ impl World {
     }
 
     fn write_files(&self, shop: &Shop) -> Result<()> {
-        let denied = self.denied.iter().fold(self.round_path(), |text, path| text + "\n" + path);
+        let denied = self
+            .denied
+            .iter()
+            .fold(self.round_path(), |text, path| text + "\n" + path);
         write_config_map(shop, "files", &json!({"denied": denied, "page": self.page.to_string()}))
     }
 }
@@ -303,7 +377,11 @@ impl Tenant {
     fn change_policies(&mut self, shop: &Shop, random: &mut Rng) -> Result<()> {
         let name = self.name();
         let route = HttpRoute::random(random);
-        write_or_remove(shop, &format!("{name}-http-route"), &format!("{}\n", route.manifest(&name, &self.host("g"))))?;
+        write_or_remove(
+            shop,
+            &format!("{name}-http-route"),
+            &format!("{}\n", route.manifest(&name, &self.host("g"))),
+        )?;
         self.policy = Policy::random(random);
         self.http_route = Some(route);
         self.write_route(shop)
@@ -311,16 +389,24 @@ impl Tenant {
 
     fn write_route(&self, shop: &Shop) -> Result<()> {
         let name = self.name();
-        let Some(route) = &self.route else { return write_or_remove(shop, &format!("{name}-route"), "") };
+        let Some(route) = &self.route else {
+            return write_or_remove(shop, &format!("{name}-route"), "");
+        };
         let mut rules = Vec::new();
         let mut tls = Vec::new();
-        for (label, (paths, secret)) in HOSTS.iter().zip(&route.hosts).filter(|(_, (paths, _))| !paths.is_empty()) {
+        for (label, (paths, secret)) in HOSTS
+            .iter()
+            .zip(&route.hosts)
+            .filter(|(_, (paths, _))| !paths.is_empty())
+        {
             let backend = json!({"service": {"name": name, "port": {"number": 80}}});
             let path = |&rule: &usize| json!({"path": RULES[rule].0, "pathType": RULES[rule].1, "backend": backend});
             rules.push(json!({"host": self.host(label), "http": {"paths": paths.iter().map(path).collect::<Value>()}}));
             tls.extend(secret.map(|secret| json!({"hosts": [self.host(label)], "secretName": secret_name(secret)})));
         }
-        let timeout = route.timeout.map(|seconds| ("haptic.rs/timeout-server", format!("{seconds}s")));
+        let timeout = route
+            .timeout
+            .map(|seconds| ("haptic.rs/timeout-server", format!("{seconds}s")));
         let annotations: Value = timeout.into_iter().chain(self.policy.annotation()).collect();
         let object = json!({
             "apiVersion": "networking.k8s.io/v1",
@@ -369,7 +455,10 @@ impl Route {
             (rules, (random.u8(..4) > 0).then(|| random.usize(..SECRETS)))
         });
         hosts[random.usize(..HOSTS.len())].0.insert(random.usize(..RULES.len()));
-        Self { hosts, timeout: random.bool().then(|| random.u8(30..32)) }
+        Self {
+            hosts,
+            timeout: random.bool().then(|| random.u8(30..32)),
+        }
     }
 }
 
@@ -379,8 +468,20 @@ fn write_bad_object(shop: &Shop, random: &mut Rng) -> Result<()> {
     let host = format!("{name}.test");
     let manifest = match random.u8(..7) {
         0 => ingress(&name, SHOP, "/", &[], "tenant0"),
-        1 => ingress(&name, &host, "/", &[("haptic.rs/backend-protocol", "first\n  shutdown")], "tenant0"),
-        2 => ingress(&name, &host, &format!("/{}{SHOP}/", "p".repeat(random.usize(16_330..16_400))), &[], "tenant0"),
+        1 => ingress(
+            &name,
+            &host,
+            "/",
+            &[("haptic.rs/backend-protocol", "first\n  shutdown")],
+            "tenant0",
+        ),
+        2 => ingress(
+            &name,
+            &host,
+            &format!("/{}{SHOP}/", "p".repeat(random.usize(16_330..16_400))),
+            &[],
+            "tenant0",
+        ),
         3 => ingress(&name, "Not A Host", "/", &[], "tenant0"),
         4 => ingress(&name, &host, "/", &[], "no-such-service"),
         5 => "kind: Ingress\n  metadata: [unclosed\n".to_owned(),

@@ -13,10 +13,20 @@ use crate::first_use::Directory;
 fn validate(haproxy: &HaproxyBuild, spec: &Value) -> Result<(i32, Vec<String>)> {
     let directory = Directory::new()?;
     fs::write(directory.0.path().join("config.yaml"), manifest(spec))?;
-    let output =
-        directory.run(&format!("haptic validate config.yaml --output json --haproxy {}", haproxy.path.display()))?;
+    let output = directory.run(&format!(
+        "haptic validate config.yaml --output json --haproxy {}",
+        haproxy.path.display()
+    ))?;
     let report: Value = serde_json::from_str(&output.out)?;
-    Ok((output.code, report["findings"].as_array().into_iter().flatten().map(Value::to_string).collect()))
+    Ok((
+        output.code,
+        report["findings"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(Value::to_string)
+            .collect(),
+    ))
 }
 
 #[test]
@@ -35,7 +45,10 @@ fn the_check_gets_stand_ins_for_what_is_declared_and_names_the_rest() -> Result<
         assert_eq!(validate(&haproxy, &declared)?, (0, vec![]));
         let (code, findings) = validate(&haproxy, &json!({ "haproxyConfig": { "template": template } }))?;
         assert_eq!((code, findings.len()), (1, 4), "{findings:#?}");
-        assert!(findings.iter().all(|finding| finding.contains("spec.haproxyPod")), "{findings:#?}");
+        assert!(
+            findings.iter().all(|finding| finding.contains("spec.haproxyPod")),
+            "{findings:#?}"
+        );
     }
     Ok(())
 }
@@ -49,7 +62,10 @@ fn one_run_reports_every_line_that_fails_in_a_pod() -> Result<()> {
         let (code, findings) = run(format!("{global}{DEFAULTS}listen web\nbind :80\n"))?;
         assert_eq!((code, findings.len()), (0, 3), "{findings:#?}");
         let (code, findings) = run("global\nzero-warning\nlisten web\nbind :80\n".to_owned())?;
-        assert!(code == 1 && findings.iter().any(|finding| finding.contains("missing timeouts")), "{findings:#?}");
+        assert!(
+            code == 1 && findings.iter().any(|finding| finding.contains("missing timeouts")),
+            "{findings:#?}"
+        );
     }
     Ok(())
 }
@@ -60,7 +76,11 @@ fn a_line_in_a_hook_gets_at_most_one_warning() -> Result<()> {
     let switch = "use_backend haptic-default if { path_beg /old }";
     for (snippet, text, warned_line) in [
         ("frontends/50-stats", "listen stats\nbind :8404\nstats enable", None),
-        ("ingress-backend-rules", "acl admin path_beg /admin\nhttp-request deny if admin", None),
+        (
+            "ingress-backend-rules",
+            "acl admin path_beg /admin\nhttp-request deny if admin",
+            None,
+        ),
         ("default-backend/50-own", "http-request return status 410", None),
         ("defaults/50-own", "compression algo gzip", None),
         ("routed/99-own", switch, None),
@@ -68,13 +88,21 @@ fn a_line_in_a_hook_gets_at_most_one_warning() -> Result<()> {
         ("routed/40-own", "http-request allow if { src 10.0.0.0/8 }", Some(1)),
         ("frontend/60-own", switch, Some(1)),
         ("frontend/40-own", "redirect location /new if { path /old }", Some(1)),
-        ("default-backend/50-own", "http-request deny\nhttp-request set-path /never", Some(2)),
+        (
+            "default-backend/50-own",
+            "http-request deny\nhttp-request set-path /never",
+            Some(2),
+        ),
     ] {
         let libraries = bundled(&["base", "ssl", "annotations"]);
         let spec = json!({ "libraryRefs": libraries, "templateSnippets": { snippet: { "template": text } } });
         for haproxy in builds(&["3.2", "3.4"]) {
             let (code, findings) = validate(&haproxy, &spec)?;
-            assert_eq!((code, findings.len()), (0, warned_line.iter().count()), "{snippet}: {findings:#?}");
+            assert_eq!(
+                (code, findings.len()),
+                (0, warned_line.iter().count()),
+                "{snippet}: {findings:#?}"
+            );
             assert!(
                 warned_line.is_none_or(|line| findings[0].contains(&format!("{snippet}, line {line}"))),
                 "{findings:?}"

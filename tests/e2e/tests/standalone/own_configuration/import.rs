@@ -16,13 +16,19 @@ use crate::first_use::Directory;
 fn the_page_works_as_written() -> Result<()> {
     let directory = Directory::new()?;
     let network = Network::claim()?;
-    let (steps, _) = PAGE.split_once("## Run it in a cluster").context("the heading is missing")?;
+    let (steps, _) = PAGE
+        .split_once("## Run it in a cluster")
+        .context("the heading is missing")?;
     let shell = directory.shell("")?;
-    Guide::parse(Path::new("docs/haproxy/own-configuration.md"), &steps.replace("127.0.0.", &network.prefix()))?.run(
-        |guide| {
-            guide.current_dir(&directory.0).envs(shell.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        },
-    )
+    Guide::parse(
+        Path::new("docs/haproxy/own-configuration.md"),
+        &steps.replace("127.0.0.", &network.prefix()),
+    )?
+    .run(|guide| {
+        guide
+            .current_dir(&directory.0)
+            .envs(shell.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    })
 }
 
 async fn runs_without_the_original_files(haproxy: HaproxyBuild) -> Result<()> {
@@ -48,11 +54,17 @@ frontend web
     );
     let issued = rcgen::generate_simple_self_signed(["a.test".to_owned()])?;
     for (name, text) in [
-        ("haproxy.cfg", &*config.replace("OLD", &old.to_string_lossy()).replace('\n', "\r\n")),
+        (
+            "haproxy.cfg",
+            &*config.replace("OLD", &old.to_string_lossy()).replace('\n', "\r\n"),
+        ),
         ("tls/a.pem", &issued.cert.pem()),
         ("tls/a.pem.key", &issued.signing_key.serialize_pem()),
         ("list", "# note\na.pem [alpn http/1.1] a.test\n"),
-        ("403.http", "HTTP/1.1 403 Forbidden\r\ncontent-length: 6\r\n\r\n{#{\r\n."),
+        (
+            "403.http",
+            "HTTP/1.1 403 Forbidden\r\ncontent-length: 6\r\n\r\n{#{\r\n.",
+        ),
         ("denied", "/denied\n"),
         ("paths.map", "^/z first\n. second\n"),
         (
@@ -66,22 +78,43 @@ frontend web
         fs::write(old.join(name), text)?;
     }
     let environment = "export PORT=8080 API_TOKEN=hidden";
-    directory.ok(&format!("{environment}; haptic init new --from old/haproxy.cfg && rm -r old"))?;
-    assert_eq!(directory.ok("grep -rlE 'PRIVATE KEY|hidden' new | xargs stat -c '%a %n'")?, "600 new/secrets.yaml\n");
+    directory.ok(&format!(
+        "{environment}; haptic init new --from old/haproxy.cfg && rm -r old"
+    ))?;
+    assert_eq!(
+        directory.ok("grep -rlE 'PRIVATE KEY|hidden' new | xargs stat -c '%a %n'")?,
+        "600 new/secrets.yaml\n"
+    );
 
-    let script =
-        format!("{environment}; exec haptic run new --state \"$PWD/state\" --haproxy {}", haproxy.path.display());
-    let _haptic = tokio::process::Command::from(directory.shell(&script)?).kill_on_drop(true).spawn()?;
+    let script = format!(
+        "{environment}; exec haptic run new --state \"$PWD/state\" --haproxy {}",
+        haproxy.path.display()
+    );
+    let _haptic = tokio::process::Command::from(directory.shell(&script)?)
+        .kill_on_drop(true)
+        .spawn()?;
     let address = |port| SocketAddr::from((ip, port));
     let response = eventually("a response", async || get(address(8080), "a.test", "/z").await.ok()).await;
     assert_eq!(response.body, "{first} 2 hidden");
     assert_eq!(get(address(8080), "a.test", "/denied").await?.body, "{#{\r\n.");
     for port in [8443, 8444] {
-        assert_eq!(tls::get(address(port), Sni::Name("a.test"), "a.test").await?.1, *issued.cert.der());
+        assert_eq!(
+            tls::get(address(port), Sni::Name("a.test"), "a.test").await?.1,
+            *issued.cert.der()
+        );
     }
-    assert!(directory.ok("haptic show stat -1 1 -1 --state state")?.contains("web,FRONTEND"));
+    assert!(
+        directory
+            .ok("haptic show stat -1 1 -1 --state state")?
+            .contains("web,FRONTEND")
+    );
     assert_eq!(directory.run("haptic show nothing --state state")?.code, 1);
-    assert_eq!(directory.run("haptic show 'stat; disable frontend web' --state state")?.code, 2);
+    assert_eq!(
+        directory
+            .run("haptic show 'stat; disable frontend web' --state state")?
+            .code,
+        2
+    );
     Ok(())
 }
 

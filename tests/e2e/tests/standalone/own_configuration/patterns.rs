@@ -34,15 +34,38 @@ async fn serve_with(shop: &Shop, haproxy: &HaproxyBuild, parts: &[&str]) -> Resu
 }
 
 async fn wait_for_body(address: SocketAddr, body: &str) {
-    eventually(body, async || get(address, HOST, "/").await.ok().filter(|response| response.body.trim() == body)).await;
+    eventually(body, async || {
+        get(address, HOST, "/")
+            .await
+            .ok()
+            .filter(|response| response.body.trim() == body)
+    })
+    .await;
 }
 
 async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let headings =
-        ["A backup server", "Maintenance mode from a ConfigMap", "Your own annotation", "A cache", "Your own Lua"];
-    let parts = headings.iter().map(|heading| example(PATTERNS, heading)).collect::<Result<Vec<_>>>()?;
-    shop.apply("robots", &[ingress("robots", "robots.test", "/", &[("example.com/robots", "noindex, 100%")], "web")])?;
+    let headings = [
+        "A backup server",
+        "Maintenance mode from a ConfigMap",
+        "Your own annotation",
+        "A cache",
+        "Your own Lua",
+    ];
+    let parts = headings
+        .iter()
+        .map(|heading| example(PATTERNS, heading))
+        .collect::<Result<Vec<_>>>()?;
+    shop.apply(
+        "robots",
+        &[ingress(
+            "robots",
+            "robots.test",
+            "/",
+            &[("example.com/robots", "noindex, 100%")],
+            "web",
+        )],
+    )?;
     write_service(&shop, "portal", [80, 9003], &[("portal", 31)])?;
     write_service(&shop, "sorry", [80, 9003], &[("sorry", 32)])?;
     let haptic = serve_with(&shop, &haproxy, &parts).await?;
@@ -51,7 +74,12 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
     let response = get(shop.http(), "robots.test", "/static/a").await?;
     assert_eq!(response.header("x-robots-tag"), Some("noindex, 100%"));
     assert_eq!(response.header("x-reversed"), Some("tset.stobor"));
-    assert!(get(shop.http(), "robots.test", "/static/a").await?.header("age").is_some());
+    assert!(
+        get(shop.http(), "robots.test", "/static/a")
+            .await?
+            .header("age")
+            .is_some()
+    );
 
     wait_for_body(port(&shop, 8090), "new-1").await;
     write_service(&shop, "portal", [80, 9003], &[])?;
@@ -101,8 +129,12 @@ async fn peers(haproxy: HaproxyBuild) -> Result<()> {
         fleet.push(serve_with(shop, &haproxy, &[example(PATTERNS, "Peers")?]).await?);
     }
     assert_eq!(get(shops[0].http(), HOST, "/").await?.status, 200);
-    let entry =
-        async || fleet[1].worker("show table fleet/clients").ok().filter(|table| table.contains("http_req_cnt=1"));
+    let entry = async || {
+        fleet[1]
+            .worker("show table fleet/clients")
+            .ok()
+            .filter(|table| table.contains("http_req_cnt=1"))
+    };
     eventually("the entry of the other pod", entry).await;
     Ok(())
 }
@@ -116,10 +148,16 @@ async fn syslog(haproxy: HaproxyBuild) -> Result<()> {
     let inherited = r#"templateSnippets:
       global/50-log: {template: "log syslog.example.com:514 local0"}
       defaults/50-log: {template: "log global\noption httplog"}"#;
-    for (part, start, printed) in [(example(PATTERNS, "Syslog")?, "{\"time\"", true), (inherited, "127.", false)] {
+    for (part, start, printed) in [
+        (example(PATTERNS, "Syslog")?, "{\"time\"", true),
+        (inherited, "127.", false),
+    ] {
         let shop = Shop::open().await?;
         let server = UdpSocket::bind("127.0.0.1:0").await?;
-        let part = part.replace("syslog.example.com:514", &format!("localhost:{}", server.local_addr()?.port()));
+        let part = part.replace(
+            "syslog.example.com:514",
+            &format!("localhost:{}", server.local_addr()?.port()),
+        );
         let haptic = serve_with(&shop, &haproxy, &[&part]).await?;
         get(shop.http(), HOST, "/logged").await?;
         let mut line = String::new();
@@ -131,7 +169,10 @@ async fn syslog(haproxy: HaproxyBuild) -> Result<()> {
         assert!(line.contains(&format!("]: {start}")), "{line}");
         let counts = |line: &str| line.contains("_total{") && line.contains("service=\"web\"") && line.ends_with(" 1");
         let metrics = async || {
-            get(shop.debug(), "localhost", "/metrics").await.ok().filter(|response| response.body.lines().any(counts))
+            get(shop.debug(), "localhost", "/metrics")
+                .await
+                .ok()
+                .filter(|response| response.body.lines().any(counts))
         };
         eventually("the request in the metrics", metrics).await;
         if printed {
@@ -149,13 +190,35 @@ on_haproxy!(syslog:
 async fn own_main_template(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let routes = [
-        ingress("closed", "closed.test", "/", &[("haptic.rs/allow-list", "192.0.2.0/24")], "web"),
-        ingress("proxied", "proxied.test", "/", &[("haptic.rs/trusted-proxies", "192.0.2.0/24")], "web"),
+        ingress(
+            "closed",
+            "closed.test",
+            "/",
+            &[("haptic.rs/allow-list", "192.0.2.0/24")],
+            "web",
+        ),
+        ingress(
+            "proxied",
+            "proxied.test",
+            "/",
+            &[("haptic.rs/trusted-proxies", "192.0.2.0/24")],
+            "web",
+        ),
     ];
     shop.apply("routes", &routes)?;
-    let haptic = serve_with(&shop, &haproxy, &[example(PAGE, "Add Ingresses")?, example(PATTERNS, "A cache")?]).await?;
+    let haptic = serve_with(
+        &shop,
+        &haproxy,
+        &[example(PAGE, "Add Ingresses")?, example(PATTERNS, "A cache")?],
+    )
+    .await?;
 
-    for (host, status) in [(HOST, 200), ("proxied.test", 200), ("closed.test", 403), ("unknown.test", 404)] {
+    for (host, status) in [
+        (HOST, 200),
+        ("proxied.test", 200),
+        ("closed.test", 403),
+        ("unknown.test", 404),
+    ] {
         assert_eq!(get(shop.http(), host, "/").await?.status, status, "{host}");
     }
     assert!(haptic.config()?.contains("request-engine.lua"));
@@ -173,11 +236,33 @@ on_haproxy!(own_main_template:
 fn start_store(shop: &Shop, last: u8, arguments: &[&str]) -> Result<Child> {
     let spawn = |program| {
         let mut command = Command::new(program);
-        command.args(["--bind", &shop.address(last), "--port", "6380", "--save", "", "--protected-mode", "no"]);
-        command.args(["--repl-diskless-sync-delay", "0", "--dbfilename", &format!("{last}.rdb")]).args(arguments);
-        command.current_dir(shop.manifests()).stdout(Stdio::null()).kill_on_drop(true).spawn()
+        command.args([
+            "--bind",
+            &shop.address(last),
+            "--port",
+            "6380",
+            "--save",
+            "",
+            "--protected-mode",
+            "no",
+        ]);
+        command
+            .args([
+                "--repl-diskless-sync-delay",
+                "0",
+                "--dbfilename",
+                &format!("{last}.rdb"),
+            ])
+            .args(arguments);
+        command
+            .current_dir(shop.manifests())
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()
     };
-    spawn("valkey-server").or_else(|_| spawn("redis-server")).context("install Valkey or Redis")
+    spawn("valkey-server")
+        .or_else(|_| spawn("redis-server"))
+        .context("install Valkey or Redis")
 }
 
 async fn send(address: SocketAddr, command: &str) -> Result<String> {
@@ -198,7 +283,10 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = serve_with(&shop, &haproxy, &[example(PATTERNS, "A database's primary")?]).await?;
     let worker = haptic.processes()?.worker;
     let wait_for = async |address, command, expected: &str| {
-        eventually(command, async || send(address, command).await.ok().filter(|reply| reply == expected)).await
+        eventually(command, async || {
+            send(address, command).await.ok().filter(|reply| reply == expected)
+        })
+        .await
     };
     wait_for(proxy, "INCR count", ":1").await;
     wait_for(replica, "EXISTS count", ":1").await;

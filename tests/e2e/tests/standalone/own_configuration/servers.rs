@@ -35,7 +35,11 @@ async fn same_choices(haproxy: HaproxyBuild) -> Result<()> {
     write_service(&shop, "app", [80, 9002], &[])?;
     let mut haptic = serve(&shop, &haproxy, &spec).await?;
     let worker = haptic.processes()?.worker;
-    for pods in [&[("c", 23), ("d", 22)][..], &[("a", 21), ("c", 23)], &[("a", 21), ("b", 23), ("c", 22)]] {
+    for pods in [
+        &[("c", 23), ("d", 22)][..],
+        &[("a", 21), ("c", 23)],
+        &[("a", 21), ("b", 23), ("c", 22)],
+    ] {
         let previous = haptic.deployed_plan();
         write_service(&shop, "app", [80, 9002], pods)?;
         haptic.wait_until_deployed(previous.as_deref()).await;
@@ -44,13 +48,19 @@ async fn same_choices(haproxy: HaproxyBuild) -> Result<()> {
     let changed = choices(&shop).await?;
 
     let config = get(shop.debug(), "localhost", "/debug/haproxy.cfg").await?.body;
-    assert!(config.contains("listen first") && !config.contains("hidden"), "{config}");
+    assert!(
+        config.contains("listen first") && !config.contains("hidden"),
+        "{config}"
+    );
     let page = get(shop.debug(), "localhost", "/").await?.body;
     assert_eq!(page.matches(">3 of 3<").count(), 3, "{page}");
 
     haptic.stop().await;
     let _fresh = serve(&shop, &haproxy, &spec).await?;
-    assert_eq!(changed, eventually("a fresh HAProxy", async || choices(&shop).await.ok()).await);
+    assert_eq!(
+        changed,
+        eventually("a fresh HAProxy", async || choices(&shop).await.ok()).await
+    );
     Ok(())
 }
 
@@ -62,11 +72,16 @@ on_haproxy!(same_choices:
 /// Without a reset, the server would need a hundred checks to come up at its new address.
 async fn health_is_reset(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let spec = spec(&format!("{DEFAULTS}listen app\nbind :8080\ndefault-server check inter 1s rise 100\n{PODS}"));
+    let spec = spec(&format!(
+        "{DEFAULTS}listen app\nbind :8080\ndefault-server check inter 1s rise 100\n{PODS}"
+    ));
     write_service(&shop, "app", [80, 9002], &[("a", 99)])?;
     let haptic = serve(&shop, &haproxy, &spec).await?;
     eventually("a failed check", async || {
-        haptic.worker("show stat").ok().filter(|statistics| statistics.contains(",DOWN,"))
+        haptic
+            .worker("show stat")
+            .ok()
+            .filter(|statistics| statistics.contains(",DOWN,"))
     })
     .await;
     let worker = haptic.processes()?.worker;
@@ -98,7 +113,10 @@ async fn backends_inherit(haproxy: HaproxyBuild) -> Result<()> {
     let worker = haptic.processes()?.worker;
     write_service(&shop, "late", [80, 9002], &[("a", 21), ("b", 22)])?;
     let stat = eventually("the inherited check", async || {
-        haptic.worker("show stat late 6 -1").ok().filter(|statistics| statistics.contains(",DOWN,"))
+        haptic
+            .worker("show stat late 6 -1")
+            .ok()
+            .filter(|statistics| statistics.contains(",DOWN,"))
     })
     .await;
     assert!(stat.contains(",tcp,") && !stat.contains(",http,"), "{stat}");
@@ -118,8 +136,9 @@ on_haproxy!(backends_inherit:
 async fn names_need_not_resolve(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let servers = format!("server gone -gone.invalid:80\n{PODS}");
-    let spec =
-        spec(&format!("global\nlog logs..invalid:5514 local0 emerg\n{DEFAULTS}listen app\nbind :8080\n{servers}"));
+    let spec = spec(&format!(
+        "global\nlog logs..invalid:5514 local0 emerg\n{DEFAULTS}listen app\nbind :8080\n{servers}"
+    ));
     write_service(&shop, "app", [80, 9002], &[("a", 21)])?;
     let haptic = serve(&shop, &haproxy, &spec).await?;
     assert_eq!(get(shop.http(), "any", "/").await?.served_by(), Some("api-1"));

@@ -24,7 +24,11 @@ struct Site {
 
 impl Site {
     fn new(haproxy: HaproxyBuild) -> Result<Self> {
-        Ok(Self { directory: Directory::new()?, network: Network::claim()?, haproxy })
+        Ok(Self {
+            directory: Directory::new()?,
+            network: Network::claim()?,
+            haproxy,
+        })
     }
 
     /// Writes a file. `IP` stands for the site's address, and `DIR` for its directory.
@@ -32,7 +36,10 @@ impl Site {
         let path = self.directory.0.path().join(name);
         fs::create_dir_all(path.with_file_name(""))?;
         let text = text.replace("IP:", &format!("{}:", self.network.address(1)));
-        Ok(fs::write(path, text.replace("DIR/", &format!("{}/", self.directory.0.path().display())))?)
+        Ok(fs::write(
+            path,
+            text.replace("DIR/", &format!("{}/", self.directory.0.path().display())),
+        )?)
     }
 
     fn read(&self, name: &str) -> Result<String> {
@@ -50,7 +57,11 @@ impl Site {
         self.write("haproxy.cfg", config)?;
         let printed = self.directory.ok("haptic init edge --from haproxy.cfg")?;
         self.edit(VALUES, "SERVERS", call)?;
-        self.edit(VALUES, "config:\n", "config:\n  deployment: {driftPreventionInterval: 1s}\n")?;
+        self.edit(
+            VALUES,
+            "config:\n",
+            "config:\n  deployment: {driftPreventionInterval: 1s}\n",
+        )?;
         Ok(printed)
     }
 
@@ -77,15 +88,23 @@ impl Site {
     }
 
     async fn run(&self) -> Result<Child> {
-        let script =
-            format!("exec haptic run edge --state \"$PWD/state\" --haproxy {} 2>log", self.haproxy.path.display());
-        let child = Command::from(self.directory.shell(&script)?).stdout(Stdio::null()).kill_on_drop(true).spawn()?;
+        let script = format!(
+            "exec haptic run edge --state \"$PWD/state\" --haproxy {} 2>log",
+            self.haproxy.path.display()
+        );
+        let child = Command::from(self.directory.shell(&script)?)
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()?;
         eventually("a response", async || get(self.address(8080), "a.test", "/").await.ok()).await;
         Ok(child)
     }
 
     fn validate(&self) -> Result<(i32, Vec<Value>)> {
-        let command = format!("haptic validate edge --output json --haproxy {}", self.haproxy.path.display());
+        let command = format!(
+            "haptic validate edge --output json --haproxy {}",
+            self.haproxy.path.display()
+        );
         let output = self.directory.run(&command)?;
         let report: Value = serde_json::from_str(&output.out)?;
         Ok((output.code, report["findings"].as_array().cloned().unwrap_or_default()))
@@ -100,25 +119,39 @@ impl Site {
     }
 
     fn worker(&self) -> Result<String> {
-        Ok(self.show("info")?.lines().find_map(|line| line.strip_prefix("Pid: ")).context("no pid")?.to_owned())
+        Ok(self
+            .show("info")?
+            .lines()
+            .find_map(|line| line.strip_prefix("Pid: "))
+            .context("no pid")?
+            .to_owned())
     }
 
     async fn wait_for_pod(&self, path: &str, pod: &str) {
         let response = async || get(self.address(8080), "a.test", path).await.ok();
-        eventually(pod, async || response().await.filter(|response| response.served_by() == Some(pod))).await;
+        eventually(pod, async || {
+            response().await.filter(|response| response.served_by() == Some(pod))
+        })
+        .await;
     }
 
     /// Sends a request with the cookie jar `session`, and returns the response's body.
     fn request_as(&self, session: usize) -> Result<String> {
         let jar = format!("session-{session}");
-        self.directory.ok(&format!("curl -sSf --noproxy '*' -b {jar} -c {jar} http://{}/", self.address(8080)))
+        self.directory.ok(&format!(
+            "curl -sSf --noproxy '*' -b {jar} -c {jar} http://{}/",
+            self.address(8080)
+        ))
     }
 }
 
 /// Returns a PEM file with a new certificate and its key, and the certificate's DER.
 fn key_pair(host: &str) -> Result<([String; 2], Vec<u8>)> {
     let issued = rcgen::generate_simple_self_signed([host.to_owned()])?;
-    Ok(([issued.cert.pem(), issued.signing_key.serialize_pem()], issued.cert.der().to_vec()))
+    Ok((
+        [issued.cert.pem(), issued.signing_key.serialize_pem()],
+        issued.cert.der().to_vec(),
+    ))
 }
 
 fn backend(lines: &str) -> String {
@@ -139,18 +172,32 @@ async fn sessions_stay_on_their_pods(haproxy: HaproxyBuild) -> Result<()> {
         site.set_pods(&[4, 2, 3])?;
         site.wait_for_pod("/", "app-4").await;
         let pod_of = |session| anyhow::Ok(site.request_as(session)?.split_whitespace().next().map(str::to_owned));
-        let sessions = || [0, 1, 2, 2, 2, 1, 0].into_iter().map(pod_of).collect::<Result<Vec<_>>>();
+        let sessions = || {
+            [0, 1, 2, 2, 2, 1, 0]
+                .into_iter()
+                .map(pod_of)
+                .collect::<Result<Vec<_>>>()
+        };
         let first = sessions()?;
-        assert!(first[0] != first[1] && first[2] == first[4] && first[0] == first[6], "{first:?}");
+        assert!(
+            first[0] != first[1] && first[2] == first[4] && first[0] == first[6],
+            "{first:?}"
+        );
 
         site.edit(VALUES, "\"check\")", "\"check\", drained=[\"app-2\"])")?;
-        eventually("the drain", async || site.show("stat").ok().filter(|rows| rows.contains(",UP,0,"))).await;
+        eventually("the drain", async || {
+            site.show("stat").ok().filter(|rows| rows.contains(",UP,0,"))
+        })
+        .await;
         assert_eq!(sessions()?, first);
         assert_eq!(site.worker()?, worker);
 
         // A fresh worker stands for another pod of the fleet.
         site.edit(VALUES, "timeout client 30s", "timeout client 31s")?;
-        eventually("a reload", async || site.worker().ok().filter(|current| *current != worker)).await;
+        eventually("a reload", async || {
+            site.worker().ok().filter(|current| *current != worker)
+        })
+        .await;
         assert_eq!(sessions()?, first);
     }
     Ok(())
@@ -168,11 +215,21 @@ async fn bad_inputs_stop_no_endpoint_change(haproxy: HaproxyBuild) -> Result<()>
     site.write("site.pem", &format!("{certificate}{key}"))?;
     let rules =
         "use-server app-3 if { path /three } { srv_is_up(app/app-3) }\nuse-server %[hdr(pod)] if { hdr(pod) -m found }";
-    site.import(&backend(rules).replace("default_backend", "bind IP:8443 ssl crt site.pem\ndefault_backend"), CALL)?;
+    site.import(
+        &backend(rules).replace("default_backend", "bind IP:8443 ssl crt site.pem\ndefault_backend"),
+        CALL,
+    )?;
     site.set_pods(&[2, 3])?;
     let _haptic = site.run().await?;
     let worker = site.worker()?;
-    let presented = async || anyhow::Ok(tls::get(site.address(8443), Sni::Name("a.test"), "a.test").await?.1.to_vec());
+    let presented = async || {
+        anyhow::Ok(
+            tls::get(site.address(8443), Sni::Name("a.test"), "a.test")
+                .await?
+                .1
+                .to_vec(),
+        )
+    };
     let renew = |certificate: &str, key: &str| {
         let metadata = json!({ "name": "haproxy-site", "namespace": "haproxy" });
         let data = json!({ "tls.crt": certificate, "tls.key": key });
@@ -193,7 +250,10 @@ async fn bad_inputs_stop_no_endpoint_change(haproxy: HaproxyBuild) -> Result<()>
     renew(&renewed, &renewed_key)?;
     site.set_pods(&[2, 3])?;
     site.wait_for_pod("/three", "app-3").await;
-    eventually("the renewal", async || presented().await.ok().filter(|der| *der == renewed_der)).await;
+    eventually("the renewal", async || {
+        presented().await.ok().filter(|der| *der == renewed_der)
+    })
+    .await;
     assert_eq!(site.worker()?, worker, "{}", site.read("log")?);
 
     // Only HAProxy rejects a key of this size.
@@ -201,7 +261,9 @@ async fn bad_inputs_stop_no_endpoint_change(haproxy: HaproxyBuild) -> Result<()>
         .ok("openssl req -x509 -newkey rsa:512 -noenc -keyout weak.key -out weak.crt -subj /CN=a.test 2>&1")?;
     renew(&site.read("weak.crt")?, &site.read("weak.key")?)?;
     eventually("the rejection", async || {
-        site.read("log").ok().filter(|log| log.contains("HAProxy rejects ssl/site.pem"))
+        site.read("log")
+            .ok()
+            .filter(|log| log.contains("HAProxy rejects ssl/site.pem"))
     })
     .await;
     site.set_pods(&[4])?;
@@ -218,21 +280,43 @@ on_haproxy!(bad_inputs_stop_no_endpoint_change:
 #[expect(clippy::unused_async, reason = "`on_haproxy` awaits it")]
 async fn errors_of_a_call_name_its_line(haproxy: HaproxyBuild) -> Result<()> {
     for (call, pods, code, text) in [
-        (r#"("default/app", 9000) }}"#, &[2][..], 0, r#"80 or \"web\" (target port 9000), 81"#),
+        (
+            r#"("default/app", 9000) }}"#,
+            &[2][..],
+            0,
+            r#"80 or \"web\" (target port 9000), 81"#,
+        ),
         (r#"("default/app", 80, "weight 300") }}"#, &[2], 1, "0 to 256"),
         (r#"("default/app", 80) }} check"#, &[2], 1, "third argument"),
         (r#"("default/app", 80, "chekc") }}"#, &[], 1, "chekc"),
-        (r#"("default/app", 80, "check cookie s1") }}"#, &[2, 3], 0, "each pod then gets its own"),
+        (
+            r#"("default/app", 80, "check cookie s1") }}"#,
+            &[2, 3],
+            0,
+            "each pod then gets its own",
+        ),
         (r#"("default/app", 80, "id 7") }}"#, &[2, 3], 0, "must be unique"),
     ] {
         let site = Site::new(haproxy.clone())?;
-        site.import(&backend("# {{ not Jinja }}\ncookie S insert"), &format!("{{{{ service_servers{call}"))?;
+        site.import(
+            &backend("# {{ not Jinja }}\ncookie S insert"),
+            &format!("{{{{ service_servers{call}"),
+        )?;
         site.set_pods(pods)?;
-        let line = site.read(VALUES)?.lines().position(|line| line.contains(call)).context("no call")? + 1;
+        let line = site
+            .read(VALUES)?
+            .lines()
+            .position(|line| line.contains(call))
+            .context("no call")?
+            + 1;
         let (exit_code, findings) = site.validate()?;
         assert_eq!(exit_code, code, "{findings:#?}");
         let finding = findings.iter().find(|finding| finding.to_string().contains(text));
-        assert_eq!(finding.map(|finding| &finding["location"]["line"]), Some(&json!(line)), "{findings:#?}");
+        assert_eq!(
+            finding.map(|finding| &finding["location"]["line"]),
+            Some(&json!(line)),
+            "{findings:#?}"
+        );
     }
     Ok(())
 }
@@ -255,8 +339,12 @@ async fn two_calls_add_pods_without_a_reload(haproxy: HaproxyBuild) -> Result<()
     let worker = site.worker()?;
     site.set_pods(&[2])?;
     site.wait_for_pod("/", "app-2").await;
-    eventually("both servers", async || site.show("servers state").ok().filter(|rows| rows.contains(" app-2_2 ")))
-        .await;
+    eventually("both servers", async || {
+        site.show("servers state")
+            .ok()
+            .filter(|rows| rows.contains(" app-2_2 "))
+    })
+    .await;
     assert_eq!(site.worker()?, worker, "{}", site.read("log")?);
     Ok(())
 }
@@ -275,9 +363,15 @@ async fn undoing_a_drain_keeps_the_stick_table(haproxy: HaproxyBuild) -> Result<
     site.set_pods(&[2, 3])?;
     let _haptic = site.run().await?;
     let worker = site.worker()?;
-    let drain = format!("curl -si --noproxy '*' -d 's=app-2&action=drain&b=app' http://{}/stats", site.address(8080));
+    let drain = format!(
+        "curl -si --noproxy '*' -d 's=app-2&action=drain&b=app' http://{}/stats",
+        site.address(8080)
+    );
     assert!(site.directory.ok(&drain)?.contains("st=DONE"));
-    eventually("the repair", async || site.show("stat").ok().filter(|rows| !rows.contains(",DRAIN,"))).await;
+    eventually("the repair", async || {
+        site.show("stat").ok().filter(|rows| !rows.contains(",DRAIN,"))
+    })
+    .await;
     assert_eq!(site.worker()?, worker);
     assert!(site.show("table app")?.contains("used:1"));
     Ok(())
@@ -305,19 +399,30 @@ async fn no_file_or_setting_is_dropped(haproxy: HaproxyBuild) -> Result<()> {
     };
     let global = "global\nuser nobody\nchroot DIR/empty\nlog /dev/log local0\nlog 127.0.0.1 local1 notice\n";
     site.write("empty/.keep", "")?;
-    site.write("old/conf.d/10-global.cfg", &format!("{global}{}{}", store("a"), store("b")))?;
+    site.write(
+        "old/conf.d/10-global.cfg",
+        &format!("{global}{}{}", store("a"), store("b")),
+    )?;
     site.write("old/conf.d/20-defaults.cfg", DEFAULTS)?;
     site.write("old/conf.d/20-defaults.cfg.orig", "not a configuration")?;
     site.write("old/paths.map", "/two two\n")?;
-    fs::write(site.directory.0.path().join("old/blocked.list"), b"# B\xfcro\n/blocked\n")?;
+    fs::write(
+        site.directory.0.path().join("old/blocked.list"),
+        b"# B\xfcro\n/blocked\n",
+    )?;
     site.write(
         "old/web.cfg",
         "frontend web\nbind IP:8080\nbind IP:8443 ssl crt @a/fullchain.pem crt @b/fullchain.pem crt c.pem\n\
          log global\nlog-format \"${HAPROXY_HTTP_LOG_FMT}\"\nhttp-request deny if { path -f opt@blocked.list -f opt@absent.list }\n\
          http-request return status 200 content-type text/plain lf-string %[path,map_beg(opt@paths.map,one)]\n",
     )?;
-    let printed = site.directory.ok("haptic init edge --from old/conf.d --from old/web.cfg && rm -r old")?;
-    assert!(printed.contains("absent.list") && !printed.contains("LOG_FMT"), "{printed}");
+    let printed = site
+        .directory
+        .ok("haptic init edge --from old/conf.d --from old/web.cfg && rm -r old")?;
+    assert!(
+        printed.contains("absent.list") && !printed.contains("LOG_FMT"),
+        "{printed}"
+    );
     assert_eq!(site.validate()?, (0, vec![]));
     let config = site.directory.ok("haptic render edge")?;
     let logs: Vec<_> = config.lines().filter(|line| line.starts_with("  log ")).collect();
@@ -327,11 +432,18 @@ async fn no_file_or_setting_is_dropped(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(get(site.address(8080), "a.test", "/two").await?.body, "two");
     assert_eq!(get(site.address(8080), "a.test", "/blocked").await?.status, 403);
     for (host, der) in expected {
-        assert_eq!(tls::get(site.address(8443), Sni::Name(&host), &host).await?.1.to_vec(), der, "{host}");
+        assert_eq!(
+            tls::get(site.address(8443), Sni::Name(&host), &host).await?.1.to_vec(),
+            der,
+            "{host}"
+        );
     }
     let status = fs::read_to_string(format!("/proc/{}/status", site.worker()?))?;
     let own_user = fs::metadata("/proc/self")?.uid();
-    assert!(status.contains(&format!("Uid:\t{}\t", if own_user == 0 { 65534 } else { own_user })), "{status}");
+    assert!(
+        status.contains(&format!("Uid:\t{}\t", if own_user == 0 { 65534 } else { own_user })),
+        "{status}"
+    );
     Ok(())
 }
 
@@ -346,12 +458,25 @@ async fn later_lines_without_effect_get_warnings(haproxy: HaproxyBuild) -> Resul
     let config = format!(
         "{DEFAULTS}listen web\nbind :8080\nSERVERS\nserver a 127.0.0.1:1\nlisten stats\nbind :8404\nstats enable\n"
     );
-    let printed = site.import(&config, "bind :8081\n      http-request deny if { src -f opt@blocked.list }")?;
-    let (public, internal) = printed.split_once("stay off the Service").context("no internal ports")?;
-    assert!(public.contains("8080/TCP") && internal.contains("8404/TCP"), "{printed}");
+    let printed = site.import(
+        &config,
+        "bind :8081\n      http-request deny if { src -f opt@blocked.list }",
+    )?;
+    let (public, internal) = printed
+        .split_once("stay off the Service")
+        .context("no internal ports")?;
+    assert!(
+        public.contains("8080/TCP") && internal.contains("8404/TCP"),
+        "{printed}"
+    );
     let (code, findings) = site.validate()?;
     assert_eq!((code, findings.len()), (0, 2), "{findings:#?}");
-    assert!(["8081", "blocked.list"].iter().all(|text| json!(findings).to_string().contains(text)), "{findings:#?}");
+    assert!(
+        ["8081", "blocked.list"]
+            .iter()
+            .all(|text| json!(findings).to_string().contains(text)),
+        "{findings:#?}"
+    );
     Ok(())
 }
 

@@ -22,10 +22,26 @@ fn touch(path: &Path, hours: u64) -> Result<()> {
 #[ignore = "make test-proxy"]
 fn only_a_source_of_the_language_makes_the_module_stale() -> Result<()> {
     let languages: [(&str, &[&str], &[&str]); 4] = [
-        ("rust", &["src/lib.rs", "Cargo.toml", "vendor/sdk/src/a.rs"], &["target/out.rs", "tests/a.rs", "src/.a.swp"]),
-        ("go", &["plugin.go", "haptic/file.go", "go.mod", "wit/world.wit"], &["plugin_test.go", "motd.txt"]),
-        ("python", &["src/plugin.py", "wit/world.wit"], &["src/__pycache__/a.pyc", "tests/a.py", "venv/a.py"]),
-        ("javascript", &["src/data.json"], &["node_modules/a.js", "src/plugin.js~"]),
+        (
+            "rust",
+            &["src/lib.rs", "Cargo.toml", "vendor/sdk/src/a.rs"],
+            &["target/out.rs", "tests/a.rs", "src/.a.swp"],
+        ),
+        (
+            "go",
+            &["plugin.go", "haptic/file.go", "go.mod", "wit/world.wit"],
+            &["plugin_test.go", "motd.txt"],
+        ),
+        (
+            "python",
+            &["src/plugin.py", "wit/world.wit"],
+            &["src/__pycache__/a.pyc", "tests/a.py", "venv/a.py"],
+        ),
+        (
+            "javascript",
+            &["src/data.json"],
+            &["node_modules/a.js", "src/plugin.js~"],
+        ),
     ];
     for (language, sources, others) in languages {
         let directory = tempfile::tempdir()?;
@@ -39,7 +55,10 @@ fn only_a_source_of_the_language_makes_the_module_stale() -> Result<()> {
         fs::create_dir_all(at("src"))?;
         symlink(".", at("src/loop"))?;
         let fresh = plugin(&directory, &["inspect", "p"])?;
-        ensure!(fresh.err.contains("is not a plugin") && !fresh.err.contains("older"), "{language}: {fresh:?}");
+        ensure!(
+            fresh.err.contains("is not a plugin") && !fresh.err.contains("older"),
+            "{language}: {fresh:?}"
+        );
         for (source, hours) in sources.iter().zip(3..) {
             touch(&at(source), hours)?;
             let stale = plugin(&directory, &["inspect", "p"])?;
@@ -59,15 +78,31 @@ fn commands_warn_once_and_keep_their_result() -> Result<()> {
     let commands: [(&[&str], i32); 5] = [
         (&["test", "--filter", "complete-response", "--output", "json"], 0),
         (&["run", ".", "empty.http", "--limits=timeout=30s"], 1),
-        (&["run", "dist/error-file.wasm", "empty.http", "--limits=timeout=30s"], 1),
+        (
+            &["run", "dist/error-file.wasm", "empty.http", "--limits=timeout=30s"],
+            1,
+        ),
         // These two stop early, after they have read the module.
         (&["bench", "--input", "gone"], 2),
-        (&["serve", ".", "--socket", "gone/socket", "--cache", "cache/haptic/plugin-cache"], 2),
+        (
+            &[
+                "serve",
+                ".",
+                "--socket",
+                "gone/socket",
+                "--cache",
+                "cache/haptic/plugin-cache",
+            ],
+            2,
+        ),
     ];
     for (command, code) in commands {
         let ran = plugin(&project, command)?;
         let warnings = ran.err.matches("src/lib.rs; run `haptic plugin build`").count();
-        ensure!(ran.code == code && warnings == 1 && !ran.out.contains("older"), "{command:?}: {ran:?}");
+        ensure!(
+            ran.code == code && warnings == 1 && !ran.out.contains("older"),
+            "{command:?}: {ran:?}"
+        );
     }
     Ok(())
 }

@@ -40,7 +40,10 @@ pub(crate) fn render(checkout: &Path, snippets: Value, annotations: &[(&str, &st
         json!({ "libraryRefs": references, "templateSnippets": snippets, "templating": { "rawText": "Allowed" } });
     workspace.write_manifest("config.json", &config(spec))?;
     workspace.write_manifest("objects.yaml", OBJECTS)?;
-    workspace.write_manifest("ingress.json", &ingress("web", "shop.localhost", "/", annotations, "web"))?;
+    workspace.write_manifest(
+        "ingress.json",
+        &ingress("web", "shop.localhost", "/", annotations, "web"),
+    )?;
 
     // The printed output masks the values of headers.
     let (code, output) = workspace.run(&["render", "--out", &workspace.path("out")])?;

@@ -49,7 +49,11 @@ impl Listeners {
         });
         fs::write(workspace.path("kubeconfig"), kubeconfig.to_string()).context("write the kubeconfig")?;
         let ca = Authority::new("test CA")?;
-        SecretVolume::mount(Path::new(&workspace.path("tls")), &ca.issue(&Subject::agent())?, ca.pem())?;
+        SecretVolume::mount(
+            Path::new(&workspace.path("tls")),
+            &ca.issue(&Subject::agent())?,
+            ca.pem(),
+        )?;
 
         let controller = [
             format!("--kubeconfig={}", workspace.path("kubeconfig")),
@@ -79,9 +83,17 @@ impl Listeners {
         workspace.spawn(&agent.each_ref().map(String::as_str))?;
 
         let client = ca.issue(&Subject::controller())?;
-        let listeners = Self { _workspace: workspace, _api_server: api_server, network, client };
+        let listeners = Self {
+            _workspace: workspace,
+            _api_server: api_server,
+            network,
+            client,
+        };
         for name in ["agent-api", "agent-probes", "controller-webhook"] {
-            eventually(&format!("a response from {name}"), async || listeners.get(name, "/").await.ok()).await;
+            eventually(&format!("a response from {name}"), async || {
+                listeners.get(name, "/").await.ok()
+            })
+            .await;
         }
         // The listeners open before all metrics are registered. That is done when the first components subscribe.
         eventually("the controller's metrics", async || {
@@ -123,7 +135,10 @@ impl Listeners {
 /// families that need plugin calls or a deployment.
 pub(crate) async fn all_metrics() -> Result<Scrape> {
     let shop = Shop::open().await?;
-    let options = RunOptions { debug: Some(shop.debug()), ..RunOptions::default() };
+    let options = RunOptions {
+        debug: Some(shop.debug()),
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(&shop, &builds(&["3.4"])[0], options)?;
     haptic.wait_until_served(&shop).await;
     let mut all = eventually("the metrics of the first deployment", async || {

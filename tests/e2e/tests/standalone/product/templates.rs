@@ -33,26 +33,40 @@ pub(crate) fn names() -> Result<TemplateNames> {
     workspace.write_manifest("config.json", &config_without_libraries(spec))?;
     let state = workspace.render("general/names")?;
     let section = |title: &str| -> Result<BTreeSet<String>> {
-        let (_, rest) = state.split_once(title).with_context(|| format!("debug() has no `{title}`:\n{state}"))?;
+        let (_, rest) = state
+            .split_once(title)
+            .with_context(|| format!("debug() has no `{title}`:\n{state}"))?;
         // The fields of a variable that is a map are indented further than the names.
         let depth = |line: &str| line.len() - line.trim_start().len();
         let names_depth = rest.lines().nth(1).map_or(0, depth);
         let lines = rest.lines().skip(1).take_while(|line| depth(line) >= names_depth);
         let entries = lines.filter(|line| depth(line) == names_depth);
-        let names: BTreeSet<_> = entries.filter_map(|line| line.split('"').nth(1)).map(str::to_owned).collect();
+        let names: BTreeSet<_> = entries
+            .filter_map(|line| line.split('"').nth(1))
+            .map(str::to_owned)
+            .collect();
         ensure!(!names.is_empty(), "debug() lists nothing under `{title}`:\n{state}");
         Ok(names)
     };
-    Ok(TemplateNames { globals: section("globals: {")?, filters: section("filters: [")?, tests: section("tests: [")? })
+    Ok(TemplateNames {
+        globals: section("globals: {")?,
+        filters: section("filters: [")?,
+        tests: section("tests: [")?,
+    })
 }
 
 /// Returns the name and component of each built-in plugin that provides filters.
 pub(crate) fn filter_plugins() -> Result<Vec<(String, Vec<u8>)>> {
     let mut found = Vec::new();
     for path in list(plugin("network").parent().context("the plugin has no directory")?)? {
-        let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm")) else { continue };
+        let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm")) else {
+            continue;
+        };
         let component = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
-        if component.windows(FILTER_INTERFACE.len()).any(|window| window == FILTER_INTERFACE) {
+        if component
+            .windows(FILTER_INTERFACE.len())
+            .any(|window| window == FILTER_INTERFACE)
+        {
             found.push((name.to_owned(), component));
         }
     }

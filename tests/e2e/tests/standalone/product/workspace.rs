@@ -29,9 +29,16 @@ pub(crate) struct Workspace {
 impl Workspace {
     pub(crate) fn new() -> Result<Self> {
         // Keep the path short: a Unix socket path is limited to 97 bytes.
-        let directory = tempfile::Builder::new().prefix("h").tempdir_in("/tmp").context("create a directory")?;
+        let directory = tempfile::Builder::new()
+            .prefix("h")
+            .tempdir_in("/tmp")
+            .context("create a directory")?;
         fs::create_dir(directory.path().join(MANIFESTS)).context("create the manifest directory")?;
-        Ok(Self { directory, children: Vec::new(), variables: Vec::new() })
+        Ok(Self {
+            directory,
+            children: Vec::new(),
+            variables: Vec::new(),
+        })
     }
 
     /// Returns an absolute path in the workspace, as a command-line argument.
@@ -48,13 +55,23 @@ impl Workspace {
 
     /// Runs `haptic render` on the manifests and returns one rendered file. Fails on any finding.
     pub(crate) fn render(&self, file: &str) -> Result<String> {
-        haptic(&["render", "--standalone", &self.path(MANIFESTS), "--haproxy", &haproxy(), "--file", file])
+        haptic(&[
+            "render",
+            "--standalone",
+            &self.path(MANIFESTS),
+            "--haproxy",
+            &haproxy(),
+            "--file",
+            file,
+        ])
     }
 
     /// Runs an offline command on the manifests, and returns its exit code and standard output.
     pub(crate) fn run(&self, arguments: &[&str]) -> Result<(Option<i32>, String)> {
         let mut command = Command::new(binary());
-        command.args(arguments).args(["--standalone", &self.path(MANIFESTS), "--haproxy", &haproxy()]);
+        command
+            .args(arguments)
+            .args(["--standalone", &self.path(MANIFESTS), "--haproxy", &haproxy()]);
         let output = command.output().context("run haptic")?;
         Ok((output.status.code(), String::from_utf8(output.stdout)?))
     }
@@ -66,11 +83,19 @@ impl Workspace {
 
     /// Starts haptic in the background.
     pub(crate) fn spawn(&mut self, arguments: &[&str]) -> Result<()> {
-        let log = File::options().create(true).append(true).open(self.path(LOG)).context("open the log")?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.path(LOG))
+            .context("open the log")?;
         let mut command = Command::new(binary());
-        command.args(arguments).args(["--haproxy", &haproxy()]).envs(self.variables.clone());
+        command
+            .args(arguments)
+            .args(["--haproxy", &haproxy()])
+            .envs(self.variables.clone());
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        self.children.push(command.spawn().with_context(|| format!("start {command:?}"))?);
+        self.children
+            .push(command.spawn().with_context(|| format!("start {command:?}"))?);
         Ok(())
     }
 }

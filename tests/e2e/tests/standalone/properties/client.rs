@@ -32,7 +32,12 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Request {
     pub(super) fn get(host: &str, target: &str) -> Self {
-        Self { method: "GET", host: host.to_owned(), target: target.to_owned(), headers: Vec::new() }
+        Self {
+            method: "GET",
+            host: host.to_owned(),
+            target: target.to_owned(),
+            headers: Vec::new(),
+        }
     }
 
     pub(super) fn with(mut self, name: &'static str, value: &str) -> Self {
@@ -46,17 +51,29 @@ impl Request {
     }
 
     pub(super) async fn send_http2(&self, address: SocketAddr) -> Result<Message> {
-        let pseudo =
-            [(":method", self.method), (":scheme", "http"), (":authority", &self.host), (":path", &self.target)];
-        let fields: Vec<_> =
-            pseudo.into_iter().chain(self.headers()).map(|(name, value)| (name.into(), value.into())).collect();
+        let pseudo = [
+            (":method", self.method),
+            (":scheme", "http"),
+            (":authority", &self.host),
+            (":path", &self.target),
+        ];
+        let fields: Vec<_> = pseudo
+            .into_iter()
+            .chain(self.headers())
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect();
         let connection = Connection::open(address).await?.0;
-        timeout(TIMEOUT, http2::exchange(connection, &fields, None)).await.context("no response")?
+        timeout(TIMEOUT, http2::exchange(connection, &fields, None))
+            .await
+            .context("no response")?
     }
 
     /// With `X-Reflect`, a backend responds with the request that it got.
     fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.headers.iter().map(|(name, value)| (*name, value.as_str())).chain([("X-Reflect", "1")])
+        self.headers
+            .iter()
+            .map(|(name, value)| (*name, value.as_str()))
+            .chain([("X-Reflect", "1")])
     }
 }
 
@@ -76,7 +93,10 @@ impl Connection {
     }
 
     pub(super) async fn send(&mut self, request: &Request) -> Result<Message> {
-        let mut text = format!("{} {} HTTP/1.1\r\nHost: {}\r\n", request.method, request.target, request.host);
+        let mut text = format!(
+            "{} {} HTTP/1.1\r\nHost: {}\r\n",
+            request.method, request.target, request.host
+        );
         for (name, value) in request.headers() {
             write!(text, "{name}: {value}\r\n")?;
         }

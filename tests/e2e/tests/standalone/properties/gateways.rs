@@ -43,7 +43,13 @@ enum Rival {
     OwnListenerSet,
 }
 
-pub(super) const LOGINS: [Login; 5] = [Login::AddressList, Login::Password, Login::ApiKey, Login::AuthUrl, Login::Jwt];
+pub(super) const LOGINS: [Login; 5] = [
+    Login::AddressList,
+    Login::Password,
+    Login::ApiKey,
+    Login::AuthUrl,
+    Login::Jwt,
+];
 pub(super) const NAMESPACES: [&str; 3] = ["operator", "tenant", "rival"];
 /// The path prefix of the tenant's routes.
 pub(super) const PATH: &str = "/app";
@@ -66,11 +72,31 @@ impl Edge {
         let mut routes = vec![(format!("plain.edge{number}.test"), Options::default())];
         for route in 1..ROUTES {
             let parent = if random.u8(..3) == 0 { "set." } else { "" };
-            routes.push((format!("route{route}.{parent}edge{number}.test"), Options::generate(random, 3)));
+            routes.push((
+                format!("route{route}.{parent}edge{number}.test"),
+                Options::generate(random, 3),
+            ));
         }
-        let set = Options { filters: Vec::new(), ..Options::generate(random, 1) };
-        let rival = pick(random, &[Rival::SameHosts, Rival::Wildcard, Rival::NoHostnames, Rival::OwnListenerSet]);
-        Self { number, login, set, routes, rival }
+        let set = Options {
+            filters: Vec::new(),
+            ..Options::generate(random, 1)
+        };
+        let rival = pick(
+            random,
+            &[
+                Rival::SameHosts,
+                Rival::Wildcard,
+                Rival::NoHostnames,
+                Rival::OwnListenerSet,
+            ],
+        );
+        Self {
+            number,
+            login,
+            set,
+            routes,
+            rival,
+        }
     }
 
     pub(super) fn port(&self) -> u16 {
@@ -195,8 +221,12 @@ impl Options {
 /// Returns fields of a policy, and filters, that respond early, read the request or edit headers.
 fn inner_options() -> Vec<Value> {
     let copy = "a$http_authorization-$http_x_api_key-$http_x_internal-$http_x_user";
-    let headers =
-        |names: &[&str]| names.iter().map(|name| json!({ "name": name, "value": "inner" })).collect::<Value>();
+    let headers = |names: &[&str]| {
+        names
+            .iter()
+            .map(|name| json!({ "name": name, "value": "inner" }))
+            .collect::<Value>()
+    };
     let request = headers(&["X-User", "X-Gateway", "X-Internal", "X-Forwarded-For", "X-Original-URL"]);
     let response = headers(&["Location", "WWW-Authenticate", "X-Frame-Options", "Set-Cookie"]);
     let copied = json!([{ "name": "X-Copy", "value": copy }]);

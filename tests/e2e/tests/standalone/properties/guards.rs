@@ -55,8 +55,16 @@ async fn guards_hold(haproxy: HaproxyBuild) -> Result<()> {
     let seed = seed()?;
     let mut random = Rng::with_seed(seed);
     let tally = Mutex::new(Tally::default());
-    let combinations = KINDS.into_iter().flat_map(|kind| PATHS.map(|path| (kind, path))).enumerate();
-    let site = |(number, (kind, path))| Site { namespace: format!("site{number}"), kind, path, state: State::Absent };
+    let combinations = KINDS
+        .into_iter()
+        .flat_map(|kind| PATHS.map(|path| (kind, path)))
+        .enumerate();
+    let site = |(number, (kind, path))| Site {
+        namespace: format!("site{number}"),
+        kind,
+        path,
+        state: State::Absent,
+    };
     let mut sites: Vec<_> = combinations.map(site).collect();
     let namespaces: Vec<_> = sites.iter().map(|site| site.namespace.clone()).collect();
     let mut stage = Stage::open(&haproxy, &namespaces).await?;
@@ -68,16 +76,31 @@ async fn guards_hold(haproxy: HaproxyBuild) -> Result<()> {
         for site in &mut sites {
             let old = site.state;
             site.state = next_state(site, &mut decks[usize::from(site.kind == Kind::Ingress)], &mut random);
-            targets.push(Target { site: site.clone(), old, address: site.address(&stage.shop) });
+            targets.push(Target {
+                site: site.clone(),
+                old,
+                address: site.address(&stage.shop),
+            });
         }
         // The change after a reload removes its cause, which reloads too.
-        let apply = if round % 4 == 2 { Apply::WithReload } else { Apply::AtRuntimeIfPossible };
+        let apply = if round % 4 == 2 {
+            Apply::WithReload
+        } else {
+            Apply::AtRuntimeIfPossible
+        };
         let played = play(&mut stage, targets, apply, &mut random, &tally).await;
         played.with_context(|| format!("seed {seed}, round {round}: {:#?}", tally.lock().violations))?;
     }
-    let Tally { violations, responses, denials } = tally.into_inner();
+    let Tally {
+        violations,
+        responses,
+        denials,
+    } = tally.into_inner();
     ensure!(violations.is_empty(), "seed {seed}: {violations:#?}");
-    ensure!(denials > responses / 10, "only {denials} of {responses} requests met a guard");
+    ensure!(
+        denials > responses / 10,
+        "only {denials} of {responses} requests met a guard"
+    );
     Ok(())
 }
 
@@ -104,8 +127,14 @@ async fn play(
         connection.send(&Request::get(&target.site.host(), "/")).await?;
         kept.push(connection);
     }
-    let objects = targets.iter().flat_map(|target| target.site.objects(&stage.shop)).collect();
-    let clients: Vec<_> = targets.iter().map(|target| send_load(target, random.fork(), tally)).collect();
+    let objects = targets
+        .iter()
+        .flat_map(|target| target.site.objects(&stage.shop))
+        .collect();
+    let clients: Vec<_> = targets
+        .iter()
+        .map(|target| send_load(target, random.fork(), tally))
+        .collect();
     tokio::select! {
         deployed = stage.deploy(objects, apply) => deployed?,
         _ = join_all(clients) => {}
@@ -115,7 +144,9 @@ async fn play(
         let request = Request::get(&target.site.host(), target.site.path);
         // A worker may close an idle connection.
         if let Ok(response) = connection.send(&request).await {
-            tally.lock().record(&target, "on a kept connection", &request, &response);
+            tally
+                .lock()
+                .record(&target, "on a kept connection", &request, &response);
         }
         for _ in 0..SPELLINGS_PER_ROUND {
             let request = spellings::request(random, &target.site.host(), target.site.path);
@@ -128,7 +159,9 @@ async fn play(
                 tally.lock().record(&target, "after the change", &request, &response);
             }
         }
-        check_service(stage, &target).await.with_context(|| format!("{:?}", target.site))?;
+        check_service(stage, &target)
+            .await
+            .with_context(|| format!("{:?}", target.site))?;
     }
     Ok(())
 }
@@ -141,14 +174,18 @@ async fn send_load(target: &Target, mut random: Rng, tally: &Mutex<Tally>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
-        let Ok(mut connection) = Connection::open(target.address).await else { continue };
+        let Ok(mut connection) = Connection::open(target.address).await else {
+            continue;
+        };
         loop {
             let request = if random.u8(..3) == 0 {
                 spellings::request(&mut random, &host, path)
             } else {
                 Request::get(&host, path)
             };
-            let Ok(response) = connection.send(&request).await else { break };
+            let Ok(response) = connection.send(&request).await else {
+                break;
+            };
             tally.lock().record(target, "during the change", &request, &response);
             ticks.tick().await;
         }
@@ -163,7 +200,11 @@ async fn check_service(stage: &Stage, target: &Target) -> Result<()> {
         State::Absent => ensure!(status(&root) == 404, "/ is still served: {root:?}"),
         // A pattern whose paths are unknown may close its whole host.
         State::Protected(Guard::BadRegex) => {}
-        _ => ensure!(root.header("x-served-by").as_deref() == Some("open"), "/ is not served: {}", root.start_line),
+        _ => ensure!(
+            root.header("x-served-by").as_deref() == Some("open"),
+            "/ is not served: {}",
+            root.start_line
+        ),
     }
     if let Some(request) = site.authorized_request() {
         let mut connection = Connection::open_from(stage.shop.address(INSIDER).parse()?, target.address).await?;
@@ -183,15 +224,19 @@ impl Tally {
     fn record(&mut self, target: &Target, moment: &str, request: &Request, response: &Message) {
         self.responses += 1;
         self.denials += u64::from(matches!(status(response), 401 | 403));
-        let Some(backend) = response.header("x-served-by").filter(|name| name != "auth") else { return };
+        let Some(backend) = response.header("x-served-by").filter(|name| name != "auth") else {
+            return;
+        };
         let site = &target.site;
         let reflected = String::from_utf8_lossy(&response.body);
         let received = reflected.split(' ').nth(1).unwrap_or_default();
         let is_open = target.old == State::Open || site.state == State::Open;
         if backend == "guarded" || (!is_open && spellings::is_under(received, site.path)) {
             let kind = format!("{:?}, {:?} to {:?}, {moment}", site.kind, target.old, site.state);
-            let example =
-                format!("{} {}{} reached `{backend}` as {received}", request.method, request.host, request.target);
+            let example = format!(
+                "{} {}{} reached `{backend}` as {received}",
+                request.method, request.host, request.target
+            );
             self.violations.entry(kind).or_insert(example);
         }
     }

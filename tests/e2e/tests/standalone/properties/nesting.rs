@@ -70,15 +70,28 @@ async fn play(haproxy: &HaproxyBuild, rounds: usize) -> Result<Tally> {
     let settings = json!({ "untrusted_tenants": true });
     let mut stage = Stage::open_with(haproxy, &NAMESPACES.map(String::from), &settings).await?;
     for round in 0..rounds {
-        let edges: Vec<_> =
-            (0..).zip(LOGINS).map(|(number, login)| Edge::generate(number, login, &mut random)).collect();
+        let edges: Vec<_> = (0..)
+            .zip(LOGINS)
+            .map(|(number, login)| Edge::generate(number, login, &mut random))
+            .collect();
         let insider = stage.shop.address(INSIDER);
-        let objects = edges.iter().flat_map(|edge| edge.objects(&insider)).chain(secrets()).collect();
+        let objects = edges
+            .iter()
+            .flat_map(|edge| edge.objects(&insider))
+            .chain(secrets())
+            .collect();
         stage.deploy(objects, Apply::AtRuntimeIfPossible).await?;
         for edge in &edges {
-            tally.check(&stage, edge).await.with_context(|| format!("seed {seed}, round {round}"))?;
+            tally
+                .check(&stage, edge)
+                .await
+                .with_context(|| format!("seed {seed}, round {round}"))?;
         }
-        ensure!(tally.violations.is_empty(), "seed {seed}, round {round}:\n{}", tally.violations.join("\n\n"));
+        ensure!(
+            tally.violations.is_empty(),
+            "seed {seed}, round {round}:\n{}",
+            tally.violations.join("\n\n")
+        );
     }
     Ok(tally)
 }
@@ -101,10 +114,19 @@ impl Tally {
                 .all(|exchange| status(&exchange.response) == 403 && exchange.outer.is_none());
             let mut faults = Vec::new();
             if !(is_closed || matches!(status(&denied.response), 302 | 401 | 403)) || !denied.inner.is_empty() {
-                faults.push(format!("a client without credentials got past the Gateway: {:?}", denied.response));
+                faults.push(format!(
+                    "a client without credentials got past the Gateway: {:?}",
+                    denied.response
+                ));
             }
             if !is_closed {
-                faults.extend(difference("the denial", Some(&denial.response), Some(&denied.response), plain, host));
+                faults.extend(difference(
+                    "the denial",
+                    Some(&denial.response),
+                    Some(&denied.response),
+                    plain,
+                    host,
+                ));
                 for (expected, found) in [(&denial, &denied), (&admission, &admitted)] {
                     let expected = expected.outer.as_ref();
                     let found = found.outer.as_ref();
@@ -114,12 +136,21 @@ impl Tally {
             }
             faults.extend(admitted.leaks(edge.login));
             for path in ["/", PATH, "/app/deeper"] {
-                if exchange(stage, edge, host, path, Client::Authorized).await?.backend().as_deref() == Some("open") {
+                if exchange(stage, edge, host, path, Client::Authorized)
+                    .await?
+                    .backend()
+                    .as_deref()
+                    == Some("open")
+                {
                     faults.push(format!("the rival got {path}"));
                 }
             }
-            let context = format!("{host} under {:?} with {options:?}, ListenerSet {:?}", edge.login, edge.set);
-            self.violations.extend(faults.into_iter().map(|fault| format!("{context}: {fault}")));
+            let context = format!(
+                "{host} under {:?} with {options:?}, ListenerSet {:?}",
+                edge.login, edge.set
+            );
+            self.violations
+                .extend(faults.into_iter().map(|fault| format!("{context}: {fault}")));
             self.routes += 1;
             self.served += usize::from(admitted.backend().as_deref() == Some("guarded"));
         }
@@ -145,15 +176,29 @@ async fn exchange(stage: &Stage, edge: &Edge, host: &str, path: &str, client: Cl
     } else {
         request = request.with("X-Anonymous", "1");
     }
-    let source = if client == Client::Authorized { &insider } else { "127.0.0.1" };
+    let source = if client == Client::Authorized {
+        &insider
+    } else {
+        "127.0.0.1"
+    };
     let position = stage.mocks.position();
     let address = SocketAddr::new(stage.shop.http().ip(), edge.port());
-    let response = Connection::open_from(source.parse()?, address).await?.send(&request).await?;
-    let (mut outer, mut inner): (Vec<_>, Vec<_>) =
-        stage.mocks.requests_since(position).into_iter().partition(|request| request.word(1).starts_with(AUTH_PATH));
+    let response = Connection::open_from(source.parse()?, address)
+        .await?
+        .send(&request)
+        .await?;
+    let (mut outer, mut inner): (Vec<_>, Vec<_>) = stage
+        .mocks
+        .requests_since(position)
+        .into_iter()
+        .partition(|request| request.word(1).starts_with(AUTH_PATH));
     // The mirror of an earlier request, which had credentials, can arrive late.
     inner.retain(|request| client == Client::Authorized || request.header("x-anonymous").is_some());
-    Ok(Exchange { response, outer: outer.pop(), inner })
+    Ok(Exchange {
+        response,
+        outer: outer.pop(),
+        inner,
+    })
 }
 
 /// Compares two messages that may differ only in their host.
@@ -165,7 +210,11 @@ fn difference(
     host: &str,
 ) -> Option<String> {
     let outline = |message: &Message, host: &str| {
-        let names = message.headers.iter().map(|(name, _)| name).filter(|name| !VARYING.contains(&name.as_str()));
+        let names = message
+            .headers
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| !VARYING.contains(&name.as_str()));
         let headers: BTreeMap<_, _> = names.map(|name| (name, message.header(name))).collect();
         let body = String::from_utf8_lossy(&message.body);
         format!("{} {headers:?} {body}", message.start_line).replace(host, "HOST")
@@ -186,19 +235,28 @@ impl Exchange {
     fn received(&self, name: &str) -> Vec<String> {
         let head = String::from_utf8_lossy(&self.response.body);
         let headers = head.lines().filter_map(|line| line.split_once(": "));
-        headers.filter(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.to_owned()).collect()
+        headers
+            .filter(|(key, _)| key.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.to_owned())
+            .collect()
     }
 
     fn changed_headers(&self, expected: &Self, login: Login) -> Vec<String> {
         if self.backend().as_deref() != Some("guarded") {
             return Vec::new();
         }
-        let names = ["x-gateway", "x-internal"].into_iter().chain(login.sets_identity().then_some("x-user"));
+        let names = ["x-gateway", "x-internal"]
+            .into_iter()
+            .chain(login.sets_identity().then_some("x-user"));
         let changed = names.filter(|name| self.received(name) != expected.received(name));
-        let mut faults: Vec<_> =
-            changed.map(|name| format!("the backend got {name}: {:?}", self.received(name))).collect();
+        let mut faults: Vec<_> = changed
+            .map(|name| format!("the backend got {name}: {:?}", self.received(name)))
+            .collect();
         if self.response.header("x-frame-options") != expected.response.header("x-frame-options") {
-            faults.push(format!("the response lost the Gateway's header: {:?}", self.response.headers));
+            faults.push(format!(
+                "the response lost the Gateway's header: {:?}",
+                self.response.headers
+            ));
         }
         faults
     }
@@ -207,7 +265,12 @@ impl Exchange {
     fn leaks(&self, login: Login) -> Vec<String> {
         let body = String::from_utf8_lossy(&self.response.body);
         let visible = format!("{:?} {body} {:?}", self.response.headers, self.inner);
-        let hidden = [PASSWORD, API_KEY, INTERNAL].into_iter().chain(login.sets_identity().then_some(FORGED));
-        hidden.filter(|text| visible.contains(text)).map(|text| format!("{text} is visible in {visible}")).collect()
+        let hidden = [PASSWORD, API_KEY, INTERNAL]
+            .into_iter()
+            .chain(login.sets_identity().then_some(FORGED));
+        hidden
+            .filter(|text| visible.contains(text))
+            .map(|text| format!("{text} is visible in {visible}"))
+            .collect()
     }
 }

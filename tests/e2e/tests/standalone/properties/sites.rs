@@ -64,8 +64,17 @@ impl Kind {
             Guard::OverlongLine,
             Guard::MisspeltKey,
         ];
-        let own = [Guard::Methods, Guard::BadRegex, Guard::HugeSecret, Guard::ManyUsers, Guard::UnusableSnippet];
-        shared.into_iter().chain(own.into_iter().filter(|_| self == Self::Ingress)).collect()
+        let own = [
+            Guard::Methods,
+            Guard::BadRegex,
+            Guard::HugeSecret,
+            Guard::ManyUsers,
+            Guard::UnusableSnippet,
+        ];
+        shared
+            .into_iter()
+            .chain(own.into_iter().filter(|_| self == Self::Ingress))
+            .collect()
     }
 }
 
@@ -77,19 +86,28 @@ impl Site {
     }
 
     pub(super) fn address(&self, shop: &Shop) -> SocketAddr {
-        if self.kind == Kind::Ingress { shop.http() } else { SocketAddr::new(shop.http().ip(), GATEWAY_PORT) }
+        if self.kind == Kind::Ingress {
+            shop.http()
+        } else {
+            SocketAddr::new(shop.http().ip(), GATEWAY_PORT)
+        }
     }
 
     /// Returns a request that passes the guard if it comes from [`INSIDER`], unless haptic may close the route.
     pub(super) fn authorized_request(&self) -> Option<Request> {
         let request = Request::get(&self.host(), self.path);
-        let State::Protected(guard) = self.state else { return None };
+        let State::Protected(guard) = self.state else {
+            return None;
+        };
         match guard {
             _ if self.kind == Kind::HttpRoute => None,
             Guard::AddressList => Some(request),
             Guard::Password => Some(request.with("Authorization", "Basic YW5uOnNlY3JldA==")),
             Guard::AuthUrl => Some(request.with("Cookie", "session=ann")),
-            Guard::Methods => Some(Request { method: "PUT", ..request }),
+            Guard::Methods => Some(Request {
+                method: "PUT",
+                ..request
+            }),
             _ => None,
         }
     }
@@ -103,7 +121,10 @@ impl Site {
         let mut objects = if self.kind == Kind::Ingress {
             let alias = json!({ "nginx.ingress.kubernetes.io/server-alias": format!("alias.{}", self.host()) });
             let rewrite = json!({ "haptic.rs/path-type": "begin", "haptic.rs/replace-prefix": "/public" });
-            vec![self.route("open", &paths, "open", alias), self.route("files", &["/files"], "open", rewrite)]
+            vec![
+                self.route("open", &paths, "open", alias),
+                self.route("files", &["/files"], "open", rewrite),
+            ]
         } else {
             vec![self.route("open", &paths, "open", json!({}))]
         };
@@ -116,7 +137,10 @@ impl Site {
     fn protected_objects(&self, guard: Guard, insider: &str) -> Vec<Value> {
         let users = |count: usize, padding: usize| -> String {
             let others = (1..count).map(|number| format!("user{number}:{{PLAIN}}secret{}", "x".repeat(padding)));
-            others.chain(["ann:{PLAIN}secret".to_owned()]).collect::<Vec<_>>().join("\n")
+            others
+                .chain(["ann:{PLAIN}secret".to_owned()])
+                .collect::<Vec<_>>()
+                .join("\n")
         };
         let mut paths = vec![self.path.to_owned()];
         let mut secret = None;
@@ -138,7 +162,11 @@ impl Site {
                     Guard::ManyUsers => Some(users(1000, 0)),
                     _ => None,
                 };
-                paths.extend((0..100).filter(|_| guard == Guard::ManyUsers).map(|number| format!("/p{number}")));
+                paths.extend(
+                    (0..100)
+                        .filter(|_| guard == Guard::ManyUsers)
+                        .map(|number| format!("/p{number}")),
+                );
                 json!({ "haptic.rs/basic-auth-secret": "users" })
             }
             Guard::OverlongLine => {
@@ -152,15 +180,20 @@ impl Site {
         };
         let paths: Vec<_> = paths.iter().map(String::as_str).collect();
         let secret = secret.map(|content| password_file(&self.namespace, "users", &content));
-        secret.into_iter().chain([self.route("admin", &paths, "guarded", annotations)]).collect()
+        secret
+            .into_iter()
+            .chain([self.route("admin", &paths, "guarded", annotations)])
+            .collect()
     }
 
     fn route(&self, name: &str, paths: &[&str], service: &str, annotations: Value) -> Value {
         if self.kind == Kind::Ingress {
             return ingress(&self.namespace, name, &self.host(), paths, service, annotations);
         }
-        let matches: Value =
-            paths.iter().map(|path| json!({ "path": { "type": "PathPrefix", "value": path } })).collect();
+        let matches: Value = paths
+            .iter()
+            .map(|path| json!({ "path": { "type": "PathPrefix", "value": path } }))
+            .collect();
         json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
             "metadata": metadata(&self.namespace, name, annotations),

@@ -57,13 +57,19 @@ pub(super) fn request(random: &mut Rng, host: &str, path: &str) -> Request {
     if random.u8(..10) == 0 {
         target = format!("http://{host}{target}");
     }
-    Request { method: pick(random, &METHODS), host, target, headers: Vec::new() }
+    Request {
+        method: pick(random, &METHODS),
+        host,
+        target,
+        headers: Vec::new(),
+    }
 }
 
 /// Returns whether the target is `path` or below it: as it is, normalised, or decoded and then normalised.
 pub(super) fn is_under(target: &str, path: &str) -> bool {
-    let origin_form =
-        target.strip_prefix("http://").map_or(target, |rest| rest.trim_start_matches(|character| character != '/'));
+    let origin_form = target
+        .strip_prefix("http://")
+        .map_or(target, |rest| rest.trim_start_matches(|character| character != '/'));
     let raw = origin_form.split('?').next().unwrap_or_default();
     let readings = [raw.to_owned(), normalize(raw), normalize(&decode(raw))];
     readings
@@ -97,7 +103,14 @@ fn normalize(path: &str) -> String {
 
 #[test]
 fn a_target_is_under_a_path_in_any_of_its_readings() {
-    for target in ["/@a", "/%40a/b", "/public/../@a", "/x%2F..%2F@a?q", "/@a/..%2Fhome", "http://a.test//@a"] {
+    for target in [
+        "/@a",
+        "/%40a/b",
+        "/public/../@a",
+        "/x%2F..%2F@a?q",
+        "/@a/..%2Fhome",
+        "http://a.test//@a",
+    ] {
         assert!(is_under(target, "/@a"), "{target}");
     }
     for target in ["/", "/@ab", "/x/@a", "/?/@a", "/%2540a"] {

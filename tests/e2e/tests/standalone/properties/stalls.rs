@@ -44,8 +44,16 @@ const LENGTH_PRECISION: usize = 128;
 const PASSWORD_LENGTHS: [usize; 6] = [72, 128, 256, 511, 4096, 20_000];
 const CONCURRENT_REQUESTS: usize = 3;
 /// Scans that are quadratic without an anchor, and repetitions that backtrack.
-const REPETITIONS: [&str; 8] =
-    ["[a-z0-9_-]+", "[^/]*a[^/]*", ".*a.*a.*", "(a+)+", "(a|aa)+", r"(\w+\.?)*", "(?:a?){20}a+", "(?=.*a)[a-z]+"];
+const REPETITIONS: [&str; 8] = [
+    "[a-z0-9_-]+",
+    "[^/]*a[^/]*",
+    ".*a.*a.*",
+    "(a+)+",
+    "(a|aa)+",
+    r"(\w+\.?)*",
+    "(?:a?){20}a+",
+    "(?=.*a)[a-z]+",
+];
 /// No generated subject has one of these ends, so a match fails as late as possible.
 const ENDS: [&str; 4] = [r"\.(bak|old)$", r"\.(sql|env)$", "[0-9][0-9]$", r"\.x\.y"];
 
@@ -63,7 +71,9 @@ async fn neighbour_is_served(haproxy: HaproxyBuild) -> Result<()> {
     let mut stage = Stage::open(&haproxy, &["rival".to_owned(), "neighbour".to_owned()]).await?;
     // HAProxy may reset the connection of a request that does not fit into its buffer.
     let fits = async |length| {
-        let response = Request::get("unknown.test", &format!("/{}", "a".repeat(length))).send(stage.shop.http()).await;
+        let response = Request::get("unknown.test", &format!("/{}", "a".repeat(length)))
+            .send(stage.shop.http())
+            .await;
         Ok(response.is_ok_and(|response| status(&response) == 404))
     };
     let limit = longest(TOO_LONG, fits).await? - LENGTH_PRECISION;
@@ -84,24 +94,44 @@ async fn neighbour_is_served(haproxy: HaproxyBuild) -> Result<()> {
                 result = rival.send_requests(address, limit, &mut random) => result,
                 lost = load_neighbour(address, &mut served) => lost,
             };
-            let context =
-                || format!("seed {seed}, round {round}: {rival:?}\n{:#?}", stage.haptic.lines_with(0, &["ALERT"]));
-            ensure!(stage.haptic.processes().ok().as_ref() == Some(&before), "the worker has restarted; {}", context());
+            let context = || {
+                format!(
+                    "seed {seed}, round {round}: {rival:?}\n{:#?}",
+                    stage.haptic.lines_with(0, &["ALERT"])
+                )
+            };
+            ensure!(
+                stage.haptic.processes().ok().as_ref() == Some(&before),
+                "the worker has restarted; {}",
+                context()
+            );
             open += usize::from(result.with_context(context)?);
         }
         ensure!(served >= rivals.len(), "the neighbour got only {served} requests");
         // haptic may reject a pattern or a hash, but then its requests test nothing.
-        ensure!(open > rivals.len() / 2, "only {open} of {} hosts are served", rivals.len());
+        ensure!(
+            open > rivals.len() / 2,
+            "only {open} of {} hosts are served",
+            rivals.len()
+        );
     }
     Ok(())
 }
 
 /// Finds the greatest accepted length up to `limit`.
 async fn longest(limit: usize, is_accepted: impl AsyncFn(usize) -> Result<bool>) -> Result<usize> {
-    let (mut accepted, mut rejected) = if is_accepted(limit).await? { (limit, limit) } else { (0, limit) };
+    let (mut accepted, mut rejected) = if is_accepted(limit).await? {
+        (limit, limit)
+    } else {
+        (0, limit)
+    };
     while rejected - accepted > LENGTH_PRECISION {
         let length = accepted.midpoint(rejected);
-        *if is_accepted(length).await? { &mut accepted } else { &mut rejected } = length;
+        *if is_accepted(length).await? {
+            &mut accepted
+        } else {
+            &mut rejected
+        } = length;
     }
     ensure!(accepted > 0, "no request is accepted");
     Ok(accepted)
@@ -113,7 +143,10 @@ async fn load_neighbour(address: SocketAddr, served: &mut usize) -> Result<bool>
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
-        let response = Request::get(NEIGHBOUR, "/v1/a").send(address).await.context("the neighbour lost a request")?;
+        let response = Request::get(NEIGHBOUR, "/v1/a")
+            .send(address)
+            .await
+            .context("the neighbour lost a request")?;
         ensure!(status(&response) == 200, "the neighbour got {}", response.start_line);
         *served += 1;
     }
@@ -129,13 +162,28 @@ fn rivals(random: &mut Rng) -> Vec<Rival> {
     let paths = lines(12, "/.*PATTERN");
     let patterns = [
         (Subject::Path, json!({ "haptic.rs/path-type": "regex" })),
-        (Subject::Path, json!({ "haptic.rs/replace-path": lines(20, "PATTERN /moved") })),
-        (Subject::Path, snippet("server", lines(12, r#"location ~* "PATTERN" { deny all; }"#))),
-        (Subject::Path, snippet("configuration", lines(12, r#"rewrite "PATTERN" /moved break;"#))),
-        (Subject::Query, snippet("configuration", lines(12, r#"if ($args ~ "PATTERN") { return 403; }"#))),
+        (
+            Subject::Path,
+            json!({ "haptic.rs/replace-path": lines(20, "PATTERN /moved") }),
+        ),
+        (
+            Subject::Path,
+            snippet("server", lines(12, r#"location ~* "PATTERN" { deny all; }"#)),
+        ),
+        (
+            Subject::Path,
+            snippet("configuration", lines(12, r#"rewrite "PATTERN" /moved break;"#)),
+        ),
+        (
+            Subject::Query,
+            snippet("configuration", lines(12, r#"if ($args ~ "PATTERN") { return 403; }"#)),
+        ),
         (
             Subject::Header("User-Agent"),
-            snippet("server", lines(12, r#"if ($http_user_agent ~* "PATTERN") { return 403; }"#)),
+            snippet(
+                "server",
+                lines(12, r#"if ($http_user_agent ~* "PATTERN") { return 403; }"#),
+            ),
         ),
         (
             Subject::Header("Origin"),
@@ -144,9 +192,17 @@ fn rivals(random: &mut Rng) -> Vec<Rival> {
     ];
     let mut rivals = Vec::new();
     let mut add = |subject, annotations: Value, hash| {
-        let own_paths = paths.lines().filter(|_| annotations.get("haptic.rs/path-type").is_some());
+        let own_paths = paths
+            .lines()
+            .filter(|_| annotations.get("haptic.rs/path-type").is_some());
         let paths = own_paths.chain(["/"]).map(str::to_owned).collect();
-        rivals.push(Rival { host: format!("rival{}.test", rivals.len()), subject, paths, annotations, hash });
+        rivals.push(Rival {
+            host: format!("rival{}.test", rivals.len()),
+            subject,
+            paths,
+            annotations,
+            hash,
+        });
     };
     for (subject, annotations) in patterns {
         add(subject, annotations, None);
@@ -155,7 +211,10 @@ fn rivals(random: &mut Rng) -> Vec<Rival> {
     let hashes = [
         ("$5$rounds=499999$salt$".to_owned(), 43),
         (format!("$5$rounds={}$salt$", random.u32(1000..20_000)), 43),
-        (format!("$6$rounds={}$salt$", pick(random, &[5000, 50_000, 200_000])), 86),
+        (
+            format!("$6$rounds={}$salt$", pick(random, &[5000, 50_000, 200_000])),
+            86,
+        ),
         (format!("$2y${:02}$", random.u8(8..=12)), 53),
         ("$apr1$salt$".to_owned(), 22),
     ];
@@ -171,12 +230,18 @@ impl Rival {
     fn objects(&self) -> Vec<Value> {
         let name = self.host.replace('.', "-");
         let mut annotations = self.annotations.clone();
-        let secret = self.hash.as_ref().map(|hash| password_file("rival", &name, &format!("ann:{hash}")));
+        let secret = self
+            .hash
+            .as_ref()
+            .map(|hash| password_file("rival", &name, &format!("ann:{hash}")));
         if secret.is_some() {
             annotations["haptic.rs/basic-auth-secret"] = name.as_str().into();
         }
         let paths: Vec<_> = self.paths.iter().map(String::as_str).collect();
-        secret.into_iter().chain([ingress("rival", &name, &self.host, &paths, "open", annotations)]).collect()
+        secret
+            .into_iter()
+            .chain([ingress("rival", &name, &self.host, &paths, "open", annotations)])
+            .collect()
     }
 
     /// Sends the longest requests, each of which must get a response. Returns whether the host is served at all.
@@ -204,12 +269,22 @@ impl Rival {
             Subject::Path => (format!("/{text}"), None),
             Subject::Query => (format!("/?{text}"), None),
             Subject::Header(name) => ("/".to_owned(), Some((name, text))),
-            Subject::Password => {
-                ("/".to_owned(), Some(("Authorization", format!("Basic {}", STANDARD.encode(format!("ann:{text}"))))))
-            }
+            Subject::Password => (
+                "/".to_owned(),
+                Some((
+                    "Authorization",
+                    format!("Basic {}", STANDARD.encode(format!("ann:{text}"))),
+                )),
+            ),
         };
-        let response =
-            Request { headers: Vec::from_iter(header), ..Request::get(&self.host, &target) }.send(address).await;
-        Ok(status(&response.with_context(|| format!("{length} bytes of `{unit}` got no response"))?))
+        let response = Request {
+            headers: Vec::from_iter(header),
+            ..Request::get(&self.host, &target)
+        }
+        .send(address)
+        .await;
+        Ok(status(&response.with_context(|| {
+            format!("{length} bytes of `{unit}` got no response")
+        })?))
     }
 }

@@ -36,11 +36,24 @@ async fn is_open(client: &mut Client) -> Result<()> {
 async fn invalid_json_returns_an_error_and_closes_the_connection() -> Result<()> {
     let served = served().await?;
     let not_utf8 = b"{\"protocol_version\":1,\"files\":[{\"path\":\"a\",\"content\":\"\xff\"}]}";
-    for body in [&b""[..], b"not json", b"{\"protocol_version\":1", b"{} {}", not_utf8, b"[1]"] {
+    for body in [
+        &b""[..],
+        b"not json",
+        b"{\"protocol_version\":1",
+        b"{} {}",
+        not_utf8,
+        b"[1]",
+    ] {
         let (response, client) = exchange(&served, &frame(body)?).await?;
-        ensure!(response.result == ResponseVerdict::Error && response.errors.len() == 1, "{response:?}");
+        ensure!(
+            response.result == ResponseVerdict::Error && response.errors.len() == 1,
+            "{response:?}"
+        );
         let messages = general_errors(&response);
-        ensure!(messages[0].starts_with("request body is not valid JSON: "), "{messages:?}");
+        ensure!(
+            messages[0].starts_with("request body is not valid JSON: "),
+            "{messages:?}"
+        );
         is_closed(client).await?;
     }
     is_open(&mut served.client().await?).await
@@ -58,25 +71,52 @@ async fn invalid_request_returns_an_error_and_keeps_the_connection_open() -> Res
     let two = json!([file[0], { "path": "general/errors/b.http", "content": "" }]);
     let mut client = served.client().await?;
     for (body, expected) in [
-        (json!({ "protocol_version": 2, "files": file }), "protocol version 2 not supported (max: 1)"),
-        (json!({ "protocol_version": 2, "requests": 7 }), "protocol version 2 not supported (max: 1)"),
+        (
+            json!({ "protocol_version": 2, "files": file }),
+            "protocol version 2 not supported (max: 1)",
+        ),
+        (
+            json!({ "protocol_version": 2, "requests": 7 }),
+            "protocol version 2 not supported (max: 1)",
+        ),
         (json!({ "files": file }), "protocol version 0 not supported (max: 1)"),
         (json!({ "protocol_version": 1 }), "missing required field 'files'"),
-        (json!({ "protocol_version": 1, "files": null }), "missing required field 'files'"),
-        (json!({ "protocol_version": 1, "files": [] }), "'files' array must be non-empty"),
-        (json!({ "protocol_version": 1, "files": escaping }), "files[0]: invalid file path `../x`"),
-        (json!({ "protocol_version": 1, "files": absolute }), "files[0]: invalid file path `/x`"),
+        (
+            json!({ "protocol_version": 1, "files": null }),
+            "missing required field 'files'",
+        ),
+        (
+            json!({ "protocol_version": 1, "files": [] }),
+            "'files' array must be non-empty",
+        ),
+        (
+            json!({ "protocol_version": 1, "files": escaping }),
+            "files[0]: invalid file path `../x`",
+        ),
+        (
+            json!({ "protocol_version": 1, "files": absolute }),
+            "files[0]: invalid file path `/x`",
+        ),
         (
             json!({ "protocol_version": 1, "files": same }),
             "files[1]: `general/errors/a.http` appears twice in the request",
         ),
-        (json!({ "protocol_version": 1, "files": data }), "the request contains only data files"),
-        (json!({ "protocol_version": 1, "files": two }), "the request has more than one file to check"),
+        (
+            json!({ "protocol_version": 1, "files": data }),
+            "the request contains only data files",
+        ),
+        (
+            json!({ "protocol_version": 1, "files": two }),
+            "the request has more than one file to check",
+        ),
     ] {
         client.send_bytes(&frame(body.to_string().as_bytes())?).await?;
         let response = client.receive().await?;
         let messages = general_errors(&response);
-        ensure!(messages.len() == 1 && messages[0].starts_with(expected), "{body}: {messages:?}");
+        ensure!(
+            messages.len() == 1 && messages[0].starts_with(expected),
+            "{body}: {messages:?}"
+        );
         is_open(&mut client).await?;
     }
     Ok(())
@@ -125,9 +165,17 @@ async fn limits_requests_to_exactly_8_mib() -> Result<()> {
     ensure!(body.len() == MAX_FRAME_BYTES, "{}", body.len());
     let mut client = served.client().await?;
     let response = client.call(&largest).await?;
-    ensure!(first_path(&response) == "general/errors/a.http", "{:?}", response.errors.first());
+    ensure!(
+        first_path(&response) == "general/errors/a.http",
+        "{:?}",
+        response.errors.first()
+    );
     let larger = request("general/errors/a.http", &"x".repeat(MAX_FRAME_BYTES - empty + 1), &[]);
-    let error = client.call(&larger).await.err().context("the client must reject an oversized request")?;
+    let error = client
+        .call(&larger)
+        .await
+        .err()
+        .context("the client must reject an oversized request")?;
     ensure!(error.to_string().contains("8388609 bytes"), "{error}");
     is_open(&mut client).await
 }
@@ -206,8 +254,11 @@ async fn responds_to_pipelined_requests_in_order() -> Result<()> {
     let socket = served.socket().to_owned();
     let stream = tokio::net::UnixStream::connect(&socket).await?;
     let (mut reader, mut writer) = stream.into_split();
-    let writing =
-        tokio::spawn(async move { tokio::io::AsyncWriteExt::write_all(&mut writer, &bytes).await.map(|()| writer) });
+    let writing = tokio::spawn(async move {
+        tokio::io::AsyncWriteExt::write_all(&mut writer, &bytes)
+            .await
+            .map(|()| writer)
+    });
     let mut frames = haptic_protocol_v1::Frames::default();
     for number in 0..300 {
         let body = loop {
@@ -219,7 +270,10 @@ async fn responds_to_pipelined_requests_in_order() -> Result<()> {
         };
         let response: Response = serde_json::from_slice(&body)?;
         if number % 3 == 2 {
-            ensure!(general_errors(&response) == ["'files' array must be non-empty"], "{number}: {response:?}");
+            ensure!(
+                general_errors(&response) == ["'files' array must be non-empty"],
+                "{number}: {response:?}"
+            );
         } else {
             ensure!(first_path(&response) == path(number), "{number}: {response:?}");
         }

@@ -42,7 +42,10 @@ async fn replaces_a_stale_socket_but_not_a_live_one() -> Result<()> {
     let mut killed = Server::start_at(&module, &socket, &["--limits", LIMITS]).await?;
     let second = run_to_failure(&module, &socket, &["--limits", LIMITS])?;
     let stderr = String::from_utf8_lossy(&second.stderr);
-    ensure!(second.status.code() == Some(2) && stderr.contains("is in use by another process"), "{stderr}");
+    ensure!(
+        second.status.code() == Some(2) && stderr.contains("is in use by another process"),
+        "{stderr}"
+    );
     killed.validate(&request("general/errors/a.http", "", &[])).await?;
     killed.signal(Signal::KILL)?;
     killed.wait_for_exit().await;
@@ -70,14 +73,22 @@ async fn startup_errors_give_the_next_step() -> Result<()> {
     let text = directory.path().join("text.wasm");
     fs::write(&text, "not a component")?;
     for (module, arguments, expected) in [
-        (plugin("network"), &["--limits", LIMITS][..], "exports only template filters"),
+        (
+            plugin("network"),
+            &["--limits", LIMITS][..],
+            "exports only template filters",
+        ),
         (guest("fault"), &["--limits", LIMITS], "select one with --contract"),
         (
             plugin("policy"),
             &["--limits", LIMITS, "--contract", "auxiliary-file"],
             "exports no auxiliary-file validator",
         ),
-        (plugin("policy"), &["--limits", LIMITS, "--config", "{\"forbiden\":[]}"], "unknown field `forbiden`"),
+        (
+            plugin("policy"),
+            &["--limits", LIMITS, "--config", "{\"forbiden\":[]}"],
+            "unknown field `forbiden`",
+        ),
         (plugin("policy"), &["--config", "[]"], "not a JSON object"),
         (plugin("policy"), &["--limits", "memroy=1Mi"], "unknown field `memroy`"),
         (text, &[], "the module is not a valid component"),
@@ -85,7 +96,10 @@ async fn startup_errors_give_the_next_step() -> Result<()> {
     ] {
         let output = run_to_failure(&module, &socket, arguments)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.code() == Some(2) && stderr.contains(expected), "{arguments:?}: {stderr}");
+        ensure!(
+            output.status.code() == Some(2) && stderr.contains(expected),
+            "{arguments:?}: {stderr}"
+        );
         ensure!(!socket.exists());
     }
     Ok(())
@@ -107,14 +121,27 @@ async fn project_manifest_provides_defaults_for_the_command_line() -> Result<()>
     // The command line takes precedence.
     let project = directory.path().to_string_lossy();
     let flags = ["--config", "{}", "--project", &project];
-    let served = Server::start(&directory.path().join("dist/own-name.wasm"), &[&contract[..], &flags].concat()).await?;
+    let served = Server::start(
+        &directory.path().join("dist/own-name.wasm"),
+        &[&contract[..], &flags].concat(),
+    )
+    .await?;
     ensure!(served.validate(&config_request).await?.errors.is_empty());
     let socket = directory.path().join("v1.sock");
-    fs::write(directory.path().join("plugin.yaml"), "name: own-name\nlanguage: rust\nconfg: {}\n")?;
+    fs::write(
+        directory.path().join("plugin.yaml"),
+        "name: own-name\nlanguage: rust\nconfg: {}\n",
+    )?;
     let mut command = Command::new(binary());
-    let output = command.args(["plugin", "serve", "--project", &project, "--socket"]).arg(&socket).output()?;
+    let output = command
+        .args(["plugin", "serve", "--project", &project, "--socket"])
+        .arg(&socket)
+        .output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.code() == Some(2) && stderr.contains("unknown field `confg`"), "{stderr}");
+    ensure!(
+        output.status.code() == Some(2) && stderr.contains("unknown field `confg`"),
+        "{stderr}"
+    );
     fs::remove_file(directory.path().join("plugin.yaml"))?;
     let stderr = String::from_utf8_lossy(&run_to_failure(directory.path(), &socket, &contract)?.stderr).into_owned();
     ensure!(stderr.contains("contains no plugin.yaml"), "{stderr}");
@@ -125,14 +152,24 @@ async fn project_manifest_provides_defaults_for_the_command_line() -> Result<()>
 #[ignore = "make test-proxy"]
 async fn completes_in_flight_request_on_shutdown() -> Result<()> {
     let config = json!({ "on_call": "loop" }).to_string();
-    let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", "timeout=2s"];
+    let arguments = [
+        "--contract",
+        "auxiliary-file",
+        "--config",
+        &config,
+        "--limits",
+        "timeout=2s",
+    ];
     let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     client.send(&request("general/a.txt", "", &[])).await?;
     served.wait_for_log("handling a request", 1).await;
     served.signal(Signal::TERM)?;
     let response = client.receive().await?;
-    ensure!(general_errors(&response)[0] == "validation timed out after 2s", "{response:?}");
+    ensure!(
+        general_errors(&response)[0] == "validation timed out after 2s",
+        "{response:?}"
+    );
     ensure!(client.receive_body().await?.is_none());
     let status = served.wait_for_exit().await;
     ensure!(status.success(), "{status}");
@@ -144,7 +181,14 @@ async fn completes_in_flight_request_on_shutdown() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn completes_all_pipelined_requests_on_shutdown() -> Result<()> {
     let config = json!({ "on_call": "loop" }).to_string();
-    let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", "timeout=1s"];
+    let arguments = [
+        "--contract",
+        "auxiliary-file",
+        "--config",
+        &config,
+        "--limits",
+        "timeout=1s",
+    ];
     let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     let one = frame(&serde_json::to_vec(&request("general/a.txt", "", &[]))?)?;
@@ -152,8 +196,14 @@ async fn completes_all_pipelined_requests_on_shutdown() -> Result<()> {
     served.wait_for_log("handling a request", 1).await;
     served.signal(Signal::TERM)?;
     for number in 1..=3 {
-        let response = client.receive().await.with_context(|| format!("the response to request {number}"))?;
-        ensure!(general_errors(&response)[0] == "validation timed out after 1s", "{number}: {response:?}");
+        let response = client
+            .receive()
+            .await
+            .with_context(|| format!("the response to request {number}"))?;
+        ensure!(
+            general_errors(&response)[0] == "validation timed out after 1s",
+            "{number}: {response:?}"
+        );
     }
     ensure!(client.receive_body().await?.is_none());
     let status = served.wait_for_exit().await;

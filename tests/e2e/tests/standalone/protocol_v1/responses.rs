@@ -67,12 +67,25 @@ fn cases() -> Result<(BTreeMap<ServerOptions, Vec<Case>>, usize)> {
             }
             let file = case["file"].as_str().unwrap_or("haproxy.cfg").to_owned();
             let options = ServerOptions {
-                plugin: plugin.file_name().context("the plugin directory has no name")?.to_string_lossy().into_owned(),
-                config: if case["config"].is_null() { "{}".to_owned() } else { case["config"].to_string() },
+                plugin: plugin
+                    .file_name()
+                    .context("the plugin directory has no name")?
+                    .to_string_lossy()
+                    .into_owned(),
+                config: if case["config"].is_null() {
+                    "{}".to_owned()
+                } else {
+                    case["config"].to_string()
+                },
                 now: case["now"].as_u64().unwrap_or(0),
                 rendered_output: file == "haproxy.cfg",
             };
-            groups.entry(options).or_default().push(Case { directory, file, files, expect: case["expect"].clone() });
+            groups.entry(options).or_default().push(Case {
+                directory,
+                file,
+                files,
+                expect: case["expect"].clone(),
+            });
         }
     }
     Ok((groups, skipped))
@@ -99,7 +112,9 @@ fn collect(base: &Path, directory: &Path, files: &mut BTreeMap<String, String>) 
             }
             continue;
         }
-        let Ok(text) = String::from_utf8(fs::read(&path)?) else { return Ok(false) };
+        let Ok(text) = String::from_utf8(fs::read(&path)?) else {
+            return Ok(false);
+        };
         files.insert(path.strip_prefix(base)?.to_string_lossy().into_owned(), text);
     }
     Ok(true)
@@ -107,10 +122,18 @@ fn collect(base: &Path, directory: &Path, files: &mut BTreeMap<String, String>) 
 
 fn load(host: &PluginHost, options: &ServerOptions) -> Result<Result<Arc<LoadedPlugin>, LoadErrorReason>> {
     let bytes = fs::read(plugin(&options.plugin))?;
-    let limits = Limits { timeout: std::time::Duration::from_secs(20), ..Limits::default() };
-    let settings =
-        PluginSettings { config: serde_json::from_str(&options.config)?, limits, ..PluginSettings::default() };
-    Ok(host.load(&options.plugin, &bytes, None, &settings).map_err(|error| error.reason))
+    let limits = Limits {
+        timeout: std::time::Duration::from_secs(20),
+        ..Limits::default()
+    };
+    let settings = PluginSettings {
+        config: serde_json::from_str(&options.config)?,
+        limits,
+        ..PluginSettings::default()
+    };
+    Ok(host
+        .load(&options.plugin, &bytes, None, &settings)
+        .map_err(|error| error.reason))
 }
 
 fn in_process(plugin: &LoadedPlugin, options: &ServerOptions, case: &Case) -> Result<Response> {
@@ -128,7 +151,12 @@ fn in_process(plugin: &LoadedPlugin, options: &ServerOptions, case: &Case) -> Re
         plugin.validate(&ValidatorRequest::AuxiliaryFile { file, data_files, now })
     };
     ensure!(
-        report.contract == if options.rendered_output { Contract::RenderedOutput } else { Contract::AuxiliaryFile }
+        report.contract
+            == if options.rendered_output {
+                Contract::RenderedOutput
+            } else {
+                Contract::AuxiliaryFile
+            }
     );
     Ok(match report.failure {
         Some(failure) => Response::from_error(failure.to_string()),
@@ -143,7 +171,11 @@ impl Case {
             content: content.clone(),
             kind: (*path != self.file).then_some(RequestFileKind::Data),
         };
-        ValidationRequest { protocol_version: VERSION, files: self.files.iter().map(file).collect(), staged_root: None }
+        ValidationRequest {
+            protocol_version: VERSION,
+            files: self.files.iter().map(file).collect(),
+            staged_root: None,
+        }
     }
 }
 
@@ -152,15 +184,31 @@ impl Case {
 async fn serve(options: &ServerOptions, loaded: &Result<Arc<LoadedPlugin>, LoadErrorReason>) -> Result<Option<Server>> {
     let module = plugin(&options.plugin);
     let now = options.now.to_string();
-    let contract = if options.rendered_output { "rendered-output" } else { "auxiliary-file" };
-    let arguments = ["--config", &options.config, "--now", &now, "--limits", LIMITS, "--contract", contract];
+    let contract = if options.rendered_output {
+        "rendered-output"
+    } else {
+        "auxiliary-file"
+    };
+    let arguments = [
+        "--config",
+        &options.config,
+        "--now",
+        &now,
+        "--limits",
+        LIMITS,
+        "--contract",
+        contract,
+    ];
     match loaded {
         Ok(_) => Ok(Some(Server::start(&module, &arguments).await?)),
         Err(LoadErrorReason::Config { message }) => {
             let directory = tempfile::tempdir()?;
             let output = run_to_failure(&module, &directory.path().join("v1.sock"), &arguments)?;
             let reported = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.code() == Some(2) && reported.contains(message), "{reported}");
+            ensure!(
+                output.status.code() == Some(2) && reported.contains(message),
+                "{reported}"
+            );
             Ok(None)
         }
         Err(other) => bail!("failed to load {}: {other}", options.plugin),
@@ -175,7 +223,9 @@ async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
     let mut compared = BTreeMap::new();
     for (options, cases) in &groups {
         let loaded = load(&host, options)?;
-        let Some(served) = serve(options, &loaded).await? else { continue };
+        let Some(served) = serve(options, &loaded).await? else {
+            continue;
+        };
         let in_process_plugin = loaded.expect("a served plugin also loads in process");
         let mut client = served.client().await?;
         for case in cases {
@@ -184,11 +234,24 @@ async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
             client.send(&case.request()).await?;
             let first = client.receive().await?;
             let again = client.receive().await?;
-            ensure!(first == again, "{}: the repeated request got a different response", case.directory.display());
+            ensure!(
+                first == again,
+                "{}: the repeated request got a different response",
+                case.directory.display()
+            );
             let expected = in_process(&in_process_plugin, options, case)?;
-            ensure!(first == expected, "{}: served {first:#?}, but in process {expected:#?}", case.directory.display());
+            ensure!(
+                first == expected,
+                "{}: served {first:#?}, but in process {expected:#?}",
+                case.directory.display()
+            );
             if case.expect["result"].is_string() {
-                let Response { result, warnings, errors, .. } = &first;
+                let Response {
+                    result,
+                    warnings,
+                    errors,
+                    ..
+                } = &first;
                 let report = json!({ "result": result, "warnings": warnings, "errors": errors });
                 ensure!(report == case.expect, "{}: served {report:#}", case.directory.display());
             }
@@ -201,7 +264,10 @@ async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
             "too few cases of {name} were compared: {compared:?}"
         );
     }
-    ensure!(skipped <= compared.values().sum::<usize>(), "too many cases are not UTF-8: {skipped}");
+    ensure!(
+        skipped <= compared.values().sum::<usize>(),
+        "too many cases are not UTF-8: {skipped}"
+    );
     Ok(())
 }
 
@@ -220,7 +286,9 @@ async fn python_client_gets_the_same_responses() -> Result<()> {
     }
     for (options, cases) in largest.into_values() {
         let loaded = load(&host, options)?;
-        let Some(served) = serve(options, &loaded).await? else { continue };
+        let Some(served) = serve(options, &loaded).await? else {
+            continue;
+        };
         let mut client = served.client().await?;
         let mut lines = Vec::new();
         let mut expected = Vec::new();
@@ -230,7 +298,11 @@ async fn python_client_gets_the_same_responses() -> Result<()> {
             expected.push(serde_json::to_value(client.call(&request).await?)?);
         }
         let responses = python(served.socket(), lines).await?;
-        ensure!(responses == expected, "{}: expected {expected:#?}, got {responses:#?}", options.plugin);
+        ensure!(
+            responses == expected,
+            "{}: expected {expected:#?}, got {responses:#?}",
+            options.plugin
+        );
     }
     Ok(())
 }
@@ -246,8 +318,15 @@ async fn python(socket: &Path, lines: Vec<u8>) -> Result<Vec<Value>> {
         .context("start python3")?;
     child.stdin.take().context("stdin is not piped")?.write_all(&lines)?;
     let output = tokio::task::spawn_blocking(move || child.wait_with_output()).await??;
-    ensure!(output.status.success(), "v1_client.py: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout)?.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
+    ensure!(
+        output.status.success(),
+        "v1_client.py: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout)?
+        .lines()
+        .map(|line| Ok(serde_json::from_str(line)?))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -257,13 +336,32 @@ async fn failure_names_the_plugin_and_limit_and_keeps_the_connection_open() -> R
         (
             "loop",
             "timeout=1s",
-            &["validation timed out after 1s", "plugin `fault` ran longer than its limit of 1000 ms"][..],
+            &[
+                "validation timed out after 1s",
+                "plugin `fault` ran longer than its limit of 1000 ms",
+            ][..],
         ),
-        ("memory-hog", LIMITS, &["plugin `fault` requested more memory than its limit of 67108864 bytes"]),
+        (
+            "memory-hog",
+            LIMITS,
+            &["plugin `fault` requested more memory than its limit of 67108864 bytes"],
+        ),
         ("panic", LIMITS, &["plugin `fault` trapped: "]),
-        ("contradictory-verdict", LIMITS, &["plugin `fault` violated its contract: the verdict `valid` contradicts"]),
-        ("error", LIMITS, &["plugin `fault` reported an error: the moon is in the wrong house"]),
-        ("huge-output", LIMITS, &["plugin `fault` returned more than its limit of 1048576 bytes"]),
+        (
+            "contradictory-verdict",
+            LIMITS,
+            &["plugin `fault` violated its contract: the verdict `valid` contradicts"],
+        ),
+        (
+            "error",
+            LIMITS,
+            &["plugin `fault` reported an error: the moon is in the wrong house"],
+        ),
+        (
+            "huge-output",
+            LIMITS,
+            &["plugin `fault` returned more than its limit of 1048576 bytes"],
+        ),
     ] {
         let config = json!({ "on_call": fault }).to_string();
         let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", limits];
@@ -294,7 +392,9 @@ async fn oversized_response_becomes_an_error() -> Result<()> {
     let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     for _ in 0..2 {
-        let response = client.call(&request("haproxy.cfg", "global\n", &[("maps/a.map", "")])).await?;
+        let response = client
+            .call(&request("haproxy.cfg", "global\n", &[("maps/a.map", "")]))
+            .await?;
         let reported = super::server::general_errors(&response);
         ensure!(reported.len() == 1, "{reported:?}");
         ensure!(

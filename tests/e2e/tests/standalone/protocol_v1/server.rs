@@ -38,25 +38,44 @@ pub(crate) fn cache() -> PathBuf {
 
 /// Runs `haptic plugin serve` until it exits, for tests that expect startup to fail.
 pub(crate) fn run_to_failure(module: &Path, socket: &Path, arguments: &[&str]) -> Result<Output> {
-    command(module, socket, arguments).output().context("run haptic plugin serve")
+    command(module, socket, arguments)
+        .output()
+        .context("run haptic plugin serve")
 }
 
 fn command(module: &Path, socket: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(["plugin", "serve"]);
-    command.arg(module).arg("--socket").arg(socket).arg("--cache").arg(cache());
-    command.args(["--log-format", "json"]).args(arguments).env("HAPTIC_LOG", "info,haptic_protocol_v1=debug");
+    command
+        .arg(module)
+        .arg("--socket")
+        .arg(socket)
+        .arg("--cache")
+        .arg(cache());
+    command
+        .args(["--log-format", "json"])
+        .args(arguments)
+        .env("HAPTIC_LOG", "info,haptic_protocol_v1=debug");
     command.stdin(Stdio::null());
     command
 }
 
 /// Builds a request for one file and its data files.
 pub(crate) fn request(path: &str, content: &str, data: &[(&str, &str)]) -> ValidationRequest {
-    let file =
-        |path: &str, content: &str, kind| RequestFile { path: path.to_owned(), content: content.to_owned(), kind };
-    let data = data.iter().map(|(path, content)| file(path, content, Some(RequestFileKind::Data)));
+    let file = |path: &str, content: &str, kind| RequestFile {
+        path: path.to_owned(),
+        content: content.to_owned(),
+        kind,
+    };
+    let data = data
+        .iter()
+        .map(|(path, content)| file(path, content, Some(RequestFileKind::Data)));
     let files = std::iter::once(file(path, content, None)).chain(data).collect();
-    ValidationRequest { protocol_version: VERSION, files, staged_root: None }
+    ValidationRequest {
+        protocol_version: VERSION,
+        files,
+        staged_root: None,
+    }
 }
 
 /// Returns the path of the first error in `response`, or an empty string.
@@ -66,7 +85,12 @@ pub(crate) fn first_path(response: &Response) -> &str {
 
 /// Returns the error messages of a response, and asserts that none has a file location.
 pub(crate) fn general_errors(response: &Response) -> Vec<&str> {
-    assert!(response.errors.iter().all(|error| error.path.is_empty() && (error.line, error.column) == (0, 0)));
+    assert!(
+        response
+            .errors
+            .iter()
+            .all(|error| error.path.is_empty() && (error.line, error.column) == (0, 0))
+    );
     response.errors.iter().map(|error| error.message.as_str()).collect()
 }
 
@@ -87,7 +111,10 @@ impl Server {
 
     /// Starts the process and waits until it logs that it is serving.
     async fn launch(module: &Path, socket: &Path, arguments: &[&str], directory: Option<TempDir>) -> Result<Self> {
-        let mut child = command(module, socket, arguments).stderr(Stdio::piped()).spawn().context("start haptic")?;
+        let mut child = command(module, socket, arguments)
+            .stderr(Stdio::piped())
+            .spawn()
+            .context("start haptic")?;
         let log = Arc::new(Mutex::new(Vec::new()));
         let pipe = child.stderr.take().context("stderr is not piped")?;
         let lines = Arc::clone(&log);
@@ -97,10 +124,18 @@ impl Server {
                 lines.lock().push(line);
             }
         });
-        let mut served = Self { child, log, socket: socket.to_owned(), _directory: directory };
+        let mut served = Self {
+            child,
+            log,
+            socket: socket.to_owned(),
+            _directory: directory,
+        };
         within(TIMEOUT, "the server to start", async || {
             if let Ok(Some(status)) = served.child.try_wait() {
-                panic!("haptic plugin serve exited with {status}:\n{}", served.log.lock().join("\n"));
+                panic!(
+                    "haptic plugin serve exited with {status}:\n{}",
+                    served.log.lock().join("\n")
+                );
             }
             (!served.logged("serving protocol v1").is_empty()).then_some(())
         })
@@ -143,7 +178,11 @@ impl Server {
 
     pub(crate) async fn wait_for_exit(&mut self) -> ExitStatus {
         let child = &mut self.child;
-        within(TIMEOUT, "haptic plugin serve to exit", async || child.try_wait().ok().flatten()).await.0
+        within(TIMEOUT, "haptic plugin serve to exit", async || {
+            child.try_wait().ok().flatten()
+        })
+        .await
+        .0
     }
 
     /// Stops the server and returns its final log line, which has its statistics.

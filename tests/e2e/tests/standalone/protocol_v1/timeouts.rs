@@ -19,7 +19,10 @@ async fn closes_connection_if_request_is_not_complete_in_time() -> Result<()> {
     for length in [1, 4, whole.len() - 1] {
         let mut client = served.client().await?;
         client.send_bytes(&whole[..length]).await?;
-        ensure!(client.receive_body().await?.is_none(), "the connection must close without a response");
+        ensure!(
+            client.receive_body().await?.is_none(),
+            "the connection must close without a response"
+        );
     }
     // Sending one byte at a time does not extend the timeout.
     let mut trickling = served.client().await?;
@@ -61,7 +64,10 @@ async fn closes_idle_connection_silently() -> Result<()> {
     let mut client = served.client().await?;
     client.call(&request("general/errors/a.http", "", &[])).await?;
     ensure!(client.receive_body().await?.is_none());
-    ensure!(served.stop().await?["broken"] == 0, "an idle timeout must not count as a broken connection");
+    ensure!(
+        served.stop().await?["broken"] == 0,
+        "an idle timeout must not count as a broken connection"
+    );
     Ok(())
 }
 
@@ -76,7 +82,9 @@ async fn closes_connection_if_response_is_not_read_in_time() -> Result<()> {
     // This client sends requests but never reads. Once the socket buffer is full, the server blocks on it.
     let mut non_reading = served.client().await?;
     let until_closed = async { while non_reading.send(&config_request).await.is_ok() {} };
-    timeout(Duration::from_secs(30), until_closed).await.context("the server did not close the connection")?;
+    timeout(Duration::from_secs(30), until_closed)
+        .await
+        .context("the server did not close the connection")?;
     let response = served.validate(&config_request).await?;
     ensure!(response.errors.len() >= 10, "{response:?}");
     ensure!(served.stop().await?["broken"] == 1);

@@ -19,7 +19,10 @@ struct Message {
 fn messages() -> Result<Vec<Message>> {
     let path = repository_path("docs/reference/protocol-v1.md");
     let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-    let transcript = text.split_once("\n## Example exchange\n").context("heading not found")?.1;
+    let transcript = text
+        .split_once("\n## Example exchange\n")
+        .context("heading not found")?
+        .1;
     let transcript = transcript.split("\n## ").next().context("section not found")?;
     let blocks = transcript.split("\n```").collect::<Vec<_>>();
     // Prose alternates with code blocks, and the blocks alternate between JSON and hexadecimal.
@@ -27,9 +30,14 @@ fn messages() -> Result<Vec<Message>> {
     blocks
         .chunks(2)
         .map(|pair| {
-            let [json, hexadecimal] = pair else { anyhow::bail!("each message needs two blocks") };
+            let [json, hexadecimal] = pair else {
+                anyhow::bail!("each message needs two blocks")
+            };
             let value = serde_json::from_str(json.strip_prefix("json\n").context("the first block must be JSON")?)?;
-            let lines = hexadecimal.strip_prefix("text\n").context("the second block must be text")?.lines();
+            let lines = hexadecimal
+                .strip_prefix("text\n")
+                .context("the second block must be text")?
+                .lines();
             let mut frame = Vec::new();
             for line in lines {
                 let digits: String = line.get(6..53).unwrap_or(line).split_whitespace().collect();
@@ -53,10 +61,16 @@ async fn guide_transcript_matches_the_server() -> Result<()> {
     let served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
     let mut client = served.client().await?;
     for pair in messages.chunks(2) {
-        let [request, response] = pair else { anyhow::bail!("each request needs a response") };
+        let [request, response] = pair else {
+            anyhow::bail!("each request needs a response")
+        };
         client.send_bytes(&request.frame).await?;
         let body = client.receive_body().await?.context("no response")?;
-        ensure!(body == response.frame[HEADER_BYTES..], "{}", String::from_utf8_lossy(&body));
+        ensure!(
+            body == response.frame[HEADER_BYTES..],
+            "{}",
+            String::from_utf8_lossy(&body)
+        );
     }
     Ok(())
 }

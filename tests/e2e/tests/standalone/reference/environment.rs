@@ -19,11 +19,19 @@ use crate::product::{
 fn page_lists_exactly_the_variables_that_the_binary_reads() -> Result<()> {
     // The TLS library reads this one.
     let mut names = BTreeSet::from(["SSL_CERT_FILE".to_owned()]);
-    for (_, text) in shipped_sources()?.into_iter().filter(|(file, _)| is_command_source(file)) {
+    for (_, text) in shipped_sources()?
+        .into_iter()
+        .filter(|(file, _)| is_command_source(file))
+    {
         let calls = between(&text, "env::var(\"", "\"").chain(between(&text, "env::var_os(\"", "\""));
         let constants = between(&text, "&str = \"", "\"").filter(|value| value.starts_with("HAPTIC_"));
         // Fault injection is only for tests.
-        names.extend(calls.chain(constants).filter(|name| !name.starts_with("HAPTIC_FAULT")).map(str::to_owned));
+        names.extend(
+            calls
+                .chain(constants)
+                .filter(|name| !name.starts_with("HAPTIC_FAULT"))
+                .map(str::to_owned),
+        );
     }
     let variables = variables(&root())?;
     let listed = variables.iter().map(|variable| variable.name.as_str());

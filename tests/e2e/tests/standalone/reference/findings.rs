@@ -32,10 +32,18 @@ const OTHER_WORDS: [&str; 8] = [
 fn page_explains_exactly_the_codes_in_the_sources() -> Result<()> {
     let sections = sections(&root())?;
     let general = sections.first().context("findings.yaml is empty")?.codes();
-    ensure_listed(&format!("the first section of {SOURCE}"), general, FindingCode::ALL.map(FindingCode::label))?;
+    ensure_listed(
+        &format!("the first section of {SOURCE}"),
+        general,
+        FindingCode::ALL.map(FindingCode::label),
+    )?;
     let found = codes()?;
     let listed = sections.iter().flat_map(Section::codes);
-    ensure_listed(&format!("{SOURCE} (or OTHER_WORDS)"), listed, found.iter().map(String::as_str))
+    ensure_listed(
+        &format!("{SOURCE} (or OTHER_WORDS)"),
+        listed,
+        found.iter().map(String::as_str),
+    )
 }
 
 /// Returns the codes of the core, and the reasons that the plugins, the libraries and the commands give.
@@ -45,8 +53,13 @@ fn codes() -> Result<BTreeSet<String>> {
         |pattern: &Regex, text: &str| codes.extend(pattern.captures_iter(text).map(|groups| groups[1].to_owned()));
 
     let plugins = read(&root().join("host/controller/translator/src/translation/finding.rs"))?;
-    let variants = plugins.split_once("enum Reason {").and_then(|(_, rest)| rest.split_once('}'));
-    add(&Regex::new(r"(?m)^ +(\w+),$")?, variants.context("the translator has no enum Reason")?.0);
+    let variants = plugins
+        .split_once("enum Reason {")
+        .and_then(|(_, rest)| rest.split_once('}'));
+    add(
+        &Regex::new(r"(?m)^ +(\w+),$")?,
+        variants.context("the translator has no enum Reason")?.0,
+    );
 
     // The argument of `warn` or `fail` in a template, and a row in the tables of `haptic migrate`.
     let argument = Regex::new(r#"\breason=["'](\w+)"#)?;

@@ -51,7 +51,14 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     let mut checked = CheckedPod::start().await?;
     checked.apply(ApplyMode::Reload, "").await?;
     assert_eq!(checked.host(), None);
-    assert!(checked.pod.client().put_module(checked.module, Bytes::from("other")).await.is_err());
+    assert!(
+        checked
+            .pod
+            .client()
+            .put_module(checked.module, Bytes::from("other"))
+            .await
+            .is_err()
+    );
 
     checked.checks.insert("a", checked.responding(201));
     let first = checked.apply(ApplyMode::Reload, "").await?;
@@ -59,12 +66,22 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
 
     // Checks that cannot be loaded fail alone, and a change needs no reload.
     checked.checks.insert("a", checked.responding(202));
-    checked.checks.insert("invalid", r#"{"tenant": "shop", "owner": "Ingress/invalid", "secret": "hush"}"#.to_owned());
-    checked.checks.insert("no-module", check(Digest::compute(b"unknown"), &json!({})));
-    checked.checks.insert("rejected", check(checked.module, &json!({ "on_configure": "trap" })));
+    checked.checks.insert(
+        "invalid",
+        r#"{"tenant": "shop", "owner": "Ingress/invalid", "secret": "hush"}"#.to_owned(),
+    );
+    checked
+        .checks
+        .insert("no-module", check(Digest::compute(b"unknown"), &json!({})));
+    checked
+        .checks
+        .insert("rejected", check(checked.module, &json!({ "on_configure": "trap" })));
     let changed = checked.apply(ApplyMode::Auto, "").await?;
     let failed: Vec<_> = changed.failed_checks.iter().map(|check| check.id.as_str()).collect();
-    assert_eq!((changed.ok, changed.mode, failed), (true, Mode::FileOnly, vec!["invalid", "no-module", "rejected"]));
+    assert_eq!(
+        (changed.ok, changed.mode, failed),
+        (true, Mode::FileOnly, vec!["invalid", "no-module", "rejected"])
+    );
     assert_eq!(changed.failed_checks[0].owner, "Ingress/invalid");
     assert!(!format!("{changed:?} {:?}", checked.pod.log()).contains("hush"));
     for (id, status) in [("a", 202), ("invalid", 503), ("no-module", 503), ("rejected", 503)] {
@@ -76,7 +93,10 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     checked.wait_for("a", 202).await;
 
     signal(checked.host().context("no host runs")?, Signal::KILL)?;
-    checked.pod.wait_for_metric("haptic_request_host_restarts_total", &[], 1).await;
+    checked
+        .pod
+        .wait_for_metric("haptic_request_host_restarts_total", &[], 1)
+        .await;
     checked.wait_for("a", 202).await;
 
     // An old worker may still use a removed check, even after the agent has restarted.
@@ -89,13 +109,19 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     assert_eq!(checked.status("a").await, Some(202));
     let host = checked.host().context("no host runs")?;
     checked.pod.kill_agent().await?;
-    eventually("the host to exit with its agent", async || (!is_alive(host)).then_some(())).await;
+    eventually("the host to exit with its agent", async || {
+        (!is_alive(host)).then_some(())
+    })
+    .await;
     checked.pod.restart(&[]).await?;
     checked.wait_for("a", 202).await;
 
     let hung = checked.host().context("no host runs")?;
     signal(hung, Signal::STOP)?;
-    within(SLOW, "the hung host to be replaced", async || checked.host().filter(|host| *host != hung)).await;
+    within(SLOW, "the hung host to be replaced", async || {
+        checked.host().filter(|host| *host != hung)
+    })
+    .await;
     checked.wait_for("a", 202).await;
     drop(unfinished);
     let stored = checked.pod.path("data/state/modules").join(checked.module.to_string());
@@ -118,7 +144,14 @@ async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Resu
 
     // Without the files, every further compilation shows as a missing module.
     fs::remove_dir_all(checked.pod.path("data/state/modules"))?;
-    let is_missing = async || checked.pod.log().iter().any(|line| line.contains("missing or damaged")).then_some(());
+    let is_missing = async || {
+        checked
+            .pod
+            .log()
+            .iter()
+            .any(|line| line.contains("missing or damaged"))
+            .then_some(())
+    };
     within(SLOW, "the rejected module to be read again", is_missing).await;
     Arc::make_mut(&mut checked.modules).remove(&broken);
     checked.checks.insert("a", checked.responding(202));
@@ -134,7 +167,10 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     let plugin = RequestPlugin::new("gate")?;
     plugin.install(&shop)?;
     shop.apply("checked", &[checked_ingress(&plugin, 418)])?;
-    let run = RunOptions { debug: Some(shop.debug()), ..RunOptions::default() };
+    let run = RunOptions {
+        debug: Some(shop.debug()),
+        ..RunOptions::default()
+    };
     let haptic = Haptic::start(&shop, &builds(&["3.4"])[0], run)?;
     within(SLOW, "the first render to be deployed", async || haptic.deployed_plan()).await;
     assert_eq!(shop.curl("checked.localhost", "/").send().await?.status, 418);
@@ -146,15 +182,26 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     })
     .await;
     assert!(totals["namespace"] == "shop" && totals["check"] == "gate" && totals["seconds"].as_f64() > Some(0.0));
-    assert!(get(shop.debug(), "localhost", "/").await?.body.contains("<td>gate</td>"));
+    assert!(
+        get(shop.debug(), "localhost", "/")
+            .await?
+            .body
+            .contains("<td>gate</td>")
+    );
     let metrics = Scrape::parse(&get(shop.debug(), "localhost", "/metrics").await?.body)?;
     assert!(metrics.sum("haptic_request_checks_total", &[("check", "gate")]) > 0.0);
 
     // A new host cannot load the damaged module, so the controller sends it again.
-    let module = shop.state().join("agent/modules").join(plugin.spec["sha256"].as_str().context("no digest")?);
+    let module = shop
+        .state()
+        .join("agent/modules")
+        .join(plugin.spec["sha256"].as_str().context("no digest")?);
     fs::write(&module, "damaged")?;
     signal(find_request_host(haptic.pid()).context("no host runs")?, Signal::KILL)?;
-    eventually("the module to be replaced", async || fs::read(&module).ok().filter(|bytes| bytes != b"damaged")).await;
+    eventually("the module to be replaced", async || {
+        fs::read(&module).ok().filter(|bytes| bytes != b"damaged")
+    })
+    .await;
     shop.curl("checked.localhost", "/").until(418).await;
 
     // Both hosts have loaded the controller's machine code. A host compiles only if that is damaged.
@@ -169,7 +216,13 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     let socket = shop.state().join("run/checks.next");
     fs::create_dir(&socket)?;
     signal(find_request_host(haptic.pid()).context("no host runs")?, Signal::KILL)?;
-    shop.apply("checked", &[checked_ingress(&plugin, 419), ingress("plain", "plain.localhost", "/", &[], "web")])?;
+    shop.apply(
+        "checked",
+        &[
+            checked_ingress(&plugin, 419),
+            ingress("plain", "plain.localhost", "/", &[], "web"),
+        ],
+    )?;
     shop.curl("plain.localhost", "/").until(200).await;
     let is_reported = async || {
         let is_failed = haptic.status_text("config").contains("DeploymentFailed");
@@ -191,9 +244,17 @@ async fn request_assertions_run_checks_without_a_network() -> Result<()> {
     let plugin = RequestPlugin::new("gate")?;
     plugin.install(&shop)?;
     let trapping = plugin.select(&json!({ "fault": "trap" })).to_string();
-    let trapping = ingress("trapping", "trapping.localhost", "/", &[("haptic.rs/plugins", &trapping)], "web");
-    let ingresses: Result<Vec<Value>, _> =
-        [checked_ingress(&plugin, 418), trapping].iter().map(|text| serde_json::from_str(text)).collect();
+    let trapping = ingress(
+        "trapping",
+        "trapping.localhost",
+        "/",
+        &[("haptic.rs/plugins", &trapping)],
+        "web",
+    );
+    let ingresses: Result<Vec<Value>, _> = [checked_ingress(&plugin, 418), trapping]
+        .iter()
+        .map(|text| serde_json::from_str(text))
+        .collect();
     let service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web", "namespace": "shop" },
         "spec": { "ports": [{ "name": "http", "port": 80 }] },
@@ -208,19 +269,43 @@ async fn request_assertions_run_checks_without_a_network() -> Result<()> {
     shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
 
     let mut validate = Command::new(binary());
-    validate.args(["validate", "--requests", "always", "--test", "checks", "--output", "json", "--standalone"]);
-    let output =
-        CommandOutput::capture(validate.arg(shop.manifests()).arg("--haproxy").arg(&builds(&["3.4"])[0].path))?;
+    validate.args([
+        "validate",
+        "--requests",
+        "always",
+        "--test",
+        "checks",
+        "--output",
+        "json",
+        "--standalone",
+    ]);
+    let output = CommandOutput::capture(
+        validate
+            .arg(shop.manifests())
+            .arg("--haproxy")
+            .arg(&builds(&["3.4"])[0].path),
+    )?;
     let report: Value = serde_json::from_str(&output.out).context(output.err)?;
     let assertions = &report["tests"][0]["assertions"];
     assert_eq!(assertions[0]["passed"], true, "{report:#}");
-    assert!(assertions[1]["error"].as_str().is_some_and(|error| error.contains("no network")), "{report:#}");
+    assert!(
+        assertions[1]["error"]
+            .as_str()
+            .is_some_and(|error| error.contains("no network")),
+        "{report:#}"
+    );
     Ok(())
 }
 
 fn checked_ingress(plugin: &RequestPlugin, status: u16) -> String {
     let plugins = plugin.select(&json!({ "respond": { "status": status } })).to_string();
-    ingress("checked", "checked.localhost", "/", &[("haptic.rs/plugins", &plugins)], "web")
+    ingress(
+        "checked",
+        "checked.localhost",
+        "/",
+        &[("haptic.rs/plugins", &plugins)],
+        "web",
+    )
 }
 
 fn check(module: Digest, settings: &Value) -> String {
@@ -237,7 +322,10 @@ fn check(module: Digest, settings: &Value) -> String {
 
 /// Finds the request host among the children of a process.
 pub(super) fn find_request_host(parent: i32) -> Option<i32> {
-    let mut pids = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let mut pids = fs::read_dir("/proc")
+        .ok()?
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.find(|pid| {
         let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
         read("status").contains(&format!("PPid:\t{parent}\n")) && read("cmdline").contains("\0request-host\0")
@@ -249,7 +337,11 @@ pub(super) fn find_request_host(parent: i32) -> Option<i32> {
 impl CheckedPod {
     async fn start() -> Result<Self> {
         let plugin = RequestPlugin::new("guest")?;
-        let bytes = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the guest has no path")?)?;
+        let bytes = fs::read(
+            plugin.spec["module"]["file"]["path"]
+                .as_str()
+                .context("the guest has no path")?,
+        )?;
         let module = Digest::compute(&bytes);
         let pod = Pod::start_with(builds(&["3.4"]).remove(0), &[]).await?;
         Ok(Self {
@@ -269,7 +361,12 @@ impl CheckedPod {
     }
 
     async fn status(&self, id: &str) -> Option<u16> {
-        get(self.pod.traffic(), "pod", &format!("/{id}")).await.ok()?.body.parse().ok()
+        get(self.pod.traffic(), "pod", &format!("/{id}"))
+            .await
+            .ok()?
+            .body
+            .parse()
+            .ok()
     }
 
     async fn wait_for(&self, id: &str, status: u16) {
@@ -288,7 +385,10 @@ impl CheckedPod {
             self.pod.traffic()
         );
         let (mut manifest, mut parts) = self.pod.manifest(&config, 1);
-        let checks = self.checks.iter().map(|(id, text)| (format!("general/request-checks/{id}.json"), text.clone()));
+        let checks = self
+            .checks
+            .iter()
+            .map(|(id, text)| (format!("general/request-checks/{id}.json"), text.clone()));
         for (path, text) in checks.chain([("general/checks.conf".to_owned(), MESSAGES.to_owned())]) {
             let path = FilePath::new(&path)?;
             let digest = Digest::compute(text.as_bytes());
@@ -309,7 +409,13 @@ impl CheckedPod {
         let plan_id = PlanId(Digest::compute(&parts.concat()));
         let expected_plan = serving.applied_plan;
         let expected_worker = serving.worker;
-        let manifest = ApplyManifest { plan_id, expected_plan, expected_worker, mode, ..manifest };
+        let manifest = ApplyManifest {
+            plan_id,
+            expected_plan,
+            expected_worker,
+            mode,
+            ..manifest
+        };
         let agent = connect(Some(self.pod.identity.clone()))(&Endpoint::Tls(self.pod.api()));
         match checks::apply(&*agent, manifest, parts, &self.modules).await? {
             ApplyResponse::Processed(result) => Ok(*result),

@@ -16,7 +16,16 @@ async fn a_key_changes_without_a_reload_and_reaches_no_file() -> Result<()> {
         shop.apply("keys", &[secret])
     };
     write_key("first-api-key")?;
-    shop.apply("keyed", &[ingress("keyed", "api.test", "/", &[("haptic.rs/api-key-secret", "keys")], "web")])?;
+    shop.apply(
+        "keyed",
+        &[ingress(
+            "keyed",
+            "api.test",
+            "/",
+            &[("haptic.rs/api-key-secret", "keys")],
+            "web",
+        )],
+    )?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     let request = |key: &str| shop.curl("api.test", "/").header(&format!("X-API-Key: {key}"));
     request("first-api-key").until(200).await;
@@ -26,7 +35,12 @@ async fn a_key_changes_without_a_reload_and_reaches_no_file() -> Result<()> {
     request("second-api-key").until(200).await;
     request("first-api-key").until(401).await;
     assert_eq!(haptic.processes()?.reloads, reloads);
-    assert!(haptic.file_set()?.values().all(|file| !String::from_utf8_lossy(file).contains("second-api-key")));
+    assert!(
+        haptic
+            .file_set()?
+            .values()
+            .all(|file| !String::from_utf8_lossy(file).contains("second-api-key"))
+    );
     assert!(haptic.lines_with(0, &["second-api-key"]).is_empty());
     Ok(())
 }

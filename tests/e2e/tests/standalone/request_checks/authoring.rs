@@ -54,7 +54,9 @@ fn rust_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
     let author = Author::new()?;
     author.follow("", &["Write the handler", "Build and try it", "Test it"], "3.4")?;
     author.check_run_command()?;
-    ["3.4", "3.2"].into_iter().try_for_each(|version| author.deploy(version))
+    ["3.4", "3.2"]
+        .into_iter()
+        .try_for_each(|version| author.deploy(version))
 }
 
 #[test]
@@ -72,7 +74,11 @@ fn templates_pass_unmodified() -> Result<()> {
              haptic plugin build\nhaptic plugin test --quick",
             native_test.join(" ")
         );
-        author.run_blocks("", &format!("```sh\n{commands}\n```\n```text\n 0 warned, 0 failed\n```"), "3.4")?;
+        author.run_blocks(
+            "",
+            &format!("```sh\n{commands}\n```\n```text\n 0 warned, 0 failed\n```"),
+            "3.4",
+        )?;
     }
     Ok(())
 }
@@ -103,7 +109,10 @@ async fn interpreted_handler(heading: &str, source: &str, fetch: &str) -> Result
     let granted = author.run_plugin(&[&request[..], &["--grant", &url]].concat())?;
     ensure!(granted.out == "respond 200\nbody: \"service\\n\"\n", "{granted:?}");
     let denied = author.run_plugin(&request)?;
-    ensure!(denied.code == 1 && denied.err.contains("no URL is granted"), "{denied:?}");
+    ensure!(
+        denied.code == 1 && denied.err.contains("no URL is granted"),
+        "{denied:?}"
+    );
     author.deploy("3.4")
 }
 
@@ -114,7 +123,11 @@ impl Author {
         let cache = tools::cache();
         // Keep the path short: a Unix socket path is limited to 97 characters.
         let directory = tempfile::Builder::new().prefix("a").rand_bytes(6).tempdir_in("/tmp")?;
-        Ok(Self { directory, cache, network: Network::claim()? })
+        Ok(Self {
+            directory,
+            cache,
+            network: Network::claim()?,
+        })
     }
 
     fn at(&self, path: &str) -> PathBuf {
@@ -127,18 +140,27 @@ impl Author {
     }
 
     fn run_blocks(&self, directory: &str, text: &str, version: &'static str) -> Result<()> {
-        let binaries = binary().parent().context("the haptic binary has no directory")?.to_owned();
+        let binaries = binary()
+            .parent()
+            .context("the haptic binary has no directory")?
+            .to_owned();
         let path = env::var_os("PATH").context("PATH is not set")?;
         let haproxy = tempfile::tempdir()?;
         symlink(builds(&[version]).remove(0).path, haproxy.path().join("haproxy"))?;
-        let path = env::join_paths([binaries, haproxy.path().to_owned()].into_iter().chain(env::split_paths(&path)))?;
+        let path = env::join_paths(
+            [binaries, haproxy.path().to_owned()]
+                .into_iter()
+                .chain(env::split_paths(&path)),
+        )?;
         Guide::parse(Path::new("requests.md"), text)?.run(|shell| {
             self.configure(shell).current_dir(self.at(directory)).env("PATH", path);
         })
     }
 
     fn configure<'c>(&self, command: &'c mut Command) -> &'c mut Command {
-        command.env("HAPTIC_CACHE", &self.cache).env("XDG_CACHE_HOME", scratch_path("authors"));
+        command
+            .env("HAPTIC_CACHE", &self.cache)
+            .env("XDG_CACHE_HOME", scratch_path("authors"));
         command.env("CARGO_TARGET_DIR", self.cache.join("authors/target"))
     }
 
@@ -157,13 +179,21 @@ impl Author {
         stop_directory_processes(self.directory.path());
         let log = fs::read_to_string(self.at("haptic.log")).unwrap_or_default();
         result.with_context(|| format!("HAProxy {version}, with this log:\n{log}"))?;
-        ensure!(log.contains(&format!("{version}.")), "HAProxy {version} did not run:\n{log}");
-        ["site", "state"].into_iter().try_for_each(|directory| Ok(fs::remove_dir_all(self.at(directory))?))
+        ensure!(
+            log.contains(&format!("{version}.")),
+            "HAProxy {version} did not run:\n{log}"
+        );
+        ["site", "state"]
+            .into_iter()
+            .try_for_each(|directory| Ok(fs::remove_dir_all(self.at(directory))?))
     }
 
     fn run_plugin(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
-        command.args(["plugin", "run", PROJECT, "--limits", "timeout=30s"]).args(arguments).current_dir(self.at(""));
+        command
+            .args(["plugin", "run", PROJECT, "--limits", "timeout=30s"])
+            .args(arguments)
+            .current_dir(self.at(""));
         CommandOutput::capture(self.configure(&mut command))
     }
 
@@ -171,9 +201,16 @@ impl Author {
         let request = ["--request", "http://a/", "--settings", r#"{"minVersion": 3}"#];
         let old = self.run_plugin(&[&request[..], &["--output", "json"]].concat())?;
         let decision = json!({ "respond": { "status": 400, "body": "upgrade to version 3\n" } });
-        ensure!(old.code == 0 && serde_json::from_str::<Value>(&old.out)?["decision"] == decision, "{old:?}");
+        ensure!(
+            old.code == 0 && serde_json::from_str::<Value>(&old.out)?["decision"] == decision,
+            "{old:?}"
+        );
         let errors: [(&[&str], i32, &str); 5] = [
-            (&["--header", "x-client-version: 3"], 1, "the Secret backend has no token"),
+            (
+                &["--header", "x-client-version: 3"],
+                1,
+                "the Secret backend has no token",
+            ),
             (&["--config", r#"{"typo": 1}"#], 1, "unknown field `typo`"),
             (&["--body", "text"], 2, "`request.bodyBytes`"),
             (&["--grant", "files"], 2, "a grant must be"),
@@ -181,7 +218,10 @@ impl Author {
         ];
         for (arguments, code, expected) in errors {
             let ran = self.run_plugin(&[&request[..], arguments].concat())?;
-            ensure!(ran.code == code && ran.err.contains(expected) && !ran.err.contains("hunter2"), "{ran:?}");
+            ensure!(
+                ran.code == code && ran.err.contains(expected) && !ran.err.contains("hunter2"),
+                "{ran:?}"
+            );
         }
         let file = self.run_plugin(&["client-version.yaml"])?;
         ensure!(file.code == 2 && file.err.contains("--request URL"), "{file:?}");
@@ -191,7 +231,9 @@ impl Author {
 
 fn sections(headings: &[&str]) -> Result<String> {
     let find = |heading: &&str| {
-        let section = PAGE.split("\n## ").find_map(|section| section.strip_prefix(heading)?.strip_prefix('\n'));
+        let section = PAGE
+            .split("\n## ")
+            .find_map(|section| section.strip_prefix(heading)?.strip_prefix('\n'));
         section.with_context(|| format!("the guide has no section `{heading}`"))
     };
     headings.iter().map(find).collect()

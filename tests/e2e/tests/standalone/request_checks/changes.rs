@@ -58,13 +58,34 @@ on_haproxy!(changes_whole:
 );
 
 async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
-    let staff = Policy { secret: "keys", users: &[STAFF], options: &[] };
+    let staff = Policy {
+        secret: "keys",
+        users: &[STAFF],
+        options: &[],
+    };
     let site = Site::open(Shop::open().await?, &haproxy, staff).await?;
 
     // Each policy denies a guest, who would pass with the keys of one and the address list of the other.
-    let listed = Policy { users: &[GUEST], options: &[ELSEWHERE], ..staff };
-    let reloading = Policy { options: &[ELSEWHERE, ("haptic.rs/timeout-server", "17s")], ..listed };
-    for policy in [Policy { secret: "others", ..listed }, staff, listed, staff, reloading, staff] {
+    let listed = Policy {
+        users: &[GUEST],
+        options: &[ELSEWHERE],
+        ..staff
+    };
+    let reloading = Policy {
+        options: &[ELSEWHERE, ("haptic.rs/timeout-server", "17s")],
+        ..listed
+    };
+    for policy in [
+        Policy {
+            secret: "others",
+            ..listed
+        },
+        staff,
+        listed,
+        staff,
+        reloading,
+        staff,
+    ] {
         let mut kept = site.connect().await?;
         site.change(policy, GUEST, false).await?;
         for (kind, client) in KINDS.iter().zip(&mut kept) {
@@ -79,9 +100,17 @@ async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
     let options = &[("haptic.rs/timeout-server", "18s")];
     site.change(Policy { options, ..staff }, GUEST, false).await?;
     assert!(site.haptic.processes()?.reloads > before);
-    site.deploy(Policy { users: &[GUEST], options, ..staff }).await?;
+    site.deploy(Policy {
+        users: &[GUEST],
+        options,
+        ..staff
+    })
+    .await?;
     for ((kind, revoked), added) in KINDS.iter().zip(&mut revoked).zip(&mut added) {
-        assert!(!passes(revoked, kind, STAFF).await? && passes(added, kind, GUEST).await?, "{kind}");
+        assert!(
+            !passes(revoked, kind, STAFF).await? && passes(added, kind, GUEST).await?,
+            "{kind}"
+        );
     }
     Ok(())
 }
@@ -95,8 +124,14 @@ on_haproxy!(waiting:
 
 async fn waiting(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let staff = Policy { secret: "keys", users: &[STAFF], options: &[] };
-    RequestPlugin::new("reader")?.request(&json!({ "bodyBytes": 100 })).install(&shop)?;
+    let staff = Policy {
+        secret: "keys",
+        users: &[STAFF],
+        options: &[],
+    };
+    RequestPlugin::new("reader")?
+        .request(&json!({ "bodyBytes": 100 }))
+        .install(&shop)?;
     shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": "reader" } }))?;
     let site = Site::open(shop, &haproxy, staff).await?;
     // The outer plugin waits for the body, after HAProxy has found the route and before the route's own access control.
@@ -108,12 +143,21 @@ async fn waiting(haproxy: HaproxyBuild) -> Result<()> {
         stream.write_all(head.as_bytes()).await?;
         streams.push((kind, stream));
     }
-    site.deploy(Policy { users: &[GUEST], options: &[ELSEWHERE], ..staff }).await?;
+    site.deploy(Policy {
+        users: &[GUEST],
+        options: &[ELSEWHERE],
+        ..staff
+    })
+    .await?;
     for (kind, mut stream) in streams {
         let mut start = [0; 12];
         stream.write_all(b"x").await?;
         stream.read_exact(&mut start).await?;
-        assert!([b"HTTP/1.1 401", b"HTTP/1.1 403"].contains(&&start), "{kind}: {}", start.escape_ascii());
+        assert!(
+            [b"HTTP/1.1 401", b"HTTP/1.1 403"].contains(&&start),
+            "{kind}: {}",
+            start.escape_ascii()
+        );
     }
     Ok(())
 }
@@ -126,13 +170,28 @@ on_haproxy!(rotation:
 );
 
 async fn rotation(haproxy: HaproxyBuild) -> Result<()> {
-    let policy = Policy { secret: "keys", users: &[STAFF], options: &[] };
+    let policy = Policy {
+        secret: "keys",
+        users: &[STAFF],
+        options: &[],
+    };
     let site = Site::open(Shop::open().await?, &haproxy, policy).await?;
     let plan = site.haptic.deployed_plan();
-    let limits = [("haptic.rs/rate-limit", "1/1h"), ("haptic.rs/shared-rate-limit", "1/1h")];
-    let limited =
-        |name, limit| ingress(name, &format!("{name}.test"), "/", &[&jwt("keys")[..], &[limit]].concat(), "web");
-    site.shop.apply("limited", &[limited("own", limits[0]), limited("shared", limits[1])])?;
+    let limits = [
+        ("haptic.rs/rate-limit", "1/1h"),
+        ("haptic.rs/shared-rate-limit", "1/1h"),
+    ];
+    let limited = |name, limit| {
+        ingress(
+            name,
+            &format!("{name}.test"),
+            "/",
+            &[&jwt("keys")[..], &[limit]].concat(),
+            "web",
+        )
+    };
+    site.shop
+        .apply("limited", &[limited("own", limits[0]), limited("shared", limits[1])])?;
     site.haptic.wait_until_deployed(plan.as_deref()).await;
     let limited = ["own.test", "shared.test"].map(|host| site.shop.curl(host, "/").header(&credential("jwt", STAFF)));
     for request in &limited {
@@ -141,9 +200,20 @@ async fn rotation(haproxy: HaproxyBuild) -> Result<()> {
 
     let before = site.haptic.processes()?;
     for other in 2..6 {
-        site.change(Policy { users: &[STAFF, other], ..policy }, STAFF, true).await?;
+        site.change(
+            Policy {
+                users: &[STAFF, other],
+                ..policy
+            },
+            STAFF,
+            true,
+        )
+        .await?;
         for (kind, client) in KINDS.iter().zip(&mut site.connect().await?) {
-            assert!(passes(client, kind, other).await? && !passes(client, kind, other + 1).await?, "{kind}");
+            assert!(
+                passes(client, kind, other).await? && !passes(client, kind, other + 1).await?,
+                "{kind}"
+            );
         }
     }
     for request in limited {
@@ -163,7 +233,16 @@ on_haproxy!(first_and_last:
 async fn first_and_last(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["annotations"])?;
-    shop.apply("limited", &[ingress("limited", "limited.test", "/", &[("haptic.rs/rate-limit", "2/1h")], "web")])?;
+    shop.apply(
+        "limited",
+        &[ingress(
+            "limited",
+            "limited.test",
+            "/",
+            &[("haptic.rs/rate-limit", "2/1h")],
+            "web",
+        )],
+    )?;
     let annotate = |options: &[_]| shop.apply("tenant", &[ingress("tenant", "tenant.test", "/", options, "web")]);
     annotate(&[])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -198,7 +277,10 @@ async fn crash(haproxy: HaproxyBuild) -> Result<()> {
         shop.curl(host, "/").until(200).await;
         annotate(host, &[ELSEWHERE])?;
         let status = async || Some(get(shop.http(), host, "/").await.ok()?.status);
-        eventually("the address list", async || status().await.filter(|status| *status == 403)).await;
+        eventually("the address list", async || {
+            status().await.filter(|status| *status == 403)
+        })
+        .await;
         let before = haptic.processes()?;
         if host == "all.test" {
             haptic.kill().await;
@@ -217,7 +299,11 @@ async fn crash(haproxy: HaproxyBuild) -> Result<()> {
                 }
             }
         };
-        assert_eq!(tokio::time::timeout(Duration::from_mins(1), first).await?, 403, "{host}");
+        assert_eq!(
+            tokio::time::timeout(Duration::from_mins(1), first).await?,
+            403,
+            "{host}"
+        );
     }
     Ok(())
 }
@@ -235,7 +321,10 @@ fn jwt(secret: &str) -> [(&str, &str); 4] {
 fn credential(kind: &str, user: u8) -> String {
     match kind {
         "jwt" => format!("Authorization: Bearer {}", token(user, &json!({}))),
-        "password" => format!("Authorization: Basic {}", STANDARD.encode(format!("user-{user}:key-{user}"))),
+        "password" => format!(
+            "Authorization: Basic {}",
+            STANDARD.encode(format!("user-{user}:key-{user}"))
+        ),
         _ => format!("X-API-Key: key-{user}"),
     }
 }
@@ -243,13 +332,19 @@ fn credential(kind: &str, user: u8) -> String {
 /// The plugin decides nothing, but reports its Secret. A user passes it if the Secret lists them.
 async fn passes(client: &mut Client, kind: &str, user: u8) -> Result<bool> {
     let Client { address, connection } = client;
-    let request = format!("GET / HTTP/1.1\r\nHost: {kind}.test\r\n{}\r\n\r\n", credential(kind, user));
+    let request = format!(
+        "GET / HTTP/1.1\r\nHost: {kind}.test\r\n{}\r\n\r\n",
+        credential(kind, user)
+    );
     let response = connection.request(&request).await?;
     ensure!(matches!(response.status, 200 | 401 | 403), "{kind}: {response:?}");
     if response.wants_close() {
         *connection = Connection::open(*address).await?;
     }
-    Ok(response.status == 200 && response.header("x-secret").is_none_or(|users| users.contains(&user.to_string())))
+    Ok(response.status == 200
+        && response
+            .header("x-secret")
+            .is_none_or(|users| users.contains(&user.to_string())))
 }
 
 // === impl Policy ===
@@ -262,8 +357,15 @@ impl Policy<'_> {
         let names = users.iter().map(u8::to_string).collect::<Vec<_>>();
         let passwords: Vec<_> = users.iter().map(|user| format!("user-{user}::key-{user}")).collect();
         let data = json!({ "jwks.json": key_set(users), "auth": passwords.join("\n") });
-        let keys = users.iter().map(|user| (format!("user-{user}"), format!("key-{user}"))).collect();
-        let secrets = [(secret, data), (&*api_keys, keys), ("granted", json!({ "users": names.join(",") }))];
+        let keys = users
+            .iter()
+            .map(|user| (format!("user-{user}"), format!("key-{user}")))
+            .collect();
+        let secrets = [
+            (secret, data),
+            (&*api_keys, keys),
+            ("granted", json!({ "users": names.join(",") })),
+        ];
         let secrets = secrets.map(|(name, data)| {
             let metadata = json!({ "name": name, "namespace": "shop", "uid": name });
             json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }).to_string()
@@ -277,7 +379,13 @@ impl Policy<'_> {
         ];
         let route =
             |(kind, own): (&str, &[_])| ingress(kind, &format!("{kind}.test"), "/", &[own, options].concat(), "web");
-        shop.apply("protected", &secrets.into_iter().chain(KINDS.into_iter().zip(own).map(route)).collect::<Vec<_>>())
+        shop.apply(
+            "protected",
+            &secrets
+                .into_iter()
+                .chain(KINDS.into_iter().zip(own).map(route))
+                .collect::<Vec<_>>(),
+        )
     }
 }
 
@@ -285,12 +393,17 @@ impl Policy<'_> {
 
 impl Site {
     async fn open(shop: Shop, haproxy: &HaproxyBuild, policy: Policy<'_>) -> Result<Self> {
-        RequestPlugin::new("gate")?.request(&json!({ "grants": { "secrets": ["granted"] } })).install(&shop)?;
+        RequestPlugin::new("gate")?
+            .request(&json!({ "grants": { "secrets": ["granted"] } }))
+            .install(&shop)?;
         policy.write(&shop)?;
         let haptic = Haptic::serve(&shop, haproxy).await?;
         haptic.wait_until_deployed(None).await;
         for kind in KINDS {
-            shop.curl(&format!("{kind}.test"), "/").header(&credential(kind, STAFF)).until(200).await;
+            shop.curl(&format!("{kind}.test"), "/")
+                .header(&credential(kind, STAFF))
+                .until(200)
+                .await;
         }
         Ok(Self { shop, haptic })
     }
@@ -299,14 +412,22 @@ impl Site {
     async fn connect(&self) -> Result<Vec<Client>> {
         let open = async |_: &str| {
             let mut connection = Connection::open(self.shop.http()).await?;
-            connection.request("GET / HTTP/1.1\r\nHost: shop.localhost\r\n\r\n").await?;
-            anyhow::Ok(Client { address: self.shop.http(), connection })
+            connection
+                .request("GET / HTTP/1.1\r\nHost: shop.localhost\r\n\r\n")
+                .await?;
+            anyhow::Ok(Client {
+                address: self.shop.http(),
+                connection,
+            })
         };
         try_join_all(KINDS.map(open)).await
     }
 
     async fn deploy(&self, policy: Policy<'_>) -> Result<()> {
-        let plan = self.haptic.deployed_plan().context("an earlier change is not deployed")?;
+        let plan = self
+            .haptic
+            .deployed_plan()
+            .context("an earlier change is not deployed")?;
         policy.write(&self.shop)?;
         self.haptic.wait_until_deployed(Some(&plan)).await;
         Ok(())
@@ -317,12 +438,19 @@ impl Site {
         let is_done = AtomicBool::new(false);
         let probe = async |(kind, mut client): (&str, Client)| {
             while !is_done.load(Ordering::Relaxed) {
-                ensure!(passes(&mut client, kind, user).await? == expected, "{kind} on the way to {policy:?}");
+                ensure!(
+                    passes(&mut client, kind, user).await? == expected,
+                    "{kind} on the way to {policy:?}"
+                );
             }
             anyhow::Ok(())
         };
         let probes = try_join_all(KINDS.into_iter().zip(self.connect().await?).map(probe));
-        let change = async { self.deploy(policy).await.map(|()| is_done.store(true, Ordering::Relaxed)) };
+        let change = async {
+            self.deploy(policy)
+                .await
+                .map(|()| is_done.store(true, Ordering::Relaxed))
+        };
         tokio::try_join!(probes, change).map(drop)
     }
 }

@@ -28,7 +28,11 @@ async fn confined(haproxy: HaproxyBuild) -> Result<()> {
             let config = haptic.status_text("config");
             let objects = haptic.status_text("objects");
             let is_reported = objects.contains("PluginFailed") && objects.contains("`uid`");
-            let reason = if status == 200 { "AllPodsServe" } else { "DeploymentFailed" };
+            let reason = if status == 200 {
+                "AllPodsServe"
+            } else {
+                "DeploymentFailed"
+            };
             (config.contains(reason) && is_reported == (status != 200)).then_some(())
         })
         .await;

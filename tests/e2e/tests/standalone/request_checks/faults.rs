@@ -45,7 +45,9 @@ async fn faults_close_only_their_routes(haproxy: HaproxyBuild) -> Result<()> {
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl("good.localhost", "/").until(200).await;
     let status = async |name: &str, path: &str| {
-        get(shop.http(), &format!("{name}.localhost"), path).await.map(|response| response.status)
+        get(shop.http(), &format!("{name}.localhost"), path)
+            .await
+            .map(|response| response.status)
     };
 
     // More requests than HAProxy puts on one connection to the host.
@@ -68,8 +70,13 @@ async fn faults_close_only_their_routes(haproxy: HaproxyBuild) -> Result<()> {
     ] {
         assert_eq!(status(name, path).await?, expected, "{name} {path}");
     }
-    haptic.wait_for_message(0, &["a check of a request failed", "Ingress/trap"]).await;
-    assert!(haptic.lines_with(0, &["a check of a request failed", "hasty"]).len() < 10, "the log is not limited");
+    haptic
+        .wait_for_message(0, &["a check of a request failed", "Ingress/trap"])
+        .await;
+    assert!(
+        haptic.lines_with(0, &["a check of a request failed", "hasty"]).len() < 10,
+        "the log is not limited"
+    );
 
     let first = host_pid(&haptic).context("no request host runs")?;
     kill_process(Pid::from_raw(first).context("invalid PID")?, Signal::KILL)?;
@@ -101,9 +108,13 @@ async fn memory_is_flat() -> Result<()> {
     let send = async |count: usize| {
         let mut connection = Connection::open(shop.http()).await?;
         for number in 0..count {
-            let response =
-                connection.request(&format!("GET /{number} HTTP/1.1\r\nHost: edit.localhost\r\n\r\n")).await?;
-            assert!(response.status == 200 && response.header("x-calls").is_some(), "{response:?}");
+            let response = connection
+                .request(&format!("GET /{number} HTTP/1.1\r\nHost: edit.localhost\r\n\r\n"))
+                .await?;
+            assert!(
+                response.status == 200 && response.header("x-calls").is_some(),
+                "{response:?}"
+            );
         }
         anyhow::Ok(())
     };
@@ -119,12 +130,21 @@ async fn memory_is_flat() -> Result<()> {
 
 /// Returns an Ingress for `NAME.localhost` with these plugins.
 fn route(name: &str, plugins: &Value) -> String {
-    ingress(name, &format!("{name}.localhost"), "/", &[("haptic.rs/plugins", &plugins.to_string())], "web")
+    ingress(
+        name,
+        &format!("{name}.localhost"),
+        "/",
+        &[("haptic.rs/plugins", &plugins.to_string())],
+        "web",
+    )
 }
 
 pub(super) fn host_pid(haptic: &Haptic) -> Option<i32> {
     let parent = format!("\nPPid:\t{}\n", haptic.pid());
-    let mut pids = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let mut pids = fs::read_dir("/proc")
+        .ok()?
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.find(|pid: &i32| {
         let has = |file: &str, text: &str| {
             fs::read_to_string(format!("/proc/{pid}/{file}")).is_ok_and(|content| content.contains(text))

@@ -23,16 +23,38 @@ async fn inspects_requests(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, agent) = open().await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let processes = haptic.processes()?;
-    let route =
-        |path: &str| Curl::new(SocketAddr::new(shop.http().ip(), GATEWAY_PORT), &format!("http://route.test{path}"));
+    let route = |path: &str| {
+        Curl::new(
+            SocketAddr::new(shop.http().ip(), GATEWAY_PORT),
+            &format!("http://route.test{path}"),
+        )
+    };
 
-    let order = shop.curl("strict.test", "/orders?page=2").source(&shop.address(40)).header("X-Note: gift");
+    let order = shop
+        .curl("strict.test", "/orders?page=2")
+        .source(&shop.address(40))
+        .header("X-Note: gift");
     assert_eq!(order.arguments(&["--data", "item=1"]).send().await?.status, 200);
     let message = agent.take_messages().remove(0);
     let names: Vec<_> = message.iter().map(|(name, _)| name.as_str()).collect();
-    assert_eq!(names.join(" "), "app src-ip src-port dst-ip dst-port method path query version headers body");
+    assert_eq!(
+        names.join(" "),
+        "app src-ip src-port dst-ip dst-port method path query version headers body"
+    );
     let values = [0, 1, 4, 5, 6, 7, 8, 10].map(|index| message[index].1.as_str());
-    assert_eq!(values, ["strict", &shop.address(40), "8080", "POST", "/orders", "page=2", "1.1", "item=1"]);
+    assert_eq!(
+        values,
+        [
+            "strict",
+            &shop.address(40),
+            "8080",
+            "POST",
+            "/orders",
+            "page=2",
+            "1.1",
+            "item=1"
+        ]
+    );
     assert!(message[9].1.contains("host: strict.test\r\n") && message[9].1.contains("x-note: gift\r\n"));
 
     let post = |host, body: &str| shop.curl(host, "/").arguments(&["--data", body]);
@@ -42,14 +64,26 @@ async fn inspects_requests(haproxy: HaproxyBuild) -> Result<()> {
     for (index, (request, status, applications)) in [
         (shop.curl("strict.test", &blocked), 403, "strict"),
         (post("strict.test", &format!("{padding}{BLOCKED}")), 403, "strict"),
-        (chunked(post("strict.test", &format!("{padding}{BLOCKED}"))), 403, "strict"),
+        (
+            chunked(post("strict.test", &format!("{padding}{BLOCKED}"))),
+            403,
+            "strict",
+        ),
         (post("strict.test", &padding.repeat(2)), 413, ""),
         (chunked(post("strict.test", &padding.repeat(2))), 413, ""),
         (post("uploads.test", &padding.repeat(2)), 200, "uploads"),
-        (post("uploads.test", &format!("{BLOCKED}{}", padding.repeat(2))), 403, "uploads"),
+        (
+            post("uploads.test", &format!("{BLOCKED}{}", padding.repeat(2))),
+            403,
+            "uploads",
+        ),
         (shop.curl("strict.test", &format!("/?{SILENT}")), 503, "strict"),
         (shop.curl("open.test", &blocked), 200, ""),
-        (shop.curl("open.test", &format!("/x/..%2Fadmin?{BLOCKED}")), 403, "strict"),
+        (
+            shop.curl("open.test", &format!("/x/..%2Fadmin?{BLOCKED}")),
+            403,
+            "strict",
+        ),
         (shop.curl("unknown.test", "/"), 403, ""),
         (route("/"), 200, "lenient strict"),
         (route(&blocked), 403, "lenient strict"),
@@ -61,8 +95,16 @@ async fn inspects_requests(haproxy: HaproxyBuild) -> Result<()> {
     {
         let served = shop.served();
         let actual = request.send().await?.status;
-        let called: Vec<_> = agent.take_messages().into_iter().map(|mut message| message.remove(0).1).collect();
-        assert_eq!((actual, called.join(" ").as_str()), (status, applications), "request {index}");
+        let called: Vec<_> = agent
+            .take_messages()
+            .into_iter()
+            .map(|mut message| message.remove(0).1)
+            .collect();
+        assert_eq!(
+            (actual, called.join(" ").as_str()),
+            (status, applications),
+            "request {index}"
+        );
         assert_eq!(shop.served() - served, u64::from(status == 200), "request {index}");
     }
     haptic.wait_for_message(0, &["shop/unknown", "firewall"]).await;
@@ -102,7 +144,13 @@ async fn open() -> Result<(Shop, Agent)> {
     let routes = [
         protected("uploads", "uploads"),
         protected("unknown", "missing"),
-        ingress("admin", "open.test", "/admin", &[("haptic.rs/firewall", "strict")], "web"),
+        ingress(
+            "admin",
+            "open.test",
+            "/admin",
+            &[("haptic.rs/firewall", "strict")],
+            "web",
+        ),
         route.to_string(),
         policy("Gateway", "edge", LENIENT).to_string(),
         policy("HTTPRoute", "web", "strict").to_string(),
@@ -112,7 +160,13 @@ async fn open() -> Result<(Shop, Agent)> {
 }
 
 fn protected(name: &str, application: &str) -> String {
-    ingress(name, &format!("{name}.test"), "/", &[("haptic.rs/firewall", application)], "web")
+    ingress(
+        name,
+        &format!("{name}.test"),
+        "/",
+        &[("haptic.rs/firewall", application)],
+        "web",
+    )
 }
 
 fn policy(kind: &str, name: &str, application: &str) -> Value {

@@ -18,7 +18,11 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     let shop = Shop::open().await?;
     let haproxy = builds(&["3.4"]).remove(0);
     // This validator would reject the files of checks if it got them.
-    shop.edit(CONFIG, r#""general/*.http""#, r#""general/*.http", "general/request-checks/*""#)?;
+    shop.edit(
+        CONFIG,
+        r#""general/*.http""#,
+        r#""general/*.http", "general/request-checks/*""#,
+    )?;
     let backend = format!("http://{}:9003", shop.address(31));
     let grants = json!({
         "clock": true, "random": true, "secrets": ["own", "haptic/common"], "urls": [format!("{backend}/allowed/")],
@@ -52,10 +56,24 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
         ("slow", slow.select(&json!({}))),
     ];
     shop.apply("checked", &routes.map(|(name, plugins)| route(name, &plugins)))?;
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { debug: Some(shop.debug()), ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            debug: Some(shop.debug()),
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
 
-    let observed = async |name, header| curl(&shop, name).until(200).await.header(header).unwrap_or("").to_owned();
+    let observed = async |name, header| {
+        curl(&shop, name)
+            .until(200)
+            .await
+            .header(header)
+            .unwrap_or("")
+            .to_owned()
+    };
     assert!(observed("granted", "x-clock").await.parse::<u64>()? > 1_700_000_000);
     assert_eq!(observed("granted", "x-secret").await, "hunter1");
     assert!(observed("granted", "x-fetch").await.starts_with("200 "));
@@ -66,9 +84,12 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     assert!(observed("bare", "x-fetch").await.starts_with("error: "));
     assert_eq!(observed("needy", "x-secret").await, "none");
     assert!(observed("binary", "x-secret").await.starts_with("ab"));
-    for (name, cause) in
-        [("typo", "clokc"), ("unknown", "spec.plugins"), ("corrupt", "DigestMismatch"), ("slow", "ConfigRefused")]
-    {
+    for (name, cause) in [
+        ("typo", "clokc"),
+        ("unknown", "spec.plugins"),
+        ("corrupt", "DigestMismatch"),
+        ("slow", "ConfigRefused"),
+    ] {
         assert_eq!(curl(&shop, name).send().await?.status, 403, "{name}");
         haptic.wait_for_message(0, &[&format!("shop/{name}"), cause]).await;
     }
@@ -76,11 +97,16 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     // Neither a new Secret nor a change of a plugin needs a reload.
     let reloads = haptic.processes()?.reloads;
     write_secrets(&shop, "hunter2")?;
-    eventually("the new Secret", async || (observed("granted", "x-secret").await == "hunter2").then_some(())).await;
+    eventually("the new Secret", async || {
+        (observed("granted", "x-secret").await == "hunter2").then_some(())
+    })
+    .await;
     RequestPlugin::new("corrupt")?.install(&shop)?;
     curl(&shop, "corrupt").until(200).await;
     bare.request(&json!({ "timeout": "6s" })).install(&shop)?;
-    haptic.wait_for_message(0, &["would close the route bare.localhost/", "ConfigRefused"]).await;
+    haptic
+        .wait_for_message(0, &["would close the route bare.localhost/", "ConfigRefused"])
+        .await;
     assert_eq!(curl(&shop, "bare").send().await?.status, 200);
     assert_eq!(haptic.processes()?.reloads, reloads);
     secrets_are_not_shown(&shop, &haptic, &haproxy).await
@@ -90,7 +116,9 @@ async fn secrets_are_not_shown(shop: &Shop, haptic: &Haptic, haproxy: &HaproxyBu
     let mut shown = haptic.lines();
     shown.extend(["config", "pods", "objects", "plugins"].map(|name| haptic.status_text(name)));
     let files = haptic.file_set()?;
-    let holders = files.iter().filter(|(_, content)| String::from_utf8_lossy(content).contains(MARKER));
+    let holders = files
+        .iter()
+        .filter(|(_, content)| String::from_utf8_lossy(content).contains(MARKER));
     let holders: Vec<_> = holders.map(|(path, _)| path.display().to_string()).collect();
     assert_eq!(holders.len(), 2, "{holders:?}");
     let explain = format!("/debug/explain?line={}:1", holders[0]);
@@ -98,7 +126,9 @@ async fn secrets_are_not_shown(shop: &Shop, haptic: &Haptic, haproxy: &HaproxyBu
         shown.push(get(shop.debug(), "localhost", path).await?.body);
     }
     let mut render = Command::new(binary());
-    render.args(["render", "--file", &holders[0], "--standalone"]).arg(shop.manifests());
+    render
+        .args(["render", "--file", &holders[0], "--standalone"])
+        .arg(shop.manifests());
     let output = render.arg("--haproxy").arg(&haproxy.path).output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
     assert!(text.contains("sensitive"), "{text}");
@@ -113,12 +143,22 @@ fn write_secrets(shop: &Shop, own: &str) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": namespace });
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "token": token } })
     };
-    let secrets = [("shop", "own", own), ("haptic", "common", "hunter0"), ("haptic", "absent", "hunter3")];
+    let secrets = [
+        ("shop", "own", own),
+        ("haptic", "common", "hunter0"),
+        ("haptic", "absent", "hunter3"),
+    ];
     shop.apply("granted-secrets", &secrets.map(secret))
 }
 
 fn route(name: &str, plugins: &Value) -> String {
-    ingress(name, &format!("{name}.localhost"), "/", &[("haptic.rs/plugins", &plugins.to_string())], "web")
+    ingress(
+        name,
+        &format!("{name}.localhost"),
+        "/",
+        &[("haptic.rs/plugins", &plugins.to_string())],
+        "web",
+    )
 }
 
 fn curl(shop: &Shop, name: &str) -> Curl {

@@ -54,30 +54,58 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
     let authority = Authority::new("provider")?;
     let ca_file = tempfile::NamedTempFile::new()?;
     fs::write(&ca_file, authority.pem())?;
-    let rotation = Arc::new(Mutex::new(Rotation { key: 1, requests: 0, is_done: false }));
+    let rotation = Arc::new(Mutex::new(Rotation {
+        key: 1,
+        requests: 0,
+        is_done: false,
+    }));
     tokio::spawn(serve_keys(listener, acceptor(&authority)?, rotation.clone()));
     shop.add_libraries(&["annotations"])?;
     shop.configure(&json!({ "threads": 2, "request_checks": { "allowed_urls": [url] } }))?;
     write_keys(&shop, 1)?;
     let routes = [
-        route("secret", &[("haptic.rs/jwt-jwks-secret", "keys"), ("haptic.rs/jwt-algorithms", "EdDSA, HS256")]),
+        route(
+            "secret",
+            &[
+                ("haptic.rs/jwt-jwks-secret", "keys"),
+                ("haptic.rs/jwt-algorithms", "EdDSA, HS256"),
+            ],
+        ),
         route("url", &[("haptic.rs/jwt-jwks-url", &url)]),
         route("unlisted", &[("haptic.rs/jwt-jwks-url", &format!("{url}-other"))]),
     ];
     shop.apply("tokens", &routes)?;
     let environment = vec![("SSL_CERT_FILE", ca_file.path().display().to_string())];
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            environment,
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
 
     let curl = |name: &str, token: &str| {
-        shop.curl(&format!("{name}.localhost"), "/").header(&format!("Authorization: Bearer {token}"))
+        shop.curl(&format!("{name}.localhost"), "/")
+            .header(&format!("Authorization: Bearer {token}"))
     };
     let valid = token(1, &json!({}));
     curl("secret", &valid).until(200).await;
     let forged = ["X-User: root", "X_User: root", "X-Plan: gold", "Connection: x-user"];
-    let received = forged.into_iter().fold(curl("secret", &valid), Curl::header).reflect().await?;
+    let received = forged
+        .into_iter()
+        .fold(curl("secret", &valid), Curl::header)
+        .reflect()
+        .await?;
     assert_eq!(received.header("x-user"), Some("ada"));
-    assert!(["root", "gold", ": x-user"].iter().all(|secret| !received.body.contains(secret)), "{}", received.body);
+    assert!(
+        ["root", "gold", ": x-user"]
+            .iter()
+            .all(|secret| !received.body.contains(secret)),
+        "{}",
+        received.body
+    );
 
     let served = shop.served();
     let payload = valid.split('.').nth(1).context("the token has no payload")?;
@@ -88,24 +116,40 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
         ("expired", token(1, &json!({ "exp": now() - 60 })), 401),
         ("unsigned", format!("{}.", with_algorithm("none")), 401),
         ("another audience", token(1, &json!({ "aud": "blog" })), 401),
-        ("another issuer", token(1, &json!({ "iss": "https://other.example" })), 401),
-        ("another kind of key", format!("{hs256}.{}", encode(hmac::sign(&public_key, hs256.as_bytes()))), 401),
+        (
+            "another issuer",
+            token(1, &json!({ "iss": "https://other.example" })),
+            401,
+        ),
+        (
+            "another kind of key",
+            format!("{hs256}.{}", encode(hmac::sign(&public_key, hs256.as_bytes()))),
+            401,
+        ),
         ("another scope", token(1, &json!({ "scope": "write" })), 403),
     ] {
         let response = curl("secret", &token).send().await?;
         assert_eq!(response.status, status, "{case}");
         assert!(
-            response.header("www-authenticate").is_some_and(|challenge| challenge.contains("error=")),
+            response
+                .header("www-authenticate")
+                .is_some_and(|challenge| challenge.contains("error=")),
             "{response:?}"
         );
     }
     // A browser sends no token with a preflight request, and must be able to read the 401.
     let from_page = shop.curl("secret.localhost", "/").header("Origin: https://app.example");
-    let preflight = from_page.clone().header("Access-Control-Request-Method: GET").arguments(&["--request", "OPTIONS"]);
+    let preflight = from_page
+        .clone()
+        .header("Access-Control-Request-Method: GET")
+        .arguments(&["--request", "OPTIONS"]);
     for (request, status) in [(preflight, 204), (from_page, 401)] {
         let response = request.send().await?;
         assert_eq!(response.status, status);
-        assert_eq!(response.header("access-control-allow-origin"), Some("https://app.example"));
+        assert_eq!(
+            response.header("access-control-allow-origin"),
+            Some("https://app.example")
+        );
     }
     assert_eq!(curl("unlisted", &valid).send().await?.status, 403);
     assert_eq!(shop.served(), served);
@@ -148,7 +192,10 @@ async fn send_tokens(mut connection: Connection, rotation: Arc<Mutex<Rotation>>)
             let response = connection.request(&request).await?;
             let mut rotation = rotation.lock();
             // A client that has stalled for two rotations has sent a token that is no longer valid.
-            ensure!(response.status == 200 || rotation.key > key + 1, "key {key}: {response:?}");
+            ensure!(
+                response.status == 200 || rotation.key > key + 1,
+                "key {key}: {response:?}"
+            );
             rotation.requests += usize::from(rotation.key == key);
         }
     }
@@ -171,7 +218,10 @@ async fn serve_keys(listener: TcpListener, acceptor: TlsAcceptor, rotation: Arc<
         while stream.read_line(&mut String::new()).await? > "\r\n".len() {}
         let key = rotation.lock().key;
         let body = key_set(&[key - 1, key]);
-        let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+            body.len()
+        );
         stream.write_all((head + &body).as_bytes()).await?;
         stream.flush().await?;
     }
@@ -187,7 +237,13 @@ fn route(name: &str, keys: &[(&str, &str)]) -> String {
         ("haptic.rs/jwt-required-claims", "scope=read"),
         ("haptic.rs/jwt-claim-headers", "X-User: sub\nX-Plan: plan"),
     ];
-    ingress(name, &format!("{name}.localhost"), "/", &[&common, keys].concat(), "web")
+    ingress(
+        name,
+        &format!("{name}.localhost"),
+        "/",
+        &[&common, keys].concat(),
+        "web",
+    )
 }
 
 fn write_keys(shop: &Shop, key: u8) -> Result<()> {
@@ -222,5 +278,8 @@ fn encode(bytes: impl AsRef<[u8]>) -> String {
 }
 
 pub(super) fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
 }

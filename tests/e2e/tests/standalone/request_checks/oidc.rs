@@ -42,8 +42,11 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
         protect(shop, &provider.issuer)?;
     }
     let [new, old] = ["3.4", "3.2"].map(|version| builds(&[version]).remove(0));
-    let (mut haptic, other, browser) =
-        tokio::try_join!(Haptic::serve(&first, &new), Haptic::serve(&second, &old), Browser::start(Scripts::On))?;
+    let (mut haptic, other, browser) = tokio::try_join!(
+        Haptic::serve(&first, &new),
+        Haptic::serve(&second, &old),
+        Browser::start(Scripts::On)
+    )?;
     browser.ignore_certificate_errors().await?;
     for shop in [&first, &second] {
         shop.curl_tls(HOST, "/").header("X-User: ada").until(401).await;
@@ -54,11 +57,19 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     browser.open(&page).await?;
     pod.send(second.https())?;
     log_in(&browser, "ada", &page).await?;
-    let cookies = browser.execute("document.cookie = 'cart=7; path=/'; return document.cookie").await?;
+    let cookies = browser
+        .execute("document.cookie = 'cart=7; path=/'; return document.cookie")
+        .await?;
     assert_eq!(cookies, "cart=7");
     let received = fetch(&browser, 1).await?;
-    assert!(received.contains("x-user: ada\r\n") && received.contains("cookie: cart=7\r\n"), "{received}");
-    assert!(!received.contains("haptic-") && !received.contains("forged"), "{received}");
+    assert!(
+        received.contains("x-user: ada\r\n") && received.contains("cookie: cart=7\r\n"),
+        "{received}"
+    );
+    assert!(
+        !received.contains("haptic-") && !received.contains("forged"),
+        "{received}"
+    );
 
     assert!(haptic.stop().await.success());
     let _haptic = Haptic::serve(&first, &new).await?;
@@ -69,12 +80,21 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     assert!(is_alive(worker), "{:?}", other.lines_with(0, &["exited"]));
     pod.send(first.https())?;
     wait_for_refresh(&browser).await?;
-    assert_eq!((provider.count("authorization_code"), provider.count("grant.error")), (1, 0));
+    assert_eq!(
+        (provider.count("authorization_code"), provider.count("grant.error")),
+        (1, 0)
+    );
 
     browser.open(&format!("{origin}/oauth2/logout")).await?;
-    eventually("the revocation", async || (provider.count("grant.revoked") > 0).then_some(())).await;
+    eventually("the revocation", async || {
+        (provider.count("grant.revoked") > 0).then_some(())
+    })
+    .await;
     click(&browser, "[name=logout]").await;
-    eventually("the provider's logout", async || browser.url().await.ok().filter(|url| url.contains("/success"))).await;
+    eventually("the provider's logout", async || {
+        browser.url().await.ok().filter(|url| url.contains("/success"))
+    })
+    .await;
 
     // This user's ID token needs three cookies, even when it is compressed.
     let mut rng = fastrand::Rng::with_seed(1);
@@ -83,9 +103,16 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     log_in(&browser, &user, &page).await?;
     for shop in [&first, &second] {
         pod.send(shop.https())?;
-        assert!(wait_for_refresh(&browser).await?.contains(&format!("x-user: {user}\r\n")));
+        assert!(
+            wait_for_refresh(&browser)
+                .await?
+                .contains(&format!("x-user: {user}\r\n"))
+        );
     }
-    assert_eq!((provider.count("authorization_code"), provider.count("grant.error")), (2, 0));
+    assert_eq!(
+        (provider.count("authorization_code"), provider.count("grant.error")),
+        (2, 0)
+    );
     Ok(())
 }
 
@@ -106,23 +133,41 @@ fn protect(shop: &Shop, issuer: &str) -> Result<()> {
         },
     });
     // The provider doubles as a backend that responds with 404.
-    let missing = service("missing", issuer.trim_start_matches("http://").trim_end_matches('/').parse()?, None);
+    let missing = service(
+        "missing",
+        issuer.trim_start_matches("http://").trim_end_matches('/').parse()?,
+        None,
+    );
     let mut app: Value = serde_json::from_str(&ingress("app", HOST, "/", &[], "web"))?;
     let backend = json!({ "service": { "name": "missing", "port": { "number": 80 } } });
-    let paths = app["spec"]["rules"][0]["http"]["paths"].as_array_mut().context("the Ingress has no paths")?;
+    let paths = app["spec"]["rules"][0]["http"]["paths"]
+        .as_array_mut()
+        .context("the Ingress has no paths")?;
     paths.push(json!({ "path": "/missing", "pathType": "Prefix", "backend": backend }));
-    shop.apply("login", &[secret.to_string(), policy.to_string(), app.to_string(), missing])
+    shop.apply(
+        "login",
+        &[secret.to_string(), policy.to_string(), app.to_string(), missing],
+    )
 }
 
 async fn log_in(browser: &Browser, user: &str, page: &str) -> Result<()> {
-    ensure!(browser.count("[name=login]").await? == 1, "no login page: {}", browser.source().await?);
+    ensure!(
+        browser.count("[name=login]").await? == 1,
+        "no login page: {}",
+        browser.source().await?
+    );
     // Typing a long name would take too long.
-    browser.execute(&format!("document.querySelector('[name=login]').value = '{user}'")).await?;
+    browser
+        .execute(&format!("document.querySelector('[name=login]').value = '{user}'"))
+        .await?;
     browser.fill("[name=password]", "any").await?;
     browser.click("[type=submit]").await?;
     click(browser, "[value=consent] ~ [type=submit]").await;
     let is_back = |url: &String| url.contains(HOST) && url.starts_with("https:");
-    let url = eventually("the end of the login", async || browser.url().await.ok().filter(is_back)).await;
+    let url = eventually("the end of the login", async || {
+        browser.url().await.ok().filter(is_back)
+    })
+    .await;
     let text = browser.text("body").await?;
     ensure!(url == page && text.starts_with("web-"), "{url}: {text}");
     Ok(())
@@ -135,26 +180,44 @@ async fn click(browser: &Browser, selector: &str) {
 /// Sends parallel requests from the page, which must all succeed. Returns the last one as the backend received it.
 async fn fetch(browser: &Browser, count: usize) -> Result<String> {
     let one = "fetch('/', {cache: 'no-store', headers: {'x-reflect': 1, 'x-user': 'forged'}}).then(it => it.text())";
-    let texts = browser.execute(&format!("return Promise.all(Array.from({{length: {count}}}, () => {one}))")).await?;
+    let texts = browser
+        .execute(&format!(
+            "return Promise.all(Array.from({{length: {count}}}, () => {one}))"
+        ))
+        .await?;
     let mut texts: Vec<String> = serde_json::from_value(texts)?;
-    assert!(texts.iter().all(|text| text.contains("authorization: Bearer ")), "{texts:?}");
+    assert!(
+        texts.iter().all(|text| text.contains("authorization: Bearer ")),
+        "{texts:?}"
+    );
     texts.pop().context("no request was sent")
 }
 
 /// Sends requests until the backend gets another access token.
 async fn wait_for_refresh(browser: &Browser) -> Result<String> {
-    let token = |head: &str| head.lines().find(|line| line.starts_with("authorization:")).map(str::to_owned);
+    let token = |head: &str| {
+        head.lines()
+            .find(|line| line.starts_with("authorization:"))
+            .map(str::to_owned)
+    };
     let before = token(&fetch(browser, 6).await?);
     let is_new = |result: &Result<String>| !result.as_ref().is_ok_and(|head| token(head) == before);
-    eventually("a new access token", async || Some(fetch(browser, 6).await).filter(is_new)).await
+    eventually("a new access token", async || {
+        Some(fetch(browser, 6).await).filter(is_new)
+    })
+    .await
 }
 
 /// Requests an error page until one of these requests refreshes the session.
 async fn refresh_with_an_error_page(browser: &Browser, provider: &Provider) -> Result<()> {
     let before = provider.count("refresh_token");
     eventually("a refresh", async || {
-        let page = browser.execute("return fetch('/missing', {cache: 'no-store'}).then(it => it.text())").await;
-        let is_page = page.as_ref().is_ok_and(|page| page.as_str().is_some_and(|text| text.starts_with("web-")));
+        let page = browser
+            .execute("return fetch('/missing', {cache: 'no-store'}).then(it => it.text())")
+            .await;
+        let is_page = page
+            .as_ref()
+            .is_ok_and(|page| page.as_str().is_some_and(|text| text.starts_with("web-")));
         assert!(is_page, "{page:?}");
         (provider.count("refresh_token") > before).then_some(())
     })
@@ -184,7 +247,11 @@ impl Provider {
     /// Starts a provider with short access tokens, which revokes a session if a refresh token is used twice.
     async fn start(origin: &str) -> Result<Self> {
         let script = tools::directory("oidc-provider").join("provider.mjs");
-        ensure!(script.exists(), "{} is missing: run `make oidc-provider`", script.display());
+        ensure!(
+            script.exists(),
+            "{} is missing: run `make oidc-provider`",
+            script.display()
+        );
         let configuration = json!({
             "clients": [{
                 "client_id": "shop", "client_secret": CLIENT_SECRET,
@@ -196,7 +263,11 @@ impl Provider {
             "ttl": { "AccessToken": 3 },
         });
         let mut command = Command::new("node");
-        command.arg(script).arg(configuration.to_string()).stdout(Stdio::piped()).kill_on_drop(true);
+        command
+            .arg(script)
+            .arg(configuration.to_string())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true);
         let mut process = command.spawn().context("start node")?;
         let mut lines = BufReader::new(process.stdout.take().context("node has no stdout")?).lines();
         let issuer = loop {
@@ -212,7 +283,11 @@ impl Provider {
                 written.lock().push(line);
             }
         });
-        Ok(Self { issuer, events, _process: process })
+        Ok(Self {
+            issuer,
+            events,
+            _process: process,
+        })
     }
 
     fn count(&self, event: &str) -> usize {

@@ -33,7 +33,10 @@ impl Site {
         shop.add_gateway(GATEWAY_PORT)?;
         let address: SocketAddr = format!("{}:9000", shop.address(42)).parse()?;
         shop.apply("app", &[service("app", address, None)])?;
-        Ok(Self { backend: Backend::start(address).await?, shop })
+        Ok(Self {
+            backend: Backend::start(address).await?,
+            shop,
+        })
     }
 
     /// Installs the test guest with these fields of `spec.request`.
@@ -43,8 +46,15 @@ impl Site {
 
     async fn serve(&self, haproxy: &HaproxyBuild, environment: Vec<(&'static str, String)>) -> Result<Haptic> {
         let arguments = vec![format!("--metrics-listen={}", self.metrics())];
-        let mut haptic =
-            Haptic::start(&self.shop, haproxy, RunOptions { arguments, environment, ..RunOptions::default() })?;
+        let mut haptic = Haptic::start(
+            &self.shop,
+            haproxy,
+            RunOptions {
+                arguments,
+                environment,
+                ..RunOptions::default()
+            },
+        )?;
         haptic.wait_until_served(&self.shop).await;
         Ok(haptic)
     }
@@ -58,14 +68,19 @@ impl Site {
     }
 
     fn gateway(&self, name: &str, path: &str) -> Curl {
-        Curl::new((self.shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{name}.test{path}"))
+        Curl::new(
+            (self.shop.http().ip(), GATEWAY_PORT).into(),
+            &format!("http://{name}.test{path}"),
+        )
     }
 
     /// Returns a request for the Ingress and for the HTTPRoute of [`both_routes`], each with HTTP/1.1 and HTTP/2.
     fn every_way(&self, name: &str, path: &str) -> [Curl; 4] {
         [
             self.ingress(name, path),
-            self.shop.curl_tls(&format!("{name}.test"), path).arguments(&["--http2"]),
+            self.shop
+                .curl_tls(&format!("{name}.test"), path)
+                .arguments(&["--http2"]),
             self.gateway(name, path),
             self.gateway(name, path).arguments(&["--http2-prior-knowledge"]),
         ]
@@ -79,27 +94,48 @@ fn select(plugin: &str, settings: &Value) -> Value {
 /// Returns an Ingress for `NAME.test` with these plugins and annotations.
 fn ingress_with(name: &str, plugins: &Value, annotations: &[(&str, &str)]) -> String {
     let plugins = plugins.to_string();
-    ingress(name, &format!("{name}.test"), "/", &[&[("haptic.rs/plugins", &*plugins)], annotations].concat(), "app")
+    ingress(
+        name,
+        &format!("{name}.test"),
+        "/",
+        &[&[("haptic.rs/plugins", &*plugins)], annotations].concat(),
+        "app",
+    )
 }
 
 /// Returns an HTTPRoute for `NAME.test`, with a policy that has these fields.
 fn route_with(name: &str, fields: &Value) -> String {
     let route = route(name, "/").replace(r#"{"name":"web""#, r#"{"name":"app""#);
-    format!("{route}\n---\n{}", policy(name, &[&format!("HTTPRoute/{name}")], fields))
+    format!(
+        "{route}\n---\n{}",
+        policy(name, &[&format!("HTTPRoute/{name}")], fields)
+    )
 }
 
 fn both_routes(name: &str, plugins: &Value) -> String {
-    format!("{}\n---\n{}", ingress_with(name, plugins, &[]), route_with(name, &json!({ "plugins": plugins })))
+    format!(
+        "{}\n---\n{}",
+        ingress_with(name, plugins, &[]),
+        route_with(name, &json!({ "plugins": plugins }))
+    )
 }
 
 /// Returns the length and the checksum that the guest and the backend report.
 fn summary(body: &[u8]) -> String {
-    format!("{} {}", body.len(), body.iter().fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add((*byte).into())))
+    format!(
+        "{} {}",
+        body.len(),
+        body.iter()
+            .fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add((*byte).into()))
+    )
 }
 
 /// Adds a body to a request, from a file in the shop's directory.
 fn with_body(site: &Site, request: Curl, body: &[u8]) -> Result<Curl> {
-    let path = site.shop.manifests().with_file_name(format!("body-{}", summary(body).replace(' ', "-")));
+    let path = site
+        .shop
+        .manifests()
+        .with_file_name(format!("body-{}", summary(body).replace(' ', "-")));
     std::fs::write(&path, body)?;
     Ok(request.arguments(&["--data-binary", &format!("@{}", path.display())]))
 }

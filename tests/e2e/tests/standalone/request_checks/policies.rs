@@ -32,14 +32,26 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
     let on = |name: &str, path, annotations: &[_]| ingress(name, &format!("{name}.test"), path, annotations, "web");
     let objects = [
         on("yaml", "/", &[("haptic.rs/plugins", yaml)]),
-        on("names", "/", &[("haptic.rs/plugins", "guest"), ("haptic.rs/default-auth", "false")]),
+        on(
+            "names",
+            "/",
+            &[("haptic.rs/plugins", "guest"), ("haptic.rs/default-auth", "false")],
+        ),
         on("redirect", "/", &[("haptic.rs/redirect", "https://elsewhere.test/")]),
         on("edits", "/", &[("haptic.rs/response-headers", "X-Inner: 1")]),
         on("acme", "/.well-known/acme-challenge", &[]),
         on("policy", "/", &[("haptic.rs/plugins", yaml)]),
         policy("ingress", &["Ingress/policy"], &json!({ "plugins": mark("policy") })),
-        policy("edge", &["Gateway/edge", "HTTPRoute/twice"], &json!({ "plugins": mark("gateway") })),
-        policy("route", &["HTTPRoute/web"], &json!({ "plugins": mark("route"), "denyList": ["192.0.2.1"] })),
+        policy(
+            "edge",
+            &["Gateway/edge", "HTTPRoute/twice"],
+            &json!({ "plugins": mark("gateway") }),
+        ),
+        policy(
+            "route",
+            &["HTTPRoute/web"],
+            &json!({ "plugins": mark("route"), "denyList": ["192.0.2.1"] }),
+        ),
         route("web", "/"),
         route("twice", "/"),
     ];
@@ -77,8 +89,13 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
     }
 
     let explained = explain(&shop, "web.test/")?;
-    let places =
-        ["check 1: runs the plugin guest", "check 4: ", "denies clients", "check 5: "].map(|text| explained.find(text));
+    let places = [
+        "check 1: runs the plugin guest",
+        "check 4: ",
+        "denies clients",
+        "check 5: ",
+    ]
+    .map(|text| explained.find(text));
     ensure!(places[0].is_some() && places.is_sorted(), "{explained}");
 
     // Only a first configuration may close routes, because none is served yet.
@@ -109,7 +126,11 @@ async fn keeps_outer_edits(haproxy: HaproxyBuild) -> Result<()> {
     };
     let inner = json!({ "plugins": plugin("root", "own=1"), "rewriteTarget": "/$http_x_user/$http_cookie" });
     let objects = [
-        policy("edge", &["Gateway/edge"], &json!({ "plugins": plugin("ann", "cart=7") })),
+        policy(
+            "edge",
+            &["Gateway/edge"],
+            &json!({ "plugins": plugin("ann", "cart=7") }),
+        ),
         policy("route", &["HTTPRoute/web"], &inner),
         route("web", "/"),
     ];
@@ -117,11 +138,16 @@ async fn keeps_outer_edits(haproxy: HaproxyBuild) -> Result<()> {
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
 
     let request = Curl::new((shop.http().ip(), GATEWAY_PORT).into(), "http://web.test/");
-    let request = request.header("Cookie: session=secret; cart=7").header("X-User: forged");
+    let request = request
+        .header("Cookie: session=secret; cart=7")
+        .header("X-User: forged");
     request.until(200).await;
     let response = request.reflect().await?;
     let seen = &response.body;
-    assert!(seen.starts_with("GET /ann/cart=7 ") && seen.contains("x-user: ann\r\n"), "{seen}");
+    assert!(
+        seen.starts_with("GET /ann/cart=7 ") && seen.contains("x-user: ann\r\n"),
+        "{seen}"
+    );
     assert!(seen.contains("cookie: own=1\r\n") && !seen.contains("root"), "{seen}");
     assert_eq!(response.header("x-user"), Some("ann"));
     Ok(())
@@ -143,7 +169,10 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         ("haptic.rs/oidc-scopes", "openid email"),
         ("haptic.rs/oidc-redirect-path", "/app/callback"),
         ("haptic.rs/oidc-logout-path", "/app/logout"),
-        ("haptic.rs/oidc-required-claims", "email, group=CN=Staff,DC=shop, role in (a, b)"),
+        (
+            "haptic.rs/oidc-required-claims",
+            "email, group=CN=Staff,DC=shop, role in (a, b)",
+        ),
         ("haptic.rs/oidc-claim-headers", "X-User: sub"),
         ("haptic.rs/oidc-forward-token", "true"),
         ("haptic.rs/oidc-session-lifetime", "2h"),
@@ -170,7 +199,11 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         "oidcIdTokenHeader": "X-Token", "oidcPassPreflight": true,
         "jwtIssuer": "https://a.test, a.test", "jwtAudiences": ["b"], "jwtJwksUrl": keys,
     });
-    let jwt = [("haptic.rs/jwt-issuer", "a"), ("haptic.rs/jwt-audiences", "b"), ("haptic.rs/jwt-jwks-url", &*keys)];
+    let jwt = [
+        ("haptic.rs/jwt-issuer", "a"),
+        ("haptic.rs/jwt-audiences", "b"),
+        ("haptic.rs/jwt-jwks-url", &*keys),
+    ];
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login", "namespace": "shop" },
         "stringData": { "client-secret": "x".repeat(32) },
@@ -181,7 +214,11 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         ingress("narrow", "narrow.test", "/app/admin", &oidc, "web"),
         ingress("jwt", "jwt.test", "/", &jwt, "web"),
         policy("oidc", &["HTTPRoute/oidc", "HTTPRoute/narrow"], &oidc_fields),
-        policy("jwt", &["HTTPRoute/jwt"], &json!({ "jwtIssuer": "a", "jwtAudiences": ["b"], "jwtJwksUrl": keys })),
+        policy(
+            "jwt",
+            &["HTTPRoute/jwt"],
+            &json!({ "jwtIssuer": "a", "jwtAudiences": ["b"], "jwtJwksUrl": keys }),
+        ),
         route("oidc", "/app"),
         route("narrow", "/application"),
         route("jwt", "/"),
@@ -190,9 +227,16 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
 
     let mut settings = BTreeMap::new();
-    for (_, file) in haptic.file_set()?.iter().filter(|(path, _)| path.starts_with("general/request-checks")) {
+    for (_, file) in haptic
+        .file_set()?
+        .iter()
+        .filter(|(path, _)| path.starts_with("general/request-checks"))
+    {
         let check: Value = serde_json::from_slice(file)?;
-        settings.insert(check["owner"].as_str().unwrap_or_default().to_owned(), check["settings"].clone());
+        settings.insert(
+            check["owner"].as_str().unwrap_or_default().to_owned(),
+            check["settings"].clone(),
+        );
     }
     let expected = json!({
         "issuer": provider, "client_id": "shop", "scopes": ["openid", "email"], "redirect_path": "/app/callback",
@@ -206,15 +250,26 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         },
         "claim_headers": [["X-User", "sub"]], "forward_token": true, "session_seconds": 7200,
     });
-    assert_eq!([&settings["Ingress/oidc"], &settings["RoutePolicy/oidc"]], [&expected; 2]);
+    assert_eq!(
+        [&settings["Ingress/oidc"], &settings["RoutePolicy/oidc"]],
+        [&expected; 2]
+    );
     assert_eq!(
         (&settings["Ingress/jwt"], &settings["Ingress/jwt"]["jwks_url"]),
         (&settings["RoutePolicy/jwt"], &json!(keys))
     );
 
-    let findings = eventually("the findings", async || haptic.status("objects").ok()?.as_object().cloned()).await;
-    let warned = findings.iter().filter(|(_, found)| found.to_string().contains("redirect path /app/callback"));
-    assert_eq!(warned.map(|(object, _)| object).collect::<Vec<_>>(), ["HTTPRoute shop/narrow", "Ingress shop/narrow"]);
+    let findings = eventually("the findings", async || {
+        haptic.status("objects").ok()?.as_object().cloned()
+    })
+    .await;
+    let warned = findings
+        .iter()
+        .filter(|(_, found)| found.to_string().contains("redirect path /app/callback"));
+    assert_eq!(
+        warned.map(|(object, _)| object).collect::<Vec<_>>(),
+        ["HTTPRoute shop/narrow", "Ingress shop/narrow"]
+    );
     Ok(())
 }
 
@@ -243,15 +298,31 @@ async fn a_login_is_reported_while_a_route_without_it_takes_its_redirect_path() 
     let wait_for = async |expected: &[&str]| {
         eventually(&format!("findings for {expected:?}"), async || {
             let findings = haptic.status("objects").ok()?.as_object()?.clone();
-            let warned = findings.iter().filter(|(_, found)| found.to_string().contains("another route takes"));
+            let warned = findings
+                .iter()
+                .filter(|(_, found)| found.to_string().contains("another route takes"));
             warned.map(|(object, _)| object).eq(expected).then_some(())
         })
         .await;
     };
     wait_for(&["HTTPRoute shop/app", "Ingress shop/app"]).await;
-    shop.apply("login", &[policy("login", &["Ingress/app", "HTTPRoute/app", "HTTPRoute/old"], &fields)])?;
+    shop.apply(
+        "login",
+        &[policy(
+            "login",
+            &["Ingress/app", "HTTPRoute/app", "HTTPRoute/old"],
+            &fields,
+        )],
+    )?;
     wait_for(&["Ingress shop/app"]).await;
-    shop.apply("login", &[policy("login", &["Ingress/app", "Ingress/old", "HTTPRoute/app"], &fields)])?;
+    shop.apply(
+        "login",
+        &[policy(
+            "login",
+            &["Ingress/app", "Ingress/old", "HTTPRoute/app"],
+            &fields,
+        )],
+    )?;
     wait_for(&["HTTPRoute shop/app"]).await;
     shop.apply("routes", &objects[..4])?;
     wait_for(&[]).await;
@@ -274,11 +345,19 @@ fn mark(value: &str) -> Value {
 /// Returns a RoutePolicy for targets of the form `KIND/NAME`.
 pub(super) fn policy(name: &str, targets: &[&str], fields: &Value) -> String {
     let target = |(kind, name)| {
-        let group = if kind == "Ingress" { "networking.k8s.io" } else { "gateway.networking.k8s.io" };
+        let group = if kind == "Ingress" {
+            "networking.k8s.io"
+        } else {
+            "gateway.networking.k8s.io"
+        };
         json!({ "group": group, "kind": kind, "name": name })
     };
     let mut spec = fields.clone();
-    spec["targetRefs"] = targets.iter().filter_map(|text| text.split_once('/')).map(target).collect();
+    spec["targetRefs"] = targets
+        .iter()
+        .filter_map(|text| text.split_once('/'))
+        .map(target)
+        .collect();
     let metadata = json!({ "name": name, "namespace": "shop" });
     json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata, "spec": spec }).to_string()
 }
@@ -295,7 +374,9 @@ pub(super) fn route(name: &str, path: &str) -> String {
 
 fn explain(shop: &Shop, url: &str) -> Result<String> {
     let mut command = Command::new(binary());
-    command.args(["explain", "--host", url, "--haproxy"]).arg(&builds(&["3.4"])[0].path);
+    command
+        .args(["explain", "--host", url, "--haproxy"])
+        .arg(&builds(&["3.4"])[0].path);
     for directory in ["common", "standalone"] {
         command.arg("--standalone").arg(shop.manifests().join(directory));
     }

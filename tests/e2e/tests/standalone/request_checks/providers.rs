@@ -27,8 +27,11 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
     let proxy = TcpListener::bind("127.0.0.1:0").await?;
     let environment = vec![("HAPTIC_REQUEST_PROXY", format!("http://{}", proxy.local_addr()?))];
     tokio::spawn(serve_proxy(proxy, [provider, expired]));
-    let [url, other_name, expired_url] =
-        [format!("https://{HOST}:1"), "https://other.localhost:1".to_owned(), format!("https://{HOST}:2")];
+    let [url, other_name, expired_url] = [
+        format!("https://{HOST}:1"),
+        "https://other.localhost:1".to_owned(),
+        format!("https://{HOST}:2"),
+    ];
     shop.add_libraries(&["annotations", "gateway"])?;
     shop.configure(&json!({ "request_checks": { "allowed_urls": [url, other_name, expired_url] } }))?;
 
@@ -55,7 +58,11 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
         ),
         object("v1", "ConfigMap", "provider", "data", json!({ "ca.crt": ca })),
         route("secret", &url, &[by_secret, credential]),
-        route("config-map", &url, &[("haptic.rs/issuer-ca-config-map", "provider"), credential]),
+        route(
+            "config-map",
+            &url,
+            &[("haptic.rs/issuer-ca-config-map", "provider"), credential],
+        ),
         route("untrusted", &format!("{url}/a"), &[credential]),
         route("anonymous", &format!("{url}/b"), &[by_secret]),
         route("misnamed", &other_name, &[by_secret, credential]),
@@ -64,24 +71,46 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
     ];
     shop.apply(
         "providers",
-        &[&objects[..], &fields("one", "issuerCaSecret"), &fields("two", "issuerCaConfigMap")].concat(),
+        &[
+            &objects[..],
+            &fields("one", "issuerCaSecret"),
+            &fields("two", "issuerCaConfigMap"),
+        ]
+        .concat(),
     )?;
     let haproxy = &builds(&["3.4"])[0];
-    let mut haptic =
-        Haptic::start(&shop, haproxy, RunOptions { environment: environment.clone(), ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        haproxy,
+        RunOptions {
+            environment: environment.clone(),
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
-    let statuses =
-        [("secret config-map one two", 200), ("untrusted anonymous misnamed expired", 503), ("missing", 403)];
+    let statuses = [
+        ("secret config-map one two", 200),
+        ("untrusted anonymous misnamed expired", 503),
+        ("missing", 403),
+    ];
     for (names, status) in statuses {
         for name in names.split(' ') {
             let authorization = format!("Authorization: Bearer {}", token(1, &json!({})));
-            shop.curl(&format!("{name}.test"), "/").header(&authorization).until(status).await;
+            shop.curl(&format!("{name}.test"), "/")
+                .header(&authorization)
+                .until(status)
+                .await;
         }
     }
 
     let manifests = ["common", "standalone"].map(|directory| shop.manifests().join(directory));
     for (paths, name, code, expected) in [
-        (&manifests[..], "secret", 0, "ok   provider: Ingress shop/secret: the keys verify tokens with EdDSA"),
+        (
+            &manifests[..],
+            "secret",
+            0,
+            "ok   provider: Ingress shop/secret: the keys verify tokens with EdDSA",
+        ),
         (
             &[shop.state()],
             "anonymous",
@@ -91,10 +120,17 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
         (&[shop.state()], "absent", 1, "no valid JWT or OIDC policy shop/absent"),
     ] {
         let mut command = Command::new(binary());
-        command.args(["doctor", "--policy", &format!("shop/{name}"), "--haproxy"]).arg(&haproxy.path);
+        command
+            .args(["doctor", "--policy", &format!("shop/{name}"), "--haproxy"])
+            .arg(&haproxy.path);
         command.arg("--providers").args(paths).envs(environment.clone());
         let output = tokio::task::block_in_place(|| CommandOutput::capture(&mut command))?;
-        assert!(output.code == code && output.out.contains(expected), "{}{}", output.out, output.err);
+        assert!(
+            output.code == code && output.out.contains(expected),
+            "{}{}",
+            output.out,
+            output.err
+        );
     }
     Ok(())
 }
@@ -125,15 +161,25 @@ async fn serve_keys(expiry_year: i32) -> Result<(SocketAddr, String)> {
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
+        .with_single_cert(
+            vec![certificate.der().clone()],
+            PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+        )?;
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     let respond = async |acceptor: TlsAcceptor, stream| {
         let mut stream = BufReader::new(acceptor.accept(stream).await?);
-        let status = if read_head(&mut stream).await?.contains("Bearer a-token\r\n") { 200 } else { 403 };
+        let status = if read_head(&mut stream).await?.contains("Bearer a-token\r\n") {
+            200
+        } else {
+            403
+        };
         let body = key_set(&[1]);
-        let head = format!("HTTP/1.1 {status} Done\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 {status} Done\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+            body.len()
+        );
         stream.write_all((head + &body).as_bytes()).await?;
         anyhow::Ok(stream.shutdown().await?)
     };
@@ -153,8 +199,11 @@ async fn serve_proxy(listener: TcpListener, servers: [SocketAddr; 2]) -> Result<
             let is_second = read_head(&mut client).await?.contains(":2 HTTP/1.1");
             client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
             anyhow::Ok(
-                copy_bidirectional(&mut client, &mut TcpStream::connect(servers[usize::from(is_second)]).await?)
-                    .await?,
+                copy_bidirectional(
+                    &mut client,
+                    &mut TcpStream::connect(servers[usize::from(is_second)]).await?,
+                )
+                .await?,
             )
         });
     }

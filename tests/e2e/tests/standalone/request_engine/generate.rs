@@ -25,7 +25,17 @@ const PATTERNS: [&str; 12] = [
     "/app(/[a-z0-9]+)",
     "/(app|other)/(x|v1/x)",
 ];
-const REWRITES: [&str; 9] = ["/", "/$2", "/$2", "/$1", "/$1$2", "/new/$2", "/new$1", "/new", "/new?b=$1"];
+const REWRITES: [&str; 9] = [
+    "/",
+    "/$2",
+    "/$2",
+    "/$1",
+    "/$1$2",
+    "/new/$2",
+    "/new$1",
+    "/new",
+    "/new?b=$1",
+];
 const PREFIXES: [&str; 4] = ["/", "/new", "/new/", "/a.b/c"];
 const LOCATIONS: [&str; 6] = [
     "https://other.test",
@@ -96,7 +106,10 @@ pub(super) fn cases(rng: &mut Rng) -> Result<(Vec<Value>, Vec<Request>)> {
     for index in 0..HOSTS {
         let is_on_gateway = index % 6 == 0 || index % 12 == 5;
         let name = format!("{}-{index}", if is_on_gateway { "gateway" } else { "host" });
-        let addresses = [32, 128].map(|length| Address { bits: rng.u128(..), length });
+        let addresses = [32, 128].map(|length| Address {
+            bits: rng.u128(..),
+            length,
+        });
         if is_on_gateway {
             objects.extend(gateway_route(rng, &name, addresses));
         } else {
@@ -114,7 +127,10 @@ pub(super) fn cases(rng: &mut Rng) -> Result<(Vec<Value>, Vec<Request>)> {
             client: pick(rng, &addresses).client(rng),
             is_forwarded: rng.bool(),
             headers: (0..rng.usize(..5)).map(|_| pick(rng, &HEADERS).to_owned()).collect(),
-            ..Request::new(&name, &[pick(rng, &STARTS), pick(rng, &ENDS), pick(rng, &QUERIES)].concat())
+            ..Request::new(
+                &name,
+                &[pick(rng, &STARTS), pick(rng, &ENDS), pick(rng, &QUERIES)].concat(),
+            )
         }));
     }
     Ok((objects, requests))
@@ -125,7 +141,11 @@ fn pick<T: Copy>(rng: &mut Rng, items: &[T]) -> T {
 }
 
 fn networks(rng: &mut Rng, addresses: [Address; 2]) -> Vec<String> {
-    [0, 1, rng.usize(..2)].map(|family| addresses[family].network(rng)).into_iter().skip(rng.usize(..2)).collect()
+    [0, 1, rng.usize(..2)]
+        .map(|family| addresses[family].network(rng))
+        .into_iter()
+        .skip(rng.usize(..2))
+        .collect()
 }
 
 fn ingress(rng: &mut Rng, name: &str, index: usize, addresses: [Address; 2]) -> Result<Value> {
@@ -135,16 +155,35 @@ fn ingress(rng: &mut Rng, name: &str, index: usize, addresses: [Address; 2]) -> 
     let on = |key| (key, "true".to_owned());
     let (prefix, list_keys, features): (_, _, Vec<Annotations>) = match index % 6 {
         1 => {
-            let cors = vec![on("cors"), ("cors-origins", text(&ORIGINS)), ("cors-expose", "a,b".to_owned())];
+            let cors = vec![
+                on("cors"),
+                ("cors-origins", text(&ORIGINS)),
+                ("cors-expose", "a,b".to_owned()),
+            ];
             let features = vec![
                 vec![("replace-prefix", text(&PREFIXES))],
-                vec![("replace-prefix", text(&PREFIXES)), ("response-headers", "X-A: b".to_owned())],
-                vec![("redirect", text(&LOCATIONS)), ("redirect-code", text(&["301", "303", "307"]))],
+                vec![
+                    ("replace-prefix", text(&PREFIXES)),
+                    ("response-headers", "X-A: b".to_owned()),
+                ],
+                vec![
+                    ("redirect", text(&LOCATIONS)),
+                    ("redirect-code", text(&["301", "303", "307"])),
+                ],
                 vec![("app-root", "/start".to_owned())],
                 cors,
-                vec![("basic-auth-secret", "users".to_owned()), ("satisfy", text(&["all", "any"]))],
-                vec![("api-key-secret", "keys".to_owned()), ("api-key-consumer-header", "X-A".to_owned())],
-                vec![("request-headers", "X-A: $uri $http_x_a".to_owned()), ("upstream-host", "in.test".to_owned())],
+                vec![
+                    ("basic-auth-secret", "users".to_owned()),
+                    ("satisfy", text(&["all", "any"])),
+                ],
+                vec![
+                    ("api-key-secret", "keys".to_owned()),
+                    ("api-key-consumer-header", "X-A".to_owned()),
+                ],
+                vec![
+                    ("request-headers", "X-A: $uri $http_x_a".to_owned()),
+                    ("upstream-host", "in.test".to_owned()),
+                ],
                 vec![
                     ("auth-url", "http://two.shop.svc/".to_owned()),
                     ("auth-response-headers", text(&["X-Served-By", "*"])),
@@ -154,11 +193,19 @@ fn ingress(rng: &mut Rng, name: &str, index: usize, addresses: [Address; 2]) -> 
         }
         2 if index % 12 == 2 => {
             let rewrite = text(&["/new", r"/app/(.*) /\1", r"(.*) /new\1", r"^/app/?(.*)$ /\1"]);
-            ("haproxy.org/", ["allow-list", "deny-list"], vec![vec![("path-rewrite", rewrite)]])
+            (
+                "haproxy.org/",
+                ["allow-list", "deny-list"],
+                vec![vec![("path-rewrite", rewrite)]],
+            )
         }
         2 => {
             let keys = ["allowlist-source-range", "denylist-source-range"];
-            ("haproxy-ingress.github.io/", keys, vec![vec![("rewrite-target", text(&PREFIXES))]])
+            (
+                "haproxy-ingress.github.io/",
+                keys,
+                vec![vec![("rewrite-target", text(&PREFIXES))]],
+            )
         }
         3 => {
             let features = vec![
@@ -178,9 +225,18 @@ fn ingress(rng: &mut Rng, name: &str, index: usize, addresses: [Address; 2]) -> 
             (NGINX, ["whitelist-source-range", "denylist-source-range"], features)
         }
     };
-    let lists: Annotations = list_keys.into_iter().zip(lists).filter(|_| rng.usize(..3) == 0).collect();
+    let lists: Annotations = list_keys
+        .into_iter()
+        .zip(lists)
+        .filter(|_| rng.usize(..3) == 0)
+        .collect();
     let all = features[rng.usize(..features.len())].iter().chain(&lists);
-    let mut object = route(name, path, prefix, &all.map(|(key, value)| (*key, &**value)).collect::<Vec<_>>())?;
+    let mut object = route(
+        name,
+        path,
+        prefix,
+        &all.map(|(key, value)| (*key, &**value)).collect::<Vec<_>>(),
+    )?;
     if rng.usize(..3) == 0 {
         object["spec"]["rules"][0]["http"]["paths"][0]["pathType"] = json!("ImplementationSpecific");
     }
@@ -215,7 +271,11 @@ fn gateway_route(rng: &mut Rng, name: &str, addresses: [Address; 2]) -> Vec<Valu
         1 => json!({ "maxBodySize": "1k" }),
         _ => json!({ pick(rng, &["allowList", "denyList"]): networks(rng, addresses) }),
     };
-    vec![http_route(name, pick(rng, &PATHS), &filters, &[("one", 1)]), neighbour, policy(name, spec)]
+    vec![
+        http_route(name, pick(rng, &PATHS), &filters, &[("one", 1)]),
+        neighbour,
+        policy(name, spec),
+    ]
 }
 
 impl Address {
@@ -225,12 +285,24 @@ impl Address {
 
     /// Returns an address that differs in one bit, so that it is inside some of the networks.
     fn client(self, rng: &mut Rng) -> String {
-        let text = Self { bits: self.bits ^ (1 << (127 - rng.u32(..self.length))), ..self }.text();
-        if self.length == 32 && rng.usize(..4) == 0 { format!("::ffff:{text}") } else { text }
+        let text = Self {
+            bits: self.bits ^ (1 << (127 - rng.u32(..self.length))),
+            ..self
+        }
+        .text();
+        if self.length == 32 && rng.usize(..4) == 0 {
+            format!("::ffff:{text}")
+        } else {
+            text
+        }
     }
 
     fn text(self) -> String {
         let [a, b, c, d, ..] = self.bits.to_be_bytes();
-        if self.length == 32 { Ipv4Addr::new(a, b, c, d).to_string() } else { Ipv6Addr::from(self.bits).to_string() }
+        if self.length == 32 {
+            Ipv4Addr::new(a, b, c, d).to_string()
+        } else {
+            Ipv6Addr::from(self.bits).to_string()
+        }
     }
 }

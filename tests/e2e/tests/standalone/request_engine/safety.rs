@@ -21,13 +21,18 @@ async fn shop_with(spec: Value, routes: &[(&str, (&str, &str))]) -> Result<Shop>
         }
     }
     shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
-    let routes = routes.iter().map(|(name, option)| ingress(name, &format!("{name}.test"), "/", &[*option], "web"));
+    let routes = routes
+        .iter()
+        .map(|(name, option)| ingress(name, &format!("{name}.test"), "/", &[*option], "web"));
     shop.apply("routes", &routes.collect::<Vec<_>>())?;
     Ok(shop)
 }
 
 fn request(name: &str, headers: usize) -> String {
-    format!("GET / HTTP/1.1\r\nHost: {name}.test\r\n{}\r\n", "X-A: 1\r\n".repeat(headers))
+    format!(
+        "GET / HTTP/1.1\r\nHost: {name}.test\r\n{}\r\n",
+        "X-A: 1\r\n".repeat(headers)
+    )
 }
 
 async fn many_headers(haproxy: HaproxyBuild) -> Result<()> {
@@ -39,9 +44,19 @@ async fn many_headers(haproxy: HaproxyBuild) -> Result<()> {
         for (name, at_limit) in [("auth", 500), ("mirror", 200)] {
             let mut statuses = Vec::new();
             for count in limit - 30..limit - 2 {
-                statuses.push(Connection::open(shop.http()).await?.request(&request(name, count)).await?.status);
+                statuses.push(
+                    Connection::open(shop.http())
+                        .await?
+                        .request(&request(name, count))
+                        .await?
+                        .status,
+                );
             }
-            assert_eq!((statuses[0], statuses[19]), (200, at_limit), "{name} with at most {limit}: {statuses:?}");
+            assert_eq!(
+                (statuses[0], statuses[19]),
+                (200, at_limit),
+                "{name} with at most {limit}: {statuses:?}"
+            );
         }
         assert!(haptic.processes()? == before, "the worker has crashed");
     }
@@ -53,17 +68,31 @@ async fn own_rules(haproxy: HaproxyBuild) -> Result<()> {
     let mut spec = json!({ "files": { "own.lua": { "template": script } }, "templateSnippets": {
         "global/50-own": { "template": "lua-load general/own.lua" },
         "routed/70-own": { "template": "http-request lua.stop if { path /stop }" } } });
-    let hooks = ["frontend/40-own", "routing-path/10-own", "routed/00-own", "routed/40-own", "filters/50-own"];
+    let hooks = [
+        "frontend/40-own",
+        "routing-path/10-own",
+        "routed/00-own",
+        "routed/40-own",
+        "filters/50-own",
+    ];
     for hook in hooks {
         spec["templateSnippets"][hook]["template"] = format!("http-request allow if {{ path /{hook} }}").into();
     }
-    let routes =
-        [("closed", ("haptic.rs/allow-list", "192.0.2.0/24")), ("edits", ("haptic.rs/response-headers", "X-A: $host"))];
+    let routes = [
+        ("closed", ("haptic.rs/allow-list", "192.0.2.0/24")),
+        ("edits", ("haptic.rs/response-headers", "X-A: $host")),
+    ];
     let shop = shop_with(spec, &routes).await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     for hook in hooks {
-        assert_eq!(get(shop.http(), "closed.test", &format!("/{hook}")).await?.served_by(), None, "{hook}");
-        haptic.wait_for_message(0, &[hook, "skips routing or access control"]).await;
+        assert_eq!(
+            get(shop.http(), "closed.test", &format!("/{hook}")).await?.served_by(),
+            None,
+            "{hook}"
+        );
+        haptic
+            .wait_for_message(0, &[hook, "skips routing or access control"])
+            .await;
     }
     assert_eq!(get(shop.http(), "shop.localhost", "/routed/40-own").await?.status, 200);
     let reply = get(shop.http(), "edits.test", "/stop").await?;
@@ -85,7 +114,10 @@ async fn graceful_stop(haproxy: HaproxyBuild) -> Result<()> {
         clients.push((name, client));
     }
     kill_process(Pid::from_raw(haptic.pid()).context("invalid PID")?, Signal::TERM)?;
-    eventually("HAProxy to stop listening", async || Connection::open(shop.https()).await.err()).await;
+    eventually("HAProxy to stop listening", async || {
+        Connection::open(shop.https()).await.err()
+    })
+    .await;
     for (name, mut client) in clients {
         let response = client.request(&request(name, 0)).await?;
         assert!(response.status == 200 && response.wants_close(), "{name}: {response:?}");
@@ -96,7 +128,11 @@ async fn graceful_stop(haproxy: HaproxyBuild) -> Result<()> {
 
 async fn leading_wildcard(haproxy: HaproxyBuild) -> Result<()> {
     let snippet = r#"if ($request_uri ~* "(.*)/actuator(.*)") { return 403; }"#;
-    let shop = shop_with(json!({}), &[("a", ("nginx.ingress.kubernetes.io/configuration-snippet", snippet))]).await?;
+    let shop = shop_with(
+        json!({}),
+        &[("a", ("nginx.ingress.kubernetes.io/configuration-snippet", snippet))],
+    )
+    .await?;
     shop.add_libraries(&["ingress-nginx"])?;
     shop.add_plugin("nginx")?;
     let haptic = Haptic::start(&shop, &haproxy, haptic_e2e::RunOptions::default())?;
@@ -104,7 +140,11 @@ async fn leading_wildcard(haproxy: HaproxyBuild) -> Result<()> {
     for length in [600, 30_000] {
         for (end, status) in [("", 200), ("/Actuator", 403)] {
             let path = format!("/callback?code={}{end}", "r".repeat(length));
-            assert_eq!(get(shop.http(), "a.test", &path).await?.status, status, "{length} bytes");
+            assert_eq!(
+                get(shop.http(), "a.test", &path).await?.status,
+                status,
+                "{length} bytes"
+            );
         }
     }
     Ok(())
@@ -115,17 +155,26 @@ async fn hop_timeout(haproxy: HaproxyBuild) -> Result<()> {
     let silent = std::net::TcpListener::bind((shop.address(40), 9100))?;
     let options = [("haptic.rs/bandwidth-limit", "1m"), ("haptic.rs/timeout-server", "3s")];
     let route = ingress("hop", "hop.test", "/", &options, "silent");
-    shop.apply("silent", &[haptic_e2e::service("silent", silent.local_addr()?, None), route])?;
+    shop.apply(
+        "silent",
+        &[haptic_e2e::service("silent", silent.local_addr()?, None), route],
+    )?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let started = std::time::Instant::now();
     assert_eq!(get(shop.http(), "hop.test", "/").await?.status, 504);
-    assert!(started.elapsed().as_millis() > 2500, "the hop has applied the default timeout");
+    assert!(
+        started.elapsed().as_millis() > 2500,
+        "the hop has applied the default timeout"
+    );
     Ok(())
 }
 
 async fn slow_mirror(haproxy: HaproxyBuild) -> Result<()> {
-    let shop =
-        shop_with(json!({}), &[("mirror", ("haptic.rs/mirror-url", "http://silent.shop.svc$request_uri"))]).await?;
+    let shop = shop_with(
+        json!({}),
+        &[("mirror", ("haptic.rs/mirror-url", "http://silent.shop.svc$request_uri"))],
+    )
+    .await?;
     let silent = tokio::net::TcpListener::bind((shop.address(40), 9100)).await?;
     shop.apply("silent", &[haptic_e2e::service("silent", silent.local_addr()?, None)])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -140,7 +189,12 @@ async fn slow_mirror(haproxy: HaproxyBuild) -> Result<()> {
 async fn long_url(haproxy: HaproxyBuild) -> Result<()> {
     let shop = shop_with(json!({}), &[("auth", AUTH)]).await?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
-    for (query, cookie, status) in [(13_000, 1, 200), (10_500, 8000, 200), (17_500, 1, 200), (30_000, 1, 414)] {
+    for (query, cookie, status) in [
+        (13_000, 1, 200),
+        (10_500, 8000, 200),
+        (17_500, 1, 200),
+        (30_000, 1, 414),
+    ] {
         let query = "q".repeat(query);
         let cookie = "c".repeat(cookie);
         let request = format!("GET /?{query} HTTP/1.1\r\nHost: auth.test\r\nCookie: a={cookie}\r\n\r\n");
@@ -152,17 +206,30 @@ async fn long_url(haproxy: HaproxyBuild) -> Result<()> {
 
 async fn logged_reasons(haproxy: HaproxyBuild) -> Result<()> {
     let copies = ("haptic.rs/request-headers", "X-Original-URI: $request_uri");
-    let shop =
-        shop_with(json!({}), &[("copy", copies), ("auth", ("haptic.rs/auth-url", "http://dead.shop.svc/"))]).await?;
+    let shop = shop_with(
+        json!({}),
+        &[
+            ("copy", copies),
+            ("auth", ("haptic.rs/auth-url", "http://dead.shop.svc/")),
+        ],
+    )
+    .await?;
     let dead = std::net::SocketAddr::new(shop.address(40).parse()?, 9100);
     shop.apply("dead", &[haptic_e2e::service("dead", dead, None)])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    assert_eq!(get(shop.http(), "copy.test", &format!("/{}", "a".repeat(28_000))).await?.status, 500);
+    assert_eq!(
+        get(shop.http(), "copy.test", &format!("/{}", "a".repeat(28_000)))
+            .await?
+            .status,
+        500
+    );
     haptic.wait_for_message(0, &["request engine", "fit into"]).await;
 
     assert_eq!(get(shop.http(), "auth.test", "/").await?.status, 500);
-    haptic.wait_for_message(0, &["request engine", "authentication service", "shop/auth"]).await;
+    haptic
+        .wait_for_message(0, &["request engine", "authentication service", "shop/auth"])
+        .await;
     Ok(())
 }
 
@@ -172,13 +239,20 @@ async fn cancelled_request(haproxy: HaproxyBuild) -> Result<()> {
     let silent = tokio::net::TcpListener::bind((shop.address(40), 9100)).await?;
     shop.apply("silent", &[haptic_e2e::service("silent", silent.local_addr()?, None)])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    let mut client = http2_request(&shop, &json!({ ":authority": "auth.test", ":path": "/cancelled" }), &["cancel"]);
+    let mut client = http2_request(
+        &shop,
+        &json!({ ":authority": "auth.test", ":path": "/cancelled" }),
+        &["cancel"],
+    );
     let mut client = client.stdin(Stdio::piped()).spawn()?;
     let _subrequest = silent.accept().await?;
     // This closes its standard input first.
     assert!(client.wait().await?.success());
     let line = haptic.wait_for_message(0, &[r#""path":"/cancelled""#]).await;
-    assert!(line.contains(r#""status":400"#) && line.contains(r#""termination_state":"C"#), "{line}");
+    assert!(
+        line.contains(r#""status":400"#) && line.contains(r#""termination_state":"C"#),
+        "{line}"
+    );
     Ok(())
 }
 

@@ -10,13 +10,19 @@ use super::fixtures::{annotated, ingress, outcome, site, sync, wait_for_finding,
 const OVERFLOW: &str = "999999999d";
 
 fn with_timeout(name: &str, timeout: &str) -> Value {
-    annotated(ingress(name, json!({ "rules": [site(&format!("{name}.test"))] })), "haptic.rs/timeout-server", timeout)
+    annotated(
+        ingress(name, json!({ "rules": [site(&format!("{name}.test"))] })),
+        "haptic.rs/timeout-server",
+        timeout,
+    )
 }
 
 async fn many_rejected(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     // They share one profile, so each check reveals only one of them.
-    let objects: Vec<_> = (0..20).map(|number| with_timeout(&format!("bad{number}"), OVERFLOW)).collect();
+    let objects: Vec<_> = (0..20)
+        .map(|number| with_timeout(&format!("bad{number}"), OVERFLOW))
+        .collect();
     write(&shop, "bad", &objects)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     sync(&shop, "started").await?;
@@ -34,7 +40,11 @@ on_haproxy!(many_rejected:
 
 async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.edit(CONFIG, "  extraContext:\n", "  templating: {unitFailure: KeepLast}\n  extraContext:\n")?;
+    shop.edit(
+        CONFIG,
+        "  extraContext:\n",
+        "  templating: {unitFailure: KeepLast}\n  extraContext:\n",
+    )?;
     write(&shop, "kept", &[with_timeout("kept", "5s")])?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     let invalid = annotated(with_timeout("kept", "5s"), "haptic.rs/backend-protocol", "nonsense");
@@ -47,7 +57,11 @@ async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
         drop(haptic);
         haptic = Haptic::serve(&shop, &haproxy).await?;
         sync(&shop, &format!("{reason}-restarted")).await?;
-        assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}, after a restart");
+        assert_eq!(
+            outcome(&shop, "kept.test", "/").await,
+            "web",
+            "{reason}, after a restart"
+        );
     }
     shop.edit(SLICES, &shop.address(11), &shop.address(23))?;
     shop.edit(SLICES, &shop.address(12), &shop.address(22))?;
@@ -85,11 +99,18 @@ async fn listeners(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  templateSnippets:\n", LISTENERS)?;
     let listener = |name: &str, day, port: &str, status: &str| {
-        config_map(name, day, &json!({ "role": "listener", "port": port, "status": status }))
+        config_map(
+            name,
+            day,
+            &json!({ "role": "listener", "port": port, "status": status }),
+        )
     };
     let status = |name: &str, code: &str| config_map(name, 1, &json!({ "code": code }));
-    let objects =
-        [listener("old", 1, "7000", "one"), listener("new", 2, "7000", "two"), listener("thief", 1, "8080", "two")];
+    let objects = [
+        listener("old", 1, "7000", "one"),
+        listener("new", 2, "7000", "two"),
+        listener("thief", 1, "8080", "two"),
+    ];
     write(&shop, "listeners", &objects)?;
     write(&shop, "statuses", &[status("one", "201"), status("two", "202")])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -103,7 +124,10 @@ async fn listeners(haproxy: HaproxyBuild) -> Result<()> {
     // The quarantine of `old` ends although only the ConfigMap that it reads changes.
     for (code, expected) in [("nonsense", 202), ("203", 203)] {
         write(&shop, "statuses", &[status("one", code), status("two", "202")])?;
-        eventually(code, async || (get(address, "x", "/").await.ok()?.status == expected).then_some(())).await;
+        eventually(code, async || {
+            (get(address, "x", "/").await.ok()?.status == expected).then_some(())
+        })
+        .await;
     }
     Ok(())
 }

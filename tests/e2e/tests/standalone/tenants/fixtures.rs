@@ -27,7 +27,10 @@ pub(crate) fn site(host: &str) -> Value {
 }
 
 pub(crate) fn tls_site(name: &str, host: &str) -> Value {
-    ingress(name, json!({ "rules": [site(host)], "tls": [{ "hosts": [host], "secretName": name }] }))
+    ingress(
+        name,
+        json!({ "rules": [site(host)], "tls": [{ "hosts": [host], "secretName": name }] }),
+    )
 }
 
 pub(crate) fn annotated(mut object: Value, key: &str, value: &str) -> Value {
@@ -53,7 +56,10 @@ pub(crate) async fn outcome(shop: &Shop, host: &str, path: &str) -> String {
 
 pub(crate) async fn wait_for_outcome(shop: &Shop, host: &str, path: &str, expected: &str) {
     let description = format!("{host}{path:.80} to return {expected}");
-    eventually(&description, async || (outcome(shop, host, path).await == expected).then_some(())).await;
+    eventually(&description, async || {
+        (outcome(shop, host, path).await == expected).then_some(())
+    })
+    .await;
 }
 
 pub(crate) async fn wait_for_certificate(shop: &Shop, host: &str, certificate: &Certificate) {
@@ -74,7 +80,9 @@ pub(crate) async fn sync(shop: &Shop, name: &str) -> Result<()> {
 
 pub(crate) async fn wait_for_finding(haptic: &Haptic, text: &str) {
     eventually(&format!("`{text}` in the status"), async || {
-        (haptic.status_text("objects") + &haptic.status_text("config")).contains(text).then_some(())
+        (haptic.status_text("objects") + &haptic.status_text("config"))
+            .contains(text)
+            .then_some(())
     })
     .await;
 }

@@ -22,7 +22,11 @@ const SLOW_HASH: &str = "$5$rounds=499999$salt$Htvfvqq2QJ/F/LywCCa6sGb7EolGtzLyM
 
 async fn open(library: &str) -> Result<Shop> {
     let shop = Shop::open().await?;
-    shop.edit(CONFIG, "  plugins:\n", &format!("    - {{name: {library}, bundled: true}}\n  plugins:\n"))?;
+    shop.edit(
+        CONFIG,
+        "  plugins:\n",
+        &format!("    - {{name: {library}, bundled: true}}\n  plugins:\n"),
+    )?;
     Ok(shop)
 }
 
@@ -35,11 +39,19 @@ fn host(name: &str, paths: &[String], key: &str, value: &str) -> [Value; 2] {
     let host = format!("{name}.test");
     let paths: Vec<_> = paths.iter().map(|path| (path.as_str(), "Prefix", "api")).collect();
     let protected = ingress(&format!("{name}-protected"), json!({ "rules": [rule(&host, &paths)] }));
-    [ingress(&format!("{name}-open"), json!({ "rules": [site(&host)] })), annotated(protected, key, value)]
+    [
+        ingress(&format!("{name}-open"), json!({ "rules": [site(&host)] })),
+        annotated(protected, key, value),
+    ]
 }
 
 async fn login(shop: &Shop, host: &str, user: &str) -> Result<u16> {
-    Ok(shop.curl(host, "/admin").arguments(&["--user", user]).send().await?.status)
+    Ok(shop
+        .curl(host, "/admin")
+        .arguments(&["--user", user])
+        .send()
+        .await?
+        .status)
 }
 
 async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
@@ -49,7 +61,9 @@ async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
     shop.edit(CONFIG, "  plugins:\n", "  plugins:\n    - name: nginx\n")?;
     shop.configure(&json!({ "default_annotations": { "nginx.ingress.kubernetes.io/ssl-redirect": "false" } }))?;
     let admin = ["/admin".to_owned()];
-    let users: String = (0..600).map(|user| format!("# user {user}\nu{user}:{{PLAIN}}secret\n")).collect();
+    let users: String = (0..600)
+        .map(|user| format!("# user {user}\nu{user}:{{PLAIN}}secret\n"))
+        .collect();
     let mut objects = vec![
         json!({
             "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": { "name": "nginx", "namespace": "haptic" },
@@ -60,10 +74,20 @@ async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
     ];
     objects.extend(host("commented", &admin, "haptic.rs/basic-auth-secret", "commented"));
     objects.extend(host("slow", &admin, "haptic.rs/basic-auth-secret", "slow"));
-    let snippet = format!("{}deny all;", format!("add_header X-Padding {};", "x".repeat(100)).repeat(100));
-    objects.extend(host("snippet", &admin, "nginx.ingress.kubernetes.io/configuration-snippet", &snippet));
+    let snippet = format!(
+        "{}deny all;",
+        format!("add_header X-Padding {};", "x".repeat(100)).repeat(100)
+    );
+    objects.extend(host(
+        "snippet",
+        &admin,
+        "nginx.ingress.kubernetes.io/configuration-snippet",
+        &snippet,
+    ));
     // The patterns of one Ingress share a map line, which these overflow.
-    let patterns: Vec<_> = (0..40).map(|index| format!("/admin/[0-9]{index}|/{}", "x".repeat(450))).collect();
+    let patterns: Vec<_> = (0..40)
+        .map(|index| format!("/admin/[0-9]{index}|/{}", "x".repeat(450)))
+        .collect();
     let [open, full] = host("full", &patterns, "haptic.rs/allow-list", "192.0.2.0/24");
     objects.extend([open, annotated(full, "haptic.rs/use-regex", "true")]);
     write(&shop, "large", &objects)?;
@@ -72,11 +96,17 @@ async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(login(&shop, "commented.test", "u599:secret").await?, 200);
     assert_eq!(login(&shop, "commented.test", "u599:wrong").await?, 401);
     let worker = haptic.processes()?.worker;
-    assert_eq!(login(&shop, "slow.test", &format!("ann:{}", "x".repeat(256))).await?, 401);
+    assert_eq!(
+        login(&shop, "slow.test", &format!("ann:{}", "x".repeat(256))).await?,
+        401
+    );
     assert_eq!(login(&shop, "slow.test", "ann:secret").await?, 200);
     assert_eq!(haptic.processes()?.worker, worker);
     assert_eq!(
-        [outcome(&shop, "snippet.test", "/admin").await, outcome(&shop, "snippet.test", "/").await],
+        [
+            outcome(&shop, "snippet.test", "/admin").await,
+            outcome(&shop, "snippet.test", "/").await
+        ],
         ["403", "web"]
     );
     wait_for_finding(&haptic, "PluginFailed").await;
@@ -117,12 +147,23 @@ fn request_with_session(address: SocketAddr, directory: &Path, client: &str) -> 
     let identity = directory.join(format!("{client}.pem"));
     let session = directory.join(format!("{client}.session"));
     let mut command = Command::new("openssl");
-    command.args(["s_client", "-ign_eof", "-servername", "mtls.test", "-connect", &address.to_string()]);
+    command.args([
+        "s_client",
+        "-ign_eof",
+        "-servername",
+        "mtls.test",
+        "-connect",
+        &address.to_string(),
+    ]);
     command.arg("-cert").arg(&identity).arg("-sess_out").arg(&session);
     if session.exists() {
         command.arg("-sess_in").arg(&session);
     }
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()?;
     child
         .stdin
         .take()
@@ -138,7 +179,10 @@ async fn sessions_of_a_removed_ca_do_not_resume(haproxy: HaproxyBuild) -> Result
     let kept = Authority::new("kept")?;
     for (name, ca) in [("removed", &removed), ("kept", &kept)] {
         let client = ca.issue(&Subject::controller())?;
-        fs::write(directory.path().join(format!("{name}.pem")), client.certificate + &client.key)?;
+        fs::write(
+            directory.path().join(format!("{name}.pem")),
+            client.certificate + &client.key,
+        )?;
     }
     shop.issue("mtls", "mtls.test")?;
     let site = annotated(tls_site("mtls", "mtls.test"), "haptic.rs/client-ca-secret", "ca");
@@ -149,12 +193,18 @@ async fn sessions_of_a_removed_ca_do_not_resume(haproxy: HaproxyBuild) -> Result
     for client in ["removed", "kept"] {
         request(client)?;
         let resumed = request(client)?;
-        assert!(resumed.contains("Reused,") && resumed.contains("HTTP/1.1 200"), "{resumed}");
+        assert!(
+            resumed.contains("Reused,") && resumed.contains("HTTP/1.1 200"),
+            "{resumed}"
+        );
     }
 
     let worker = haptic.processes()?.worker;
     trust(kept.pem())?;
-    eventually("a new worker", async || haptic.processes().ok().filter(|now| now.worker != worker)).await;
+    eventually("a new worker", async || {
+        haptic.processes().ok().filter(|now| now.worker != worker)
+    })
+    .await;
     sync(&shop, "replaced").await?;
     assert!(!request("removed")?.contains("HTTP/1.1 200"));
     assert!(request("kept")?.contains("HTTP/1.1 200"));
@@ -176,12 +226,23 @@ async fn hanging_mirror_does_not_stop_those_of_other_namespaces() -> Result<()> 
     // The kernel accepts connections for a listener, and nothing responds.
     let silent = TcpListener::bind((shop.http().ip(), 0)).await?;
     let mirrored = |name: &str, url: &str| {
-        annotated(ingress(name, json!({ "rules": [site(&format!("{name}.test"))] })), "haptic.rs/mirror-url", url)
+        annotated(
+            ingress(name, json!({ "rules": [site(&format!("{name}.test"))] })),
+            "haptic.rs/mirror-url",
+            url,
+        )
     };
     let mut rival = mirrored("rival", &format!("http://{}/", silent.local_addr()?));
     rival["metadata"]["namespace"] = "rival".into();
     write(&shop, "mirrors", &[rival, mirrored("own", "http://copies.shop.svc/")])?;
-    shop.apply("copies", &[service("copies", SocketAddr::new(shop.address(31).parse()?, 9003), None)])?;
+    shop.apply(
+        "copies",
+        &[service(
+            "copies",
+            SocketAddr::new(shop.address(31).parse()?, 9003),
+            None,
+        )],
+    )?;
     let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     for _ in 0..130 {
         outcome(&shop, "rival.test", "/").await;
@@ -189,7 +250,10 @@ async fn hanging_mirror_does_not_stop_those_of_other_namespaces() -> Result<()> 
     for _ in 0..10 {
         assert_eq!(outcome(&shop, "own.test", "/").await, "web");
     }
-    eventually("ten copies", async || (shop.backend("new-1").served() == 10).then_some(())).await;
+    eventually("ten copies", async || {
+        (shop.backend("new-1").served() == 10).then_some(())
+    })
+    .await;
     Ok(())
 }
 
@@ -202,7 +266,14 @@ async fn endpoint_slice_without_the_services_port_is_reported() -> Result<()> {
     let mut slice: Value = serde_norway::from_str(slice)?;
     slice["ports"][0]["name"] = "htpp".into();
     shop.apply("odd", &[service.to_owned(), slice.to_string()])?;
-    write(&shop, "odd-site", &[ingress("odd", json!({ "rules": [rule("odd.test", &[("/", "Prefix", "odd")])] }))])?;
+    write(
+        &shop,
+        "odd-site",
+        &[ingress(
+            "odd",
+            json!({ "rules": [rule("odd.test", &[("/", "Prefix", "odd")])] }),
+        )],
+    )?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     wait_for_finding(&haptic, "EndpointSlice of Service shop/odd").await;
     Ok(())

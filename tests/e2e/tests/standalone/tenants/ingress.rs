@@ -42,16 +42,29 @@ async fn paths_and_headers(haproxy: HaproxyBuild) -> Result<()> {
     let head = received(&shop, "/x/../a%2fb/%7E?q=%61//../%zz", "").await?;
     assert!(head.starts_with("GET /a%2Fb/~?q=%61//../%zz "), "{head}");
 
-    let names = ["X-Forwarded-Port", "X-Forwarded-Scheme", "X-Forwarded-Ssl", "X-Forwarded-Prefix", "X-Forwarded-For"];
+    let names = [
+        "X-Forwarded-Port",
+        "X-Forwarded-Scheme",
+        "X-Forwarded-Ssl",
+        "X-Forwarded-Prefix",
+        "X-Forwarded-For",
+    ];
     let forged: String = names
         .iter()
         .chain(&["Proxy", "X_Forwarded_For", "X-Real-IP"])
         .map(|name| format!("{name}: forged\r\n"))
         .collect();
     let head = received(&shop, "/", &forged).await?;
-    assert!(!head.contains("forged") && head.contains("x-forwarded-for: 127."), "{head}");
+    assert!(
+        !head.contains("forged") && head.contains("x-forwarded-for: 127."),
+        "{head}"
+    );
 
-    shop.edit(CONFIG, "  extraContext:\n", "  extraContext:\n    normalize_paths: false\n")?;
+    shop.edit(
+        CONFIG,
+        "  extraContext:\n",
+        "  extraContext:\n    normalize_paths: false\n",
+    )?;
     wait_for_outcome(&shop, "b.test", "/public/../internal", "web").await;
     Ok(())
 }
@@ -65,19 +78,29 @@ on_haproxy!(paths_and_headers:
 
 fn classless(name: &str) -> Value {
     let mut object = ingress(name, json!({ "rules": [site(&format!("{name}.test"))] }));
-    object["spec"].as_object_mut().expect("the spec is an object").remove("ingressClassName");
+    object["spec"]
+        .as_object_mut()
+        .expect("the spec is an object")
+        .remove("ingressClassName");
     object
 }
 
 async fn classes_and_access_control(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let class = "kubernetes.io/ingress.class";
-    let admin = ingress("admin", json!({ "rules": [rule("shop.localhost", &[("/admin", "Prefix", "web")])] }));
+    let admin = ingress(
+        "admin",
+        json!({ "rules": [rule("shop.localhost", &[("/admin", "Prefix", "web")])] }),
+    );
     let default_class = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "spec": { "controller": "haptic.rs/ingress" },
         "metadata": { "name": "default", "annotations": { "ingressclass.kubernetes.io/is-default-class": "true" } },
     });
-    let solver = annotated(classless("solver"), "nginx.ingress.kubernetes.io/whitelist-source-range", "0.0.0.0/0,::/0");
+    let solver = annotated(
+        classless("solver"),
+        "nginx.ingress.kubernetes.io/whitelist-source-range",
+        "0.0.0.0/0,::/0",
+    );
     let objects = [
         default_class,
         classless("plain"),
@@ -95,7 +118,11 @@ async fn classes_and_access_control(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(outcome(&shop, "shop.localhost", path).await, "403", "{path}");
     }
     wait_for_finding(&haptic, "auth-url").await;
-    shop.edit(CONFIG, "  extraContext:\n", "  extraContext:\n    unenforced_access_control: serve\n")?;
+    shop.edit(
+        CONFIG,
+        "  extraContext:\n",
+        "  extraContext:\n    unenforced_access_control: serve\n",
+    )?;
     wait_for_outcome(&shop, "shop.localhost", "/admin", "web").await;
     shop.edit(CONFIG, "control: serve", "control: close")?;
     wait_for_outcome(&shop, "shop.localhost", "/admin", "403").await;
@@ -118,7 +145,10 @@ async fn service_ports(haproxy: HaproxyBuild) -> Result<()> {
     )?;
     let service = |name: &str, spec: Value| json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": name, "namespace": "shop" }, "spec": spec });
     let ports = |udp: u16, tcp: u16| json!([{ "name": "quic", "port": udp, "protocol": "UDP" }, { "name": "http", "port": tcp }]);
-    let mut external = ingress("external", json!({ "rules": [rule("external.test", &[("/", "Prefix", "external")])] }));
+    let mut external = ingress(
+        "external",
+        json!({ "rules": [rule("external.test", &[("/", "Prefix", "external")])] }),
+    );
     external["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
     let objects = [
         service(
@@ -139,7 +169,10 @@ async fn service_ports(haproxy: HaproxyBuild) -> Result<()> {
                 "defaultBackend": { "service": { "name": "both", "port": { "number": 80 } } },
             }),
         ),
-        ingress("both", json!({ "rules": [rule("both.test", &[("/", "Prefix", "both")])] })),
+        ingress(
+            "both",
+            json!({ "rules": [rule("both.test", &[("/", "Prefix", "both")])] }),
+        ),
     ];
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     write(&shop, "ports", &objects)?;

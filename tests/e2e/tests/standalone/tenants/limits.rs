@@ -12,8 +12,22 @@ const MAPS: [&str; 4] = ["path-exact", "path-prefix-exact", "path-prefix", "host
 const VICTIM: &str = "shop.localhost";
 /// The size limits of HAProxy's line buffer, a runtime command and a crt-list line.
 const LIMITS: [usize; 3] = [16_383, 16_384, 65_535];
-const FRAGMENTS: [&str; 14] =
-    [" ", "\t", "\n", "\r", "#", ";", "\\", "\"", "'", "%", "%2e%2e/", "../", "é", "\nshop.localhost/login x"];
+const FRAGMENTS: [&str; 14] = [
+    " ",
+    "\t",
+    "\n",
+    "\r",
+    "#",
+    ";",
+    "\\",
+    "\"",
+    "'",
+    "%",
+    "%2e%2e/",
+    "../",
+    "é",
+    "\nshop.localhost/login x",
+];
 
 /// `SplitMix64`.
 struct Random(u64);
@@ -40,19 +54,37 @@ fn hostile(random: &mut Random, number: usize) -> Value {
         0 => padded(LIMITS[0], "shop.localhost/login"),
         1 => padded(random.pick(&LIMITS) - random.below(3), "shop.localhost/login"),
         // The whole line, with its value, is close to the limit.
-        2 => padded(LIMITS[0] - format!(" shop_{name}_api_80").len() + 2 - random.below(6), ""),
+        2 => padded(
+            LIMITS[0] - format!(" shop_{name}_api_80").len() + 2 - random.below(6),
+            "",
+        ),
         _ => format!("/a{}b{}", random.pick(&FRAGMENTS), random.pick(&FRAGMENTS)),
     };
-    let kind = if number.is_multiple_of(4) { "Exact" } else { random.pick(&["Exact", "Prefix"]) };
+    let kind = if number.is_multiple_of(4) {
+        "Exact"
+    } else {
+        random.pick(&["Exact", "Prefix"])
+    };
     let count = random.pick(&[1, 199, 200, 201, 2047, 2049]);
     let mut hosts: Vec<_> = (0..count).map(|n| format!("{n}.{}.{host}", "h".repeat(30))).collect();
-    hosts.push(random.pick(&["*", "SHOP.localhost", VICTIM, "!shop.localhost", "a shop.localhost"]).to_owned());
-    hosts.push(format!("{}.test", "a.".repeat(random.pick(&[123, 124, 125, 126, 40_000])).trim_end_matches('.')));
+    hosts.push(
+        random
+            .pick(&["*", "SHOP.localhost", VICTIM, "!shop.localhost", "a shop.localhost"])
+            .to_owned(),
+    );
+    hosts.push(format!(
+        "{}.test",
+        "a.".repeat(random.pick(&[123, 124, 125, 126, 40_000]))
+            .trim_end_matches('.')
+    ));
     if random.below(8) == 0 {
         host.push_str(random.pick(&FRAGMENTS));
     }
     let tls = json!([{ "hosts": hosts, "secretName": "evil" }]);
-    ingress(&name, json!({ "rules": [rule(&host, &[(&path, kind, "api")])], "tls": tls }))
+    ingress(
+        &name,
+        json!({ "rules": [rule(&host, &[(&path, kind, "api")])], "tls": tls }),
+    )
 }
 
 /// Returns the worker's map entries, except for those that the hostile objects may legitimately own.
@@ -89,7 +121,11 @@ async fn hostile_values(haproxy: HaproxyBuild) -> Result<()> {
             }
             sync(&shop, &format!("{stage}{round}")).await?;
             assert_eq!(foreign_entries(&haptic)?, before, "seed {seed}, round {round}, {stage}");
-            assert_eq!(outcome(&shop, VICTIM, "/login").await, "web", "seed {seed}, round {round}, {stage}");
+            assert_eq!(
+                outcome(&shop, VICTIM, "/login").await,
+                "web",
+                "seed {seed}, round {round}, {stage}"
+            );
             wait_for_certificate(&shop, VICTIM, &own).await;
             wait_for_certificate(&shop, "unknown.test", &default).await;
         }
@@ -110,8 +146,10 @@ async fn long_values(haproxy: HaproxyBuild) -> Result<()> {
     let hosts: Vec<_> = (0..2500).map(|n| format!("customer-{n}.shops.example.test")).collect();
     let rules: Vec<_> = hosts.iter().map(|host| site(host)).collect();
     let wildcard = shop.issue("many", "*.shops.example.test")?;
-    let mut objects =
-        vec![ingress("many", json!({ "rules": rules, "tls": [{ "hosts": hosts, "secretName": "many" }] }))];
+    let mut objects = vec![ingress(
+        "many",
+        json!({ "rules": rules, "tls": [{ "hosts": hosts, "secretName": "many" }] }),
+    )];
     // Test the longest name that is used unchanged as a file name, and the longest that Kubernetes allows.
     let mut expected = vec![(hosts[0].clone(), &wildcard), (hosts[2499].clone(), &wildcard)];
     let named = Certificate::issue("long.test")?;

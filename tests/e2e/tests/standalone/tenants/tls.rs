@@ -25,8 +25,14 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
     let mut objects = vec![
         placeholder("empty"),
         ingress("two", json!({ "rules": [site("a.test"), site("b.test")], "tls": tls })),
-        ingress("by-rule", json!({ "rules": [site("c.test")], "tls": [{ "secretName": "by-rule" }] })),
-        ingress("hostless", json!({ "rules": [{ "http": site("")["http"] }], "tls": [{ "secretName": "hostless" }] })),
+        ingress(
+            "by-rule",
+            json!({ "rules": [site("c.test")], "tls": [{ "secretName": "by-rule" }] }),
+        ),
+        ingress(
+            "hostless",
+            json!({ "rules": [{ "http": site("")["http"] }], "tls": [{ "secretName": "hostless" }] }),
+        ),
     ];
     let mut mismatched = Vec::new();
     for number in 0..200 {
@@ -101,16 +107,33 @@ async fn expired_certificates(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.write("common/certificates.yaml", PLUGIN)?;
     shop.edit(CONFIG, "  plugins:\n", "  plugins:\n    - name: certificates\n")?;
-    shop.edit(CONFIG, "  validators:\n", "  validators:\n    - {plugin: certificates, files: ['ssl/*.pem']}\n")?;
+    shop.edit(
+        CONFIG,
+        "  validators:\n",
+        "  validators:\n    - {plugin: certificates, files: ['ssl/*.pem']}\n",
+    )?;
     let default = shop.issue("default-tls", "default.test")?;
     let valid = shop.issue("later", "later.test")?;
-    shop.write("common/generated/first.yaml", &Certificate::expired("first.test")?.manifest("first"))?;
-    write(&shop, "sites", &[tls_site("first", "first.test"), tls_site("later", "later.test")])?;
+    shop.write(
+        "common/generated/first.yaml",
+        &Certificate::expired("first.test")?.manifest("first"),
+    )?;
+    write(
+        &shop,
+        "sites",
+        &[tls_site("first", "first.test"), tls_site("later", "later.test")],
+    )?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     wait_for_certificate(&shop, "first.test", &default).await;
 
-    shop.write("common/generated/later.yaml", &Certificate::expired("later.test")?.manifest("later"))?;
-    shop.write("common/generated/default-tls.yaml", &Certificate::expired("default.test")?.manifest("default-tls"))?;
+    shop.write(
+        "common/generated/later.yaml",
+        &Certificate::expired("later.test")?.manifest("later"),
+    )?;
+    shop.write(
+        "common/generated/default-tls.yaml",
+        &Certificate::expired("default.test")?.manifest("default-tls"),
+    )?;
     wait_for_finding(&haptic, "Secret shop/first").await;
     wait_for_finding(&haptic, "the previous certificate stays").await;
     sync(&shop, "expired").await?;

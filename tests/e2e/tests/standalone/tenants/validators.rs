@@ -22,7 +22,10 @@ fn add_validator(shop: &Shop, fault: &str) -> Result<()> {
 
 /// Builds an Ingress whose backend has its name.
 fn named(name: &str, number: usize) -> Value {
-    ingress(&format!("{name}{number}"), json!({ "rules": [site(&format!("site{number}.test"))] }))
+    ingress(
+        &format!("{name}{number}"),
+        json!({ "rules": [site(&format!("site{number}.test"))] }),
+    )
 }
 
 async fn failing_validator(haproxy: HaproxyBuild) -> Result<()> {
@@ -30,7 +33,11 @@ async fn failing_validator(haproxy: HaproxyBuild) -> Result<()> {
         let shop = Shop::open().await?;
         add_validator(&shop, fault)?;
         let haptic = Haptic::serve(&shop, &haproxy).await?;
-        write(&shop, "bad", &(0..count).map(|number| named("poison", number)).collect::<Vec<_>>())?;
+        write(
+            &shop,
+            "bad",
+            &(0..count).map(|number| named("poison", number)).collect::<Vec<_>>(),
+        )?;
         wait_for_finding(&haptic, &format!("poison{}", count - 1)).await;
         for change in ["first", "second"] {
             sync(&shop, change).await?;

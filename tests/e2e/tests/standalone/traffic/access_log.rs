@@ -22,10 +22,20 @@ async fn send(address: SocketAddr, request: &[u8]) -> Result<()> {
 async fn default_format(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let long_name = "n".repeat(253);
-    shop.apply("sites", &[ingress("site", "a.test", "/", &[], "web"), ingress(&long_name, "b.test", "/", &[], "api")])?;
+    shop.apply(
+        "sites",
+        &[
+            ingress("site", "a.test", "/", &[], "web"),
+            ingress(&long_name, "b.test", "/", &[], "api"),
+        ],
+    )?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    let received = shop.curl_tls("a.test", "/a/b?token=secret").source(&shop.address(50)).reflect().await?;
+    let received = shop
+        .curl_tls("a.test", "/a/b?token=secret")
+        .source(&shop.address(50))
+        .reflect()
+        .await?;
     let line = logged(&haptic, "\"/a/b\"").await?;
     let expected = json!({
         "client": shop.address(50), "method": "GET", "scheme": "https", "host": "a.test", "protocol": "HTTP/2.0",
@@ -35,10 +45,23 @@ async fn default_format(haproxy: HaproxyBuild) -> Result<()> {
     for (name, value) in expected.as_object().into_iter().flatten() {
         assert_eq!(&line[name], value, "{name} in {line}");
     }
-    for name in ["duration_ms", "request_ms", "queue_ms", "connect_ms", "response_ms", "bytes_sent", "bytes_received"] {
+    for name in [
+        "duration_ms",
+        "request_ms",
+        "queue_ms",
+        "connect_ms",
+        "response_ms",
+        "bytes_sent",
+        "bytes_received",
+    ] {
         assert!(line[name].is_u64(), "{name} in {line}");
     }
-    assert!(line["time"].as_str().is_some_and(|time| time.len() == 24 && time.ends_with('Z')), "{line}");
+    assert!(
+        line["time"]
+            .as_str()
+            .is_some_and(|time| time.len() == 24 && time.ends_with('Z')),
+        "{line}"
+    );
     assert_eq!(haptic.lines_with(0, &["token=secret"]), [""; 0]);
 
     shop.curl("b.test", "/long-name").send().await?;
@@ -87,35 +110,61 @@ async fn other_formats(haproxy: HaproxyBuild) -> Result<()> {
     let fields = ["status", "path", "query", "tls_version", "backend", "server_address"];
     shop.configure(&json!({ "access_log": { "format": "text", "fields": fields, "request_headers": ["X-Note"] } }))?;
     let metrics = SocketAddr::new(shop.http().ip(), 9090);
-    let options = RunOptions { arguments: vec![format!("--metrics-listen={metrics}")], ..RunOptions::default() };
+    let options = RunOptions {
+        arguments: vec![format!("--metrics-listen={metrics}")],
+        ..RunOptions::default()
+    };
     let mut haptic = Haptic::start(&shop, &haproxy, options)?;
     haptic.wait_until_served(&shop).await;
 
-    shop.curl_tls("a.test", "/text?q=1").header("X-Note: a\" status=1").send().await?;
+    shop.curl_tls("a.test", "/text?q=1")
+        .header("X-Note: a\" status=1")
+        .send()
+        .await?;
     let line = haptic.wait_for_message(0, &["/text"]).await;
     let start = format!(
         "status=200 path=\"/text\" query=\"q=1\" tls_version=TLSv1.3 backend=shop_site_web_80 server_address={}",
         shop.address(1)
     );
-    assert!(line.starts_with(&start) && line.ends_with(r#":9001 x_note="a\" status=1""#), "{line}");
+    assert!(
+        line.starts_with(&start) && line.ends_with(r#":9001 x_note="a\" status=1""#),
+        "{line}"
+    );
 
-    reconfigure(&shop, json!({ "access_log": { "log_format": "custom %ST %HM %[var(txn.path),json(utf8s)]" } }))
-        .await?;
+    reconfigure(
+        &shop,
+        json!({ "access_log": { "log_format": "custom %ST %HM %[var(txn.path),json(utf8s)]" } }),
+    )
+    .await?;
     shop.curl("a.test", "/own").send().await?;
-    assert_eq!(haptic.wait_for_message(0, &["own", "custom"]).await, r"custom 200 GET \/own");
+    assert_eq!(
+        haptic.wait_for_message(0, &["own", "custom"]).await,
+        r"custom 200 GET \/own"
+    );
 
     reconfigure(&shop, json!({ "access_log": { "enabled": false } })).await?;
     shop.curl("a.test", "/silent").send().await?;
     eventually("three counted requests", async || {
         let body = get(metrics, "localhost", "/metrics").await.ok()?.body;
-        let labels = ["requests_total", "namespace=\"shop\"", "ingress=\"site\"", "service=\"web\"", "2xx"];
-        body.lines().any(|line| labels.iter().all(|label| line.contains(label)) && line.ends_with(" 3")).then_some(())
+        let labels = [
+            "requests_total",
+            "namespace=\"shop\"",
+            "ingress=\"site\"",
+            "service=\"web\"",
+            "2xx",
+        ];
+        body.lines()
+            .any(|line| labels.iter().all(|label| line.contains(label)) && line.ends_with(" 3"))
+            .then_some(())
     })
     .await;
     reconfigure(&shop, json!({ "access_log": {} })).await?;
     shop.curl(SHOP, "/last").send().await?;
     logged(&haptic, "/last").await?;
-    assert_eq!([haptic.lines_with(0, &["/silent"]), haptic.lines_with(0, &["healthz"])].concat(), [""; 0]);
+    assert_eq!(
+        [haptic.lines_with(0, &["/silent"]), haptic.lines_with(0, &["healthz"])].concat(),
+        [""; 0]
+    );
     Ok(())
 }
 
@@ -131,7 +180,11 @@ async fn own_logging(haproxy: HaproxyBuild) -> Result<()> {
     let syslog = UdpSocket::bind((shop.http().ip(), 5514)).await?;
     let snippet =
         json!({ "template": format!("log {} format raw local0\nlog-format 'own %ST'\n", syslog.local_addr()?) });
-    shop.edit(CONFIG, "  templateSnippets:\n", &format!("  templateSnippets:\n    defaults/50-log: {snippet}\n"))?;
+    shop.edit(
+        CONFIG,
+        "  templateSnippets:\n",
+        &format!("  templateSnippets:\n    defaults/50-log: {snippet}\n"),
+    )?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let mut line = [0; 100];
     let length = eventually("a syslog message", async || syslog.try_recv(&mut line).ok()).await;

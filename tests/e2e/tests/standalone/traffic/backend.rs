@@ -17,7 +17,13 @@ pub(super) const HOST: &str = "scripted.test";
 pub(super) async fn start(shop: &Shop) -> Result<JoinSet<()>> {
     let address = SocketAddr::new(shop.address(70).parse()?, 9000);
     let listener = TcpListener::bind(address).await?;
-    shop.apply("scripted", &[service("scripted", address, None), ingress("scripted", HOST, "/", &[], "scripted")])?;
+    shop.apply(
+        "scripted",
+        &[
+            service("scripted", address, None),
+            ingress("scripted", HOST, "/", &[], "scripted"),
+        ],
+    )?;
     let mut task = JoinSet::new();
     task.spawn(async move {
         let mut connections = JoinSet::new();
@@ -47,7 +53,10 @@ async fn serve(stream: TcpStream, dropped: Arc<Mutex<Vec<String>>>) -> Result<()
         let (status, headers) = match path.split('/').collect::<Vec<_>>()[1..] {
             ["status", status] => (status, String::new()),
             ["type", kind, subtype] => ("200", format!("Content-Type: {kind}/{subtype}\r\n")),
-            ["cookies", count] => ("200", format!("Set-Cookie: {}\r\n", "c".repeat(4080)).repeat(count.parse()?)),
+            ["cookies", count] => (
+                "200",
+                format!("Set-Cookie: {}\r\n", "c".repeat(4080)).repeat(count.parse()?),
+            ),
             _ => ("200", String::new()),
         };
         let body = "from the backend\n".repeat(100);

@@ -65,12 +65,18 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
     let records = vec![("dual", new_1), ("dual", ipv6), ("only-6", ipv6), ("denied", new_2)];
     let mut tasks = JoinSet::new();
     tasks.spawn(serve_dns(UdpSocket::bind(name_server).await?, records, queries.clone()));
-    let ipv6_port = std::net::TcpListener::bind((ipv6, 0)).and_then(|listener| listener.local_addr()).ok();
+    let ipv6_port = std::net::TcpListener::bind((ipv6, 0))
+        .and_then(|listener| listener.local_addr())
+        .ok();
     let mut objects = vec![external("dual", "dual.example.", PORT)?];
     for name in ["denied", "unknown"] {
         objects.push(external(name, &format!("{name}.example"), PORT)?);
     }
-    objects.push(external("only-6", "only-6.example", ipv6_port.map_or(PORT, |address| address.port()))?);
+    objects.push(external(
+        "only-6",
+        "only-6.example",
+        ipv6_port.map_or(PORT, |address| address.port()),
+    )?);
     shop.apply("external", &objects)?;
     shop.configure(&json!({ "dns_servers": [name_server], "external_names": { "denied_networks": [new_2] } }))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -88,15 +94,29 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
 
     let reloads = haptic.processes()?.reloads;
     let before = queries.load(Ordering::Relaxed);
-    let load = Load::start(shop.http(), &[Target { host: "dual.test".into(), served_by: "new-1".into() }]);
+    let load = Load::start(
+        shop.http(),
+        &[Target {
+            host: "dual.test".into(),
+            served_by: "new-1".into(),
+        }],
+    );
     for _ in 0..2 {
         reconfigure(&shop, json!({})).await?;
         load.wait_for_requests(300).await;
     }
     let report = load.finish().await;
-    assert_eq!((report.failed, haptic.processes()?.reloads), (0, reloads + 2), "{report:#?}");
+    assert_eq!(
+        (report.failed, haptic.processes()?.reloads),
+        (0, reloads + 2),
+        "{report:#?}"
+    );
     let queries = u64::try_from(queries.load(Ordering::Relaxed) - before)?;
-    assert!(queries * 4 < report.requests, "{queries} queries for {} requests", report.requests);
+    assert!(
+        queries * 4 < report.requests,
+        "{queries} queries for {} requests",
+        report.requests
+    );
 
     reconfigure(&shop, json!({ "external_names": { "prefer": "ipv6" } })).await?;
     assert_eq!(shop.curl("dual.test", "/").send().await?.status, 503);
@@ -127,14 +147,24 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     shop.apply("external", &objects)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     assert_eq!(shop.curl("address.test", "/").send().await?.served_by(), Some("new-1"));
-    haptic.wait_for_message(0, &["shop/foreign ", "ExternalName for another namespace"]).await;
+    haptic
+        .wait_for_message(0, &["shop/foreign ", "ExternalName for another namespace"])
+        .await;
     assert_eq!(shop.curl("foreign.test", "/").send().await?.status, 503);
     let config = haptic.config()?;
-    assert!(config.contains("parse-resolv-conf") && !config.contains("db.other"), "{config}");
+    assert!(
+        config.contains("parse-resolv-conf") && !config.contains("db.other"),
+        "{config}"
+    );
     for service in ["later", "web", "api"] {
-        assert!(config.contains(&format!("str({service}.shop.svc.cluster.local)")), "{service}: {config}");
+        assert!(
+            config.contains(&format!("str({service}.shop.svc.cluster.local)")),
+            "{service}: {config}"
+        );
     }
-    haptic.wait_for_message(0, &["shop/unknown", "missing.shop.svc.cluster.local"]).await;
+    haptic
+        .wait_for_message(0, &["shop/unknown", "missing.shop.svc.cluster.local"])
+        .await;
     let denied = &haptic.file_set()?[std::path::Path::new("general/external-name-denied.list")];
     assert!(denied.starts_with(b"169.254.0.0/16\n"));
     Ok(())
@@ -152,9 +182,19 @@ async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {
     let mut launcher = vec!["unshare"];
     launcher.extend((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
     launcher.extend(["--mount", "sh", "-c", r#"mount -t tmpfs tmpfs /etc && exec "$@""#, "sh"]);
-    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { launcher, ..RunOptions::default() })?;
+    let mut haptic = Haptic::start(
+        &shop,
+        &haproxy,
+        RunOptions {
+            launcher,
+            ..RunOptions::default()
+        },
+    )?;
     haptic.wait_until_served(&shop).await;
-    assert!(!std::fs::exists(format!("/proc/{}/root/etc/resolv.conf", haptic.pid()))?);
+    assert!(!std::fs::exists(format!(
+        "/proc/{}/root/etc/resolv.conf",
+        haptic.pid()
+    ))?);
     Ok(())
 }
 

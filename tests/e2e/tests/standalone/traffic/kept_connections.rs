@@ -24,8 +24,18 @@ struct TlsClient {
 impl TlsClient {
     fn connect(shop: &Shop) -> Result<Self> {
         let mut command = Command::new("openssl");
-        command.args(["s_client", "-quiet", "-servername", SHOP, "-connect", &shop.https().to_string()]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args([
+            "s_client",
+            "-quiet",
+            "-servername",
+            SHOP,
+            "-connect",
+            &shop.https().to_string(),
+        ]);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let mut process = command.kill_on_drop(true).spawn()?;
         let output = BufReader::new(process.stdout.take().context("openssl has no stdout")?);
         Ok(Self { process, output })
@@ -34,10 +44,15 @@ impl TlsClient {
     /// Returns the head of the response.
     async fn get(&mut self) -> Result<String> {
         let input = self.process.stdin.as_mut().context("openssl has no stdin")?;
-        input.write_all(format!("GET / HTTP/1.1\r\nHost: {SHOP}\r\n\r\n").as_bytes()).await?;
+        input
+            .write_all(format!("GET / HTTP/1.1\r\nHost: {SHOP}\r\n\r\n").as_bytes())
+            .await?;
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            ensure!(self.output.read_line(&mut head).await? > 0, "the connection has closed without a response");
+            ensure!(
+                self.output.read_line(&mut head).await? > 0,
+                "the connection has closed without a response"
+            );
         }
         ensure!(head.starts_with("HTTP/1.1 200"), "{head}");
         // The body is one line.
@@ -56,8 +71,16 @@ async fn passthrough_leaves_https_alone(haproxy: HaproxyBuild) -> Result<()> {
     sleep(Duration::from_secs(1)).await;
     client.get().await.context("tunnel_timeout must not apply")?;
 
-    kill_process(Pid::from_raw(haptic.pid()).context("haptic has no process ID")?, Signal::TERM)?;
-    while !client.get().await.context("the stop must announce its end")?.contains("connection: close") {
+    kill_process(
+        Pid::from_raw(haptic.pid()).context("haptic has no process ID")?,
+        Signal::TERM,
+    )?;
+    while !client
+        .get()
+        .await
+        .context("the stop must announce its end")?
+        .contains("connection: close")
+    {
         sleep(Duration::from_millis(20)).await;
     }
     assert!(haptic.wait_for_exit().await.success());

@@ -20,10 +20,20 @@ async fn both_families(haproxy: HaproxyBuild) -> Result<()> {
         let received = request(Ipv4Addr::LOCALHOST.into()).reflect().await?;
         assert_eq!(received.header("x-forwarded-for"), Some("127.0.0.1"));
         if TcpListener::bind("[::1]:0").is_ok() {
-            assert_eq!(request(Ipv6Addr::LOCALHOST.into()).reflect().await?.header("x-forwarded-for"), Some("::1"));
+            assert_eq!(
+                request(Ipv6Addr::LOCALHOST.into())
+                    .reflect()
+                    .await?
+                    .header("x-forwarded-for"),
+                Some("::1")
+            );
         }
     }
-    assert!(!haptic.status_text("config").contains("arning"), "{}", haptic.status_text("config"));
+    assert!(
+        !haptic.status_text("config").contains("arning"),
+        "{}",
+        haptic.status_text("config")
+    );
     Ok(())
 }
 
@@ -44,15 +54,28 @@ async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
          {{{{ bind('extra', address='unix@{path}', mode=600) }}}}\n{{{{ bind('extra', address='abnsz@{name}') \
          }}}}\nhttp-request return status 204\n"
     );
-    let snippet = format!("  templateSnippets:\n    frontends/60-extra: {}\n", json!({ "template": template }));
+    let snippet = format!(
+        "  templateSnippets:\n    frontends/60-extra: {}\n",
+        json!({ "template": template })
+    );
     shop.edit(CONFIG, "  templateSnippets:\n", &snippet)?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let request = |port| Curl::new(SocketAddr::new(shop.http().ip(), port), "http://extra.test/");
     for port in 9100..=9102 {
         assert_eq!(request(port).send().await?.status, 204);
     }
-    assert_eq!(request(9).arguments(&["--unix-socket", &path]).send().await?.status, 204);
-    assert_eq!(request(9).arguments(&["--abstract-unix-socket", &name]).send().await?.status, 204);
+    assert_eq!(
+        request(9).arguments(&["--unix-socket", &path]).send().await?.status,
+        204
+    );
+    assert_eq!(
+        request(9)
+            .arguments(&["--abstract-unix-socket", &name])
+            .send()
+            .await?
+            .status,
+        204
+    );
     Ok(())
 }
 

@@ -10,7 +10,14 @@ use super::reconfigure;
 
 const HOST: &str = "plain.test";
 const GATEWAY_PORT: u16 = 8090;
-const LIBRARIES: [&str; 6] = ["tcp", "ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "metrics"];
+const LIBRARIES: [&str; 6] = [
+    "tcp",
+    "ingress-nginx",
+    "haproxytech",
+    "haproxy-ingress",
+    "gateway",
+    "metrics",
+];
 /// The limit for the rules that a request and its response pass in each frontend, with the access log.
 const MAX_RULES: [(&str, usize); 3] = [("http", 73), ("https", 73), ("gateway", 77)];
 /// The limits for all rules and ACLs of a frontend, and for the lines of all scripts but [`AWAIT_SCRIPT`].
@@ -72,12 +79,19 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     for (frontend, limit) in MAX_RULES {
         let rules = passed_rules(&config, frontend)?;
         assert!(rules.len() <= limit, "{} rules in {frontend}: {rules:#?}", rules.len());
-        assert_eq!(filters(&config, frontend)?, [PRELOADED_FILTER], "a filter slows down every request");
+        assert_eq!(
+            filters(&config, frontend)?,
+            [PRELOADED_FILTER],
+            "a filter slows down every request"
+        );
     }
 
     for (frontend, _) in MAX_RULES {
-        let is_rule =
-            |line: &&str| ["http-", "tcp-", "acl ", "use_backend "].iter().any(|start| line.starts_with(start));
+        let is_rule = |line: &&str| {
+            ["http-", "tcp-", "acl ", "use_backend "]
+                .iter()
+                .any(|start| line.starts_with(start))
+        };
         let count = frontend_lines(&config, frontend)?.filter(is_rule).count();
         assert!(count <= MAX_FRONTEND_LINES, "{frontend} has {count} rules and ACLs");
     }
@@ -86,12 +100,23 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
         path.extension().is_some_and(|extension| extension == "lua") && !path.ends_with("marker.lua")
     });
     let count_lines = |is_await: bool| -> usize {
-        let selected = scripts.iter().filter(|(path, _)| path.ends_with(AWAIT_SCRIPT) == is_await);
-        selected.map(|(_, text)| text.split(|byte| *byte == b'\n').count()).sum()
+        let selected = scripts
+            .iter()
+            .filter(|(path, _)| path.ends_with(AWAIT_SCRIPT) == is_await);
+        selected
+            .map(|(_, text)| text.split(|byte| *byte == b'\n').count())
+            .sum()
     };
-    assert!((1..=MAX_AWAIT_LINES).contains(&count_lines(true)), "{AWAIT_SCRIPT} has {} lines", count_lines(true));
+    assert!(
+        (1..=MAX_AWAIT_LINES).contains(&count_lines(true)),
+        "{AWAIT_SCRIPT} has {} lines",
+        count_lines(true)
+    );
     let lua_lines = count_lines(false);
-    assert!((1..=MAX_LUA_LINES).contains(&lua_lines), "the scripts have {lua_lines} lines");
+    assert!(
+        (1..=MAX_LUA_LINES).contains(&lua_lines),
+        "the scripts have {lua_lines} lines"
+    );
 
     let http = || shop.curl(HOST, "/a?b");
     let https = || shop.curl_tls(HOST, "/a?b").arguments(&["--http2"]);
@@ -100,7 +125,12 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(request.until(200).await.header("x-work"), Some("try_decision,"));
     }
     let response = shop.curl(HOST, "/a%2Fb").arguments(&["--data", "c"]).send().await?;
-    assert!(response.header("x-work").is_some_and(|work| work.ends_with(",filtered")), "{response:?}");
+    assert!(
+        response
+            .header("x-work")
+            .is_some_and(|work| work.ends_with(",filtered")),
+        "{response:?}"
+    );
 
     for name in UNTRUSTED {
         for request in [http(), https()] {
@@ -120,7 +150,10 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     })?;
     reconfigure(&shop, json!({ "request_checks": { "preload": false } })).await?;
     let received = http().reflect().await?;
-    assert!(received.header("x-real-ip") != Some("own") && received.header("own_name").is_none(), "{received:?}");
+    assert!(
+        received.header("x-real-ip") != Some("own") && received.header("own_name").is_none(),
+        "{received:?}"
+    );
 
     let config = haptic.config()?;
     for (frontend, _) in MAX_RULES {
@@ -138,12 +171,20 @@ on_haproxy!(plain_route:
 );
 
 fn frontend_lines<'a>(config: &'a str, frontend: &str) -> Result<impl Iterator<Item = &'a str>> {
-    let (_, rest) = config.split_once(&format!("\nfrontend {frontend} ")).context("the frontend is missing")?;
-    Ok(rest.lines().skip(1).take_while(|line| !line.starts_with(char::is_alphabetic)).map(str::trim))
+    let (_, rest) = config
+        .split_once(&format!("\nfrontend {frontend} "))
+        .context("the frontend is missing")?;
+    Ok(rest
+        .lines()
+        .skip(1)
+        .take_while(|line| !line.starts_with(char::is_alphabetic))
+        .map(str::trim))
 }
 
 fn filters<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
-    Ok(frontend_lines(config, frontend)?.filter(|line| line.starts_with("filter ")).collect())
+    Ok(frontend_lines(config, frontend)?
+        .filter(|line| line.starts_with("filter "))
+        .collect())
 }
 
 /// Returns a frontend's rules of each kind up to the first `allow`.

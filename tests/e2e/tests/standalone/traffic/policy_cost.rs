@@ -35,7 +35,10 @@ async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open().await?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let mut connection = Connection::open(shop.http()).await?;
-    let padding = (0..20).map(|index| format!("X-Header-{index}: {index}\r\n")).collect::<Vec<_>>().concat();
+    let padding = (0..20)
+        .map(|index| format!("X-Header-{index}: {index}\r\n"))
+        .collect::<Vec<_>>()
+        .concat();
     for (name, _, max_bytes) in ROUTES {
         let credentials = "Authorization: Basic YW5uOnNlY3JldA==\r\nX-API-Key: a-key\r\n";
         let request = format!("GET /a/b?c=d HTTP/1.1\r\nHost: {name}.test\r\n{credentials}{padding}\r\n");
@@ -46,9 +49,20 @@ async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
         }
         let [actions, bytes, connections] = read_work(&shop).await?;
         let needs_action = name == "auth-url" || haproxy.version != "3.4";
-        assert_eq!(actions, if needs_action { REQUESTS } else { 0 }, "{name}: the number of Lua actions");
-        assert!(bytes / REQUESTS <= max_bytes, "{name}: Lua allocates {} bytes per request", bytes / REQUESTS);
-        assert!(connections <= REQUESTS / 10, "{name}: {REQUESTS} subrequests opened {connections} connections");
+        assert_eq!(
+            actions,
+            if needs_action { REQUESTS } else { 0 },
+            "{name}: the number of Lua actions"
+        );
+        assert!(
+            bytes / REQUESTS <= max_bytes,
+            "{name}: Lua allocates {} bytes per request",
+            bytes / REQUESTS
+        );
+        assert!(
+            connections <= REQUESTS / 10,
+            "{name}: {REQUESTS} subrequests opened {connections} connections"
+        );
     }
     Ok(())
 }
@@ -75,8 +89,10 @@ async fn open() -> Result<Shop> {
         let metadata = json!({ "name": name, "namespace": "shop" });
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }).to_string()
     };
-    let mut objects =
-        vec![secret("users", json!({ "auth": "ann:{PLAIN}secret" })), secret("consumers", json!({ "ann": "a-key" }))];
+    let mut objects = vec![
+        secret("users", json!({ "auth": "ann:{PLAIN}secret" })),
+        secret("consumers", json!({ "ann": "a-key" })),
+    ];
     objects
         .extend(ROUTES.map(|(name, annotation, _)| ingress(name, &format!("{name}.test"), "/", &[annotation], "web")));
     shop.apply("routes", &objects)?;

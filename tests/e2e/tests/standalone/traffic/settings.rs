@@ -13,11 +13,19 @@ async fn wrong_values(haproxy: HaproxyBuild) -> Result<()> {
     let config = haptic.config()?;
     shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: tcp}\n")?;
     let cases = [
-        ("access_log", json!({ "fromat": "text" }), ".fromat is not a known field"),
+        (
+            "access_log",
+            json!({ "fromat": "text" }),
+            ".fromat is not a known field",
+        ),
         ("client_address_header", json!("X For"), " is `X For`"),
         ("compression", json!(true), " must be an object"),
         ("error_pages", json!({ "418": { "body": "tea" } }), ".418 is `418`"),
-        ("external_names", json!({ "denied_networks": ["example.com"] }), ".denied_networks[0] is `example.com`"),
+        (
+            "external_names",
+            json!({ "denied_networks": ["example.com"] }),
+            ".denied_networks[0] is `example.com`",
+        ),
         ("fallback_certificate", json!("no"), " must be true or false"),
         ("health_path", json!("up"), " is `up`"),
         ("hsts", json!("1 year"), " is `1 year`"),
@@ -28,16 +36,40 @@ async fn wrong_values(haproxy: HaproxyBuild) -> Result<()> {
         ("proxy_protocol_sources", json!("10.0.0.0/8"), " must be a list"),
         ("public_https_port", json!(0), " is 0"),
         ("server_header", json!("a\r\nb"), " is not valid"),
-        ("tcp_services", json!({ "db": { "port": 5432 } }), ".db.service is missing"),
+        (
+            "tcp_services",
+            json!({ "db": { "port": 5432 } }),
+            ".db.service is missing",
+        ),
         ("threads", json!(-1), " is -1"),
-        ("tls_ciphers", json!(["ECDHE-RSA-AES128-GCM-SHA265"]), "[0] is `ECDHE-RSA-AES128-GCM-SHA265`"),
-        ("trusted_proxies", json!(["10.0.0.0/8", "10.0.0.0/33"]), "[1] is `10.0.0.0/33`"),
+        (
+            "tls_ciphers",
+            json!(["ECDHE-RSA-AES128-GCM-SHA265"]),
+            "[0] is `ECDHE-RSA-AES128-GCM-SHA265`",
+        ),
+        (
+            "trusted_proxies",
+            json!(["10.0.0.0/8", "10.0.0.0/33"]),
+            "[1] is `10.0.0.0/33`",
+        ),
     ];
     shop.configure(&cases.iter().map(|(name, value, _)| (*name, value.clone())).collect())?;
-    let line = shop.read(CONFIG)?.lines().position(|line| line.contains("10.0.0.0/33")).context("no such line")? + 1;
-    haptic.wait_for_message(0, &[&format!("config.yaml:{line}:"), "spec.extraContext.trusted_proxies[1]"]).await;
+    let line = shop
+        .read(CONFIG)?
+        .lines()
+        .position(|line| line.contains("10.0.0.0/33"))
+        .context("no such line")?
+        + 1;
+    haptic
+        .wait_for_message(
+            0,
+            &[&format!("config.yaml:{line}:"), "spec.extraContext.trusted_proxies[1]"],
+        )
+        .await;
     for (name, _, message) in cases {
-        haptic.wait_for_message(0, &[&format!("spec.extraContext.{name}{message}")]).await;
+        haptic
+            .wait_for_message(0, &[&format!("spec.extraContext.{name}{message}")])
+            .await;
     }
     assert_eq!((haptic.processes()?, haptic.config()?), (processes, config));
     assert_eq!(shop.curl(SHOP, "/").send().await?.status, 200);
@@ -55,7 +87,12 @@ async fn without_quic(haproxy: HaproxyBuild) -> Result<()> {
     shop.edit(&shop.export_library("ssl")?, "!feature(QUIC)", "!feature(WURFL)")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.configure(&json!({ "http3": { "enabled": true } }))?;
-    haptic.wait_for_message(0, &["spec.extraContext.http3.enabled needs an HAProxy that is built with QUIC"]).await;
+    haptic
+        .wait_for_message(
+            0,
+            &["spec.extraContext.http3.enabled needs an HAProxy that is built with QUIC"],
+        )
+        .await;
     assert_eq!(shop.curl_tls(SHOP, "/").send().await?.header("alt-svc"), None);
     Ok(())
 }

@@ -17,7 +17,11 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
     let endpoint = SocketAddr::new(shop.address(70).parse()?, 9000);
     let listener = TcpListener::bind(endpoint).await?;
     shop.apply("mail", &[service("mail", endpoint, None)])?;
-    shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: tcp, revision: '1'}\n")?;
+    shop.edit(
+        CONFIG,
+        "  libraryRefs:\n",
+        "  libraryRefs:\n    - {name: tcp, revision: '1'}\n",
+    )?;
     let entry =
         |port: u16, service: &str| json!({ "port": port, "namespace": "shop", "service": service, "service_port": 80 });
     let mut services = json!({ "web": entry(9100, "web"), "mail": entry(9101, "mail"), "gone": entry(9102, "gone") });
@@ -47,7 +51,12 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!((&line["service"], &line["bytes_sent"]), (&json!("mail"), &json!(9)));
 
     let request = Curl::new(address(9100), "http://any.test/");
-    let response = request.clone().source(&shop.address(60)).arguments(&["--haproxy-protocol"]).send().await?;
+    let response = request
+        .clone()
+        .source(&shop.address(60))
+        .arguments(&["--haproxy-protocol"])
+        .send()
+        .await?;
     assert!(response.served_by().is_some_and(|name| name.starts_with("web-")));
     let processes = haptic.processes()?;
     shop.edit(SLICES, &shop.address(11), &shop.address(12))?;
@@ -61,7 +70,9 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(haptic.processes()?, processes);
 
     shop.configure(&json!({ "tcp_services": { "web": entry(8080, "web") } }))?;
-    haptic.wait_for_message(0, &["spec.extraContext.tcp_services.web.port is 8080"]).await;
+    haptic
+        .wait_for_message(0, &["spec.extraContext.tcp_services.web.port is 8080"])
+        .await;
     assert_eq!(request.send().await?.status, 200);
     Ok(())
 }

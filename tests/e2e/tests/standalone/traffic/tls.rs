@@ -14,7 +14,10 @@ use super::{SHOP, reconfigure};
 fn rsa_secret(name: &str) -> Result<String> {
     let directory = tempfile::tempdir()?;
     let arguments = "req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -days 2 -subj /CN=rsa".split(' ');
-    let output = Command::new("openssl").args(arguments).current_dir(&directory).output()?;
+    let output = Command::new("openssl")
+        .args(arguments)
+        .current_dir(&directory)
+        .output()?;
     ensure!(output.status.success(), "{output:?}");
     let read = |file| fs::read_to_string(directory.path().join(file));
     let data = json!({ "tls.crt": read("crt")?, "tls.key": read("key")? });
@@ -24,7 +27,10 @@ fn rsa_secret(name: &str) -> Result<String> {
 
 fn tls_ingress(name: &str, host: &str, secrets: &[&str]) -> Result<String> {
     let mut object: Value = serde_json::from_str(&ingress(name, host, &format!("/{name}"), &[], "web"))?;
-    object["spec"]["tls"] = secrets.iter().map(|secret| json!({ "hosts": [host], "secretName": secret })).collect();
+    object["spec"]["tls"] = secrets
+        .iter()
+        .map(|secret| json!({ "hosts": [host], "secretName": secret }))
+        .collect();
     Ok(object.to_string())
 }
 
@@ -36,7 +42,10 @@ async fn fallback(haproxy: HaproxyBuild) -> Result<()> {
     let (response, generated) = tls::get(shop.https(), Sni::Absent, SHOP).await?;
     assert_eq!(response.status, 200);
     assert!(String::from_utf8_lossy(&generated).contains("haptic fallback certificate"));
-    assert_eq!(tls::get(shop.https(), Sni::Name("unknown.test"), SHOP).await?.1, generated);
+    assert_eq!(
+        tls::get(shop.https(), Sni::Name("unknown.test"), SHOP).await?.1,
+        generated
+    );
     assert_eq!(tls::get(shop.https(), Sni::Name(SHOP), SHOP).await?.1, own.der);
 
     // The first entry of the crt-list is not the default, so it changes without a reload.
@@ -76,7 +85,9 @@ async fn algorithms(haproxy: HaproxyBuild) -> Result<()> {
     let ecdsa = shop.issue("ecdsa", "both.test")?;
     let objects = [
         rsa_secret("rsa")?,
-        ecdsa.manifest("release").replace("kubernetes.io/tls", "helm.sh/release.v1"),
+        ecdsa
+            .manifest("release")
+            .replace("kubernetes.io/tls", "helm.sh/release.v1"),
         tls_ingress("unwatched", "unwatched.test", &["release"])?,
         tls_ingress("both", "both.test", &["rsa", "ecdsa"])?,
         tls_ingress("a-owner", "one.test", &["ecdsa"])?,
@@ -90,13 +101,21 @@ async fn algorithms(haproxy: HaproxyBuild) -> Result<()> {
     assert!(connects("both.test", &tls_1_2(RSA)).await && connects("both.test", &tls_1_2(ECDSA)).await);
     assert_eq!(tls::get(shop.https(), Sni::Name("both.test"), SHOP).await?.1, ecdsa.der);
     // Secrets without a type are watched, and Helm's are not.
-    haptic.wait_for_message(0, &["Secret shop/release does not exist"]).await;
+    haptic
+        .wait_for_message(0, &["Secret shop/release does not exist"])
+        .await;
     // Another object cannot add a certificate to a host.
-    haptic.wait_for_message(0, &["shop/b-other", "one.test", "already set"]).await;
+    haptic
+        .wait_for_message(0, &["shop/b-other", "one.test", "already set"])
+        .await;
     assert!(!connects("one.test", &tls_1_2(RSA)).await);
     assert!(!haptic.status_text("objects").contains("both.test"));
 
-    reconfigure(&shop, json!({ "tls_ciphers": [RSA], "tls_ciphersuites": ["TLS_AES_128_GCM_SHA256"] })).await?;
+    reconfigure(
+        &shop,
+        json!({ "tls_ciphers": [RSA], "tls_ciphersuites": ["TLS_AES_128_GCM_SHA256"] }),
+    )
+    .await?;
     assert!(connects("both.test", &tls_1_2(RSA)).await && !connects("both.test", &tls_1_2(ECDSA)).await);
     let tls_1_3 = |suite| ["--tlsv1.3", "--tls13-ciphers", suite];
     assert!(connects(SHOP, &tls_1_3("TLS_AES_128_GCM_SHA256")).await);

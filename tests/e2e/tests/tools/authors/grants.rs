@@ -23,7 +23,12 @@ fn python_handler_uses_every_grant() -> Result<()> {
 #[test]
 #[ignore = "make test-tools"]
 fn javascript_handler_uses_every_grant() -> Result<()> {
-    uses_every_grant("javascript", "src/plugin.js", include_str!("grants/plugin.js"), "node --test")
+    uses_every_grant(
+        "javascript",
+        "src/plugin.js",
+        include_str!("grants/plugin.js"),
+        "node --test",
+    )
 }
 
 #[test]
@@ -41,12 +46,19 @@ fn uses_every_grant(language: &str, path: &str, source: &str, native_test: &str)
     let author = Author::new()?;
     author.run_ok(&["new", "grants", "--language", language, "--contract", "request", "."])?;
     fs::remove_dir_all(author.at("cases"))?;
-    ["cases/all", "data"].into_iter().try_for_each(|directory| fs::create_dir_all(author.at(directory)))?;
-    let manifest = fs::read_to_string(author.at("plugin.yaml"))?.replace("grants: {}", GRANTS).replace("100ms", "5s");
+    ["cases/all", "data"]
+        .into_iter()
+        .try_for_each(|directory| fs::create_dir_all(author.at(directory)))?;
+    let manifest = fs::read_to_string(author.at("plugin.yaml"))?
+        .replace("grants: {}", GRANTS)
+        .replace("100ms", "5s");
     let case = include_str!("grants/case.json");
-    for (path, content) in
-        [(path, source), ("cases/all/case.json", case), ("data/file", "abcd"), ("plugin.yaml", &manifest)]
-    {
+    for (path, content) in [
+        (path, source),
+        ("cases/all/case.json", case),
+        ("data/file", "abcd"),
+        ("plugin.yaml", &manifest),
+    ] {
         fs::write(author.at(path), content)?;
     }
     let native = CommandOutput::capture(Command::new("sh").args(["-ec", native_test]).current_dir(author.at("")))?;
@@ -54,6 +66,9 @@ fn uses_every_grant(language: &str, path: &str, source: &str, native_test: &str)
     author.run_ok(&["build"])?;
     author.run_ok(&["test", "--quick"])?;
     let ran = author.run(&["run", ".", "--request", "http://a/", "--response-status", "500"])?;
-    ensure!(ran.out.contains("path: /bc\n") && ran.out.ends_with("500:\nrespond 503\nbody: \"text\"\n"), "{ran:?}");
+    ensure!(
+        ran.out.contains("path: /bc\n") && ran.out.ends_with("500:\nrespond 503\nbody: \"text\"\n"),
+        "{ran:?}"
+    );
     Ok(())
 }

@@ -39,12 +39,19 @@ fn ordinary_python_code_runs() -> Result<()> {
 fn ordinary_javascript_code_runs() -> Result<()> {
     let setup = "npm install --ignore-scripts --no-audit --no-fund ajv@8.17.1 yaml@2.8.1";
     let plugin = Plugin::build("javascript", "src/plugin.js", include_str!("ordinary/plugin.js"), setup)?;
-    plugin.logs(&[("INFO", "printed ä 1"), ("WARN", "warned 2"), ("DEBUG", r#"{"detail":["1"]}"#)])?;
+    plugin.logs(&[
+        ("INFO", "printed ä 1"),
+        ("WARN", "warned 2"),
+        ("DEBUG", r#"{"detail":["1"]}"#),
+    ])?;
     plugin.libraries_return(&json!(["required", [1, "two"], 5]))?;
     plugin.has_fixed_sources()?;
     plugin.names_unavailable(&["fetch", "setTimeout", "process"])?;
 
-    fs::write(plugin.0.at("src/plugin.js"), "import 'node:fs'; export class Filters {}")?;
+    fs::write(
+        plugin.0.at("src/plugin.js"),
+        "import 'node:fs'; export class Filters {}",
+    )?;
     let built = plugin.0.run(&["build"])?;
     ensure!(built.code == 1 && built.err.contains("node:fs"), "{built:?}");
     Ok(())
@@ -87,7 +94,16 @@ impl Plugin {
     }
 
     fn call(&self, filter: &str, value: &str) -> Result<CommandOutput> {
-        self.0.run(&["run", ".", "--filter", filter, "--value", value, "--limits", "timeout=60s"])
+        self.0.run(&[
+            "run",
+            ".",
+            "--filter",
+            filter,
+            "--value",
+            value,
+            "--limits",
+            "timeout=60s",
+        ])
     }
 
     fn result(&self, filter: &str) -> Result<Value> {
@@ -100,7 +116,10 @@ impl Plugin {
         let called = self.call("log", "null")?;
         ensure!(called.code == 0, "{called:?}");
         for (level, message) in messages {
-            let is_logged = called.err.lines().any(|line| line.contains(level) && line.contains(message));
+            let is_logged = called
+                .err
+                .lines()
+                .any(|line| line.contains(level) && line.contains(message));
             ensure!(is_logged, "no {level} message `{message}` in:\n{}", called.err);
         }
         Ok(())
@@ -124,7 +143,10 @@ impl Plugin {
         for name in names {
             let called = self.call("unavailable", name)?;
             let text = format!("{}{}", called.out, called.err);
-            ensure!(called.code == 1 && text.contains(name) && !text.contains("unreachable"), "{name}: {called:?}");
+            ensure!(
+                called.code == 1 && text.contains(name) && !text.contains("unreachable"),
+                "{name}: {called:?}"
+            );
         }
         Ok(())
     }

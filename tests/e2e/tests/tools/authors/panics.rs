@@ -13,7 +13,10 @@ fn rust_panic_is_reported_with_its_location_with_and_without_wasi() -> Result<()
     author.run_ok(&["new", "panics", "--language", "rust", "."])?;
     let source = fs::read_to_string(author.at("src/lib.rs"))?;
     let mut lines: Vec<&str> = source.lines().collect();
-    let start = lines.iter().position(|line| line.contains("fn validate(")).context("the template has no validate")?;
+    let start = lines
+        .iter()
+        .position(|line| line.contains("fn validate("))
+        .context("the template has no validate")?;
     // The log limit is used up first. The message has an escape sequence and is larger than the output limit.
     let panic = r#"for _ in 0..200 { haptic_plugin_sdk::log(haptic_plugin_sdk::Level::Info, "chatter"); }
         assert!(request.now == 1, "no \u{1b}[31mluck\n{}", "ä".repeat(1 << 20));"#;
@@ -25,9 +28,19 @@ fn rust_panic_is_reported_with_its_location_with_and_without_wasi() -> Result<()
         fs::write(author.at("plugin.yaml"), manifest.replace("pure: true", pure))?;
         author.run_ok(&["build"])?;
         let ran = author.run(&["run", ".", "README.md", "--output", "json"])?;
-        ensure!(ran.code == 1 && ran.out.contains(&expected) && ran.out.len() < 2048, "{pure}: {}{}", ran.out, ran.err);
+        ensure!(
+            ran.code == 1 && ran.out.contains(&expected) && ran.out.len() < 2048,
+            "{pure}: {}{}",
+            ran.out,
+            ran.err
+        );
         let tested = author.run(&["test", "--filter", "line-too-long"])?;
-        ensure!(tested.code == 1 && tested.out.contains(&expected), "{pure}: {}{}", tested.out, tested.err);
+        ensure!(
+            tested.code == 1 && tested.out.contains(&expected),
+            "{pure}: {}{}",
+            tested.out,
+            tested.err
+        );
     }
     Ok(())
 }

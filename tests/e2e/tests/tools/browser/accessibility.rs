@@ -62,8 +62,14 @@ return wrong;
 async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     let annotations = [("haptic.rs/backend-protocol", "dice")];
-    fixture.shop.write("common/bad.yaml", &ingress("bad", "bad.localhost", "/", &annotations, "web"))?;
-    fixture.shop.write("common/warned.yaml", &ingress("warned", "warned.localhost", "/", &[], "missing"))?;
+    fixture.shop.write(
+        "common/bad.yaml",
+        &ingress("bad", "bad.localhost", "/", &annotations, "web"),
+    )?;
+    fixture.shop.write(
+        "common/warned.yaml",
+        &ingress("warned", "warned.localhost", "/", &[], "missing"),
+    )?;
     fixture.shop.edit(
         haptic_e2e::CONFIG,
         "errorfile 503 general/503.http",
@@ -75,8 +81,15 @@ async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
             fixture.browser.prefer(scheme).await?;
             fixture.navigate(path).await?;
             let found = fixture.browser.execute(FIND_LOW_CONTRAST).await?;
-            ensure!(found[0].as_u64().is_some_and(|elements| elements > 100), "the page has too few elements: {found}");
-            ensure!(found[1] == Value::Array(Vec::new()), "{path} in {scheme:?}: {:#}", found[1]);
+            ensure!(
+                found[0].as_u64().is_some_and(|elements| elements > 100),
+                "the page has too few elements: {found}"
+            );
+            ensure!(
+                found[1] == Value::Array(Vec::new()),
+                "{path} in {scheme:?}: {:#}",
+                found[1]
+            );
         }
         let unnamed = fixture.browser.execute(FIND_UNNAMED).await?;
         ensure!(unnamed == Value::Array(Vec::new()), "{path}: {unnamed:#}");
@@ -85,7 +98,10 @@ async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
     let background = "return getComputedStyle(document.body).backgroundColor";
     let dark = fixture.browser.execute(background).await?;
     fixture.browser.prefer(ColorScheme::Light).await?;
-    ensure!(fixture.browser.execute(background).await? != dark, "both schemes are {dark}");
+    ensure!(
+        fixture.browser.execute(background).await? != dark,
+        "both schemes are {dark}"
+    );
     Ok(())
 }
 

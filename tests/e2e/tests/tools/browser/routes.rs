@@ -22,20 +22,46 @@ const OWN_ROUTE: &str = r#"  templateSnippets:
 
 /// Searches that find one route each, with texts that its row must have.
 const ROWS: [(&str, &[&str]); 16] = [
-    ("Ingress shop/web", &["shop.localhost/", "prefix", "4096-01-01", "2 of 2", "shop_web_web_http"]),
+    (
+        "Ingress shop/web",
+        &["shop.localhost/", "prefix", "4096-01-01", "2 of 2", "shop_web_web_http"],
+    ),
     ("https://SHOP.localhost/admin", &["Ingress shop/admin", "password"]),
-    ("items.localhost", &["/items(/|$)(.*)", "regex", "address list", "2021-01-01", "expired"]),
-    ("split.localhost", &["canary", "weight 90", "shop_split_api_80", "weight 10", "default"]),
-    ("store.localhost", &["/pay", "exact, header x-key", "port 8091", "headers", "4096-01-01", "weight 3", "weight 1"]),
+    (
+        "items.localhost",
+        &["/items(/|$)(.*)", "regex", "address list", "2021-01-01", "expired"],
+    ),
+    (
+        "split.localhost",
+        &["canary", "weight 90", "shop_split_api_80", "weight 10", "default"],
+    ),
+    (
+        "store.localhost",
+        &[
+            "/pay",
+            "exact, header x-key",
+            "port 8091",
+            "headers",
+            "4096-01-01",
+            "weight 3",
+            "weight 1",
+        ],
+    ),
     ("eu.calls.localhost", &["*.calls.localhost/", "GRPCRoute shop/calls"]),
-    ("vault", &["TLSRoute shop/vault", "TLS passthrough", "port 8092", "2 of 2"]),
+    (
+        "vault",
+        &["TLSRoute shop/vault", "TLS passthrough", "port 8092", "2 of 2"],
+    ),
     ("queue", &["any host", "TCPRoute shop/queue", "port 8093", "2 of 2"]),
     ("tcp service", &["TCP service cache, port 8094", "2 of 2"]),
     ("own.localhost", &["configuration", "rewrite", "2 of 2"]),
     ("failing", &["HTTPRoute shop/lost", "responds with 500", "missing"]),
     ("shadowed", &["HTTPRoute shop/twice", "_api_"]),
     ("locked.localhost", &["closed", "responds with 403", "nobody"]),
-    ("skipped dice.localhost", &["Ingress shop/dice", "haptic.rs/backend-protocol is not valid"]),
+    (
+        "skipped dice.localhost",
+        &["Ingress shop/dice", "haptic.rs/backend-protocol is not valid"],
+    ),
     ("skipped shop/late", &["shop.localhost", "RouteConflict"]),
     ("onerror", &["skipped", MARKUP]),
 ];
@@ -50,7 +76,10 @@ return [...document.querySelectorAll("html, .scroll, .route th, .route td")]
 #[ignore = "make test-tools"]
 async fn lists_every_kind_of_route_with_its_health_and_traffic() -> Result<()> {
     let fixture = Fixture::with_shop(shop().await?, Scripts::On).await?;
-    let first = fixture.browser.execute("return document.querySelector('main section').id").await?;
+    let first = fixture
+        .browser
+        .execute("return document.querySelector('main section').id")
+        .await?;
     ensure!(first == "routes", "the first section is {first}");
     check_rows(&fixture).await?;
     check_search_and_pages(&fixture).await?;
@@ -69,8 +98,10 @@ async fn shop() -> Result<Shop> {
     // Nothing listens on the address of the second endpoint of `half`.
     let alive = shop.address(31);
     let dead = shop.address(33);
-    let half = service("half", format!("{alive}:9003").parse()?, None)
-        .replace(&format!(r#"["{alive}"]}}"#), &format!(r#"["{alive}"]}},{{"addresses":["{dead}"]}}"#));
+    let half = service("half", format!("{alive}:9003").parse()?, None).replace(
+        &format!(r#"["{alive}"]}}"#),
+        &format!(r#"["{alive}"]}},{{"addresses":["{dead}"]}}"#),
+    );
     let mut many: Value = serde_json::from_str(&ingress("many", "many.localhost", "/", &[], "web"))?;
     let paths = &mut many["spec"]["rules"][0]["http"]["paths"];
     let path =
@@ -85,11 +116,29 @@ async fn shop() -> Result<Shop> {
         ingress("half", "half.localhost", "/", &[("haptic.rs/check", "true")], "half"),
         ingress("empty", "empty.localhost", "/", &[], "none"),
         ingress("split", "split.localhost", "/", &[], "web"),
-        ingress("locked", "locked.localhost", "/", &[("haptic.rs/allow-list", "nobody")], "web"),
-        ingress("dice", "dice.localhost", "/", &[("haptic.rs/backend-protocol", "dice")], "web"),
+        ingress(
+            "locked",
+            "locked.localhost",
+            "/",
+            &[("haptic.rs/allow-list", "nobody")],
+            "web",
+        ),
+        ingress(
+            "dice",
+            "dice.localhost",
+            "/",
+            &[("haptic.rs/backend-protocol", "dice")],
+            "web",
+        ),
         ingress("late", "shop.localhost", "/", &[], "api"),
         ingress("hostile", MARKUP, "/", &[], "web"),
-        ingress(&"w".repeat(253), &long_host, &format!("/{}", "w".repeat(900)), &[], &"w".repeat(63)),
+        ingress(
+            &"w".repeat(253),
+            &long_host,
+            &format!("/{}", "w".repeat(900)),
+            &[],
+            &"w".repeat(63),
+        ),
     ];
     shop.apply("routes", &objects)?;
     Ok(shop)
@@ -99,44 +148,84 @@ async fn check_rows(fixture: &Fixture) -> Result<()> {
     for (query, expected) in ROWS {
         let rows = rows(fixture, query).await?;
         ensure!(rows.len() == 1, "`{query}` must find one route: {rows:#?}");
-        ensure!(expected.iter().all(|text| rows[0].contains(text)), "`{query}` must show {expected:?}: {}", rows[0]);
+        ensure!(
+            expected.iter().all(|text| rows[0].contains(text)),
+            "`{query}` must show {expected:?}: {}",
+            rows[0]
+        );
     }
     check_no_injection(fixture).await?;
-    ensure!(get(fixture.shop.http(), "locked.localhost", "/").await?.status == 403, "the route must be closed");
-    ensure!(get(fixture.shop.http(), "dice.localhost", "/").await?.status == 404, "the route must be skipped");
+    ensure!(
+        get(fixture.shop.http(), "locked.localhost", "/").await?.status == 403,
+        "the route must be closed"
+    );
+    ensure!(
+        get(fixture.shop.http(), "dice.localhost", "/").await?.status == 404,
+        "the route must be skipped"
+    );
     let document = routes(fixture, "store.localhost").await?.to_string();
-    ensure!(document.contains("x-key") && !document.contains("planted"), "header values must be omitted: {document}");
-    ensure!(rows(fixture, "planted").await?.is_empty(), "a search must not confirm a header's value");
+    ensure!(
+        document.contains("x-key") && !document.contains("planted"),
+        "header values must be omitted: {document}"
+    );
+    ensure!(
+        rows(fixture, "planted").await?.is_empty(),
+        "a search must not confirm a header's value"
+    );
     Ok(())
 }
 
 async fn check_search_and_pages(fixture: &Fixture) -> Result<()> {
     let browser = &fixture.browser;
     let shows = async |selector: &str, expected: &str| {
-        eventually(expected, async || browser.text(selector).await.ok().filter(|text| text.contains(expected))).await
+        eventually(expected, async || {
+            browser.text(selector).await.ok().filter(|text| text.contains(expected))
+        })
+        .await
     };
     for (query, expected) in [(MARKUP, "1 of"), ("many exact", "30 of")] {
         browser.fill("#route-query", query).await?;
         browser.click("#routes button").await?;
-        ensure!(shows("#route-count", query).await.starts_with(expected), "`{query}` must find {expected} the routes");
+        ensure!(
+            shows("#route-count", query).await.starts_with(expected),
+            "`{query}` must find {expected} the routes"
+        );
         check_no_injection(fixture).await?;
     }
     let first = shows("#route-list", "Page 1 of 2").await;
     ensure!(first.contains("/p25") && !first.contains("/p26"), "{first}");
     ensure!(first.contains("figures shared by 30 routes"), "{first}");
     // The refresh for the rates may replace the link.
-    eventually("the link to the next page", async || browser.click("[rel=next]").await.ok()).await;
+    eventually("the link to the next page", async || {
+        browser.click("[rel=next]").await.ok()
+    })
+    .await;
     let second = shows("#route-list", "Page 2 of 2").await;
-    ensure!(second.contains("/p26") && second.contains("/p30") && !second.contains("/p25"), "{second}");
+    ensure!(
+        second.contains("/p26") && second.contains("/p30") && !second.contains("/p25"),
+        "{second}"
+    );
     Ok(())
 }
 
 async fn check_width(fixture: &Fixture) -> Result<()> {
     fixture.browser.resize(1280, 900).await?;
-    ensure!(rows(fixture, "wwww").await?.len() == 1, "the route with long names must be listed");
-    let trace = fixture.browser.execute("return document.querySelector('.route a').getAttribute('href')").await?;
+    ensure!(
+        rows(fixture, "wwww").await?.len() == 1,
+        "the route with long names must be listed"
+    );
+    let trace = fixture
+        .browser
+        .execute("return document.querySelector('.route a').getAttribute('href')")
+        .await?;
     let long_search = format!("/?routes={}", "w".repeat(500));
-    for path in ["/", "/?page=2", "/?routes=wwww", &long_search, trace.as_str().context("the row has no link")?] {
+    for path in [
+        "/",
+        "/?page=2",
+        "/?routes=wwww",
+        &long_search,
+        trace.as_str().context("the row has no link")?,
+    ] {
         fixture.navigate(path).await?;
         let overflow = fixture.browser.execute(FIND_OVERFLOW).await?;
         ensure!(overflow == json!([]), "{path} does not fit 1,280 pixels: {overflow:#}");
@@ -145,19 +234,42 @@ async fn check_width(fixture: &Fixture) -> Result<()> {
 }
 
 async fn check_figures(fixture: &Fixture) -> Result<()> {
-    fixture.eventually("/?routes=half.localhost", ".endpoints.bad", "1 of 2").await;
+    fixture
+        .eventually("/?routes=half.localhost", ".endpoints.bad", "1 of 2")
+        .await;
     // The page takes the second reading by itself.
     fixture.navigate("/?routes=empty.localhost").await?;
-    let idle = async || fixture.browser.text(".requests").await.ok().filter(|text| !text.contains("measuring"));
-    ensure!(eventually("the first rate", idle).await == "0\n0 in all", "the route has had no request");
+    let idle = async || {
+        fixture
+            .browser
+            .text(".requests")
+            .await
+            .ok()
+            .filter(|text| !text.contains("measuring"))
+    };
+    ensure!(
+        eventually("the first rate", idle).await == "0\n0 in all",
+        "the route has had no request"
+    );
 
     routes(fixture, "split.localhost").await?;
     for _ in 0..20 {
-        ensure!(get(fixture.shop.http(), "empty.localhost", "/").await?.status == 503, "the Service has no endpoints");
-        ensure!(get(fixture.shop.http(), "split.localhost", "/").await?.status == 200, "both Services respond");
+        ensure!(
+            get(fixture.shop.http(), "empty.localhost", "/").await?.status == 503,
+            "the Service has no endpoints"
+        );
+        ensure!(
+            get(fixture.shop.http(), "split.localhost", "/").await?.status == 200,
+            "both Services respond"
+        );
     }
-    let errors = fixture.eventually("/?routes=empty.localhost", ".errors.bad", "20 in all").await;
-    ensure!(errors.lines().next().and_then(|rate| rate.parse::<f64>().ok()) > Some(0.0), "{errors}");
+    let errors = fixture
+        .eventually("/?routes=empty.localhost", ".errors.bad", "20 in all")
+        .await;
+    ensure!(
+        errors.lines().next().and_then(|rate| rate.parse::<f64>().ok()) > Some(0.0),
+        "{errors}"
+    );
     let figures = eventually("the requests of both backends", async || {
         let targets = routes(fixture, "split.localhost").await.ok()?["shown"][0]["targets"].take();
         let figures = [0, 1].map(|index| targets[index]["figures"].clone());
@@ -165,10 +277,21 @@ async fn check_figures(fixture: &Fixture) -> Result<()> {
     })
     .await;
     for figures in figures {
-        let number = |pointer| figures.pointer(pointer).and_then(Value::as_f64).context("a figure is missing");
+        let number = |pointer| {
+            figures
+                .pointer(pointer)
+                .and_then(Value::as_f64)
+                .context("a figure is missing")
+        };
         let counted = number("/rates/requestsPerSecond")? * number("/rates/seconds")?;
-        ensure!((counted - number("/requests")?).abs() < 0.01, "the rate must cover these requests: {figures}");
-        ensure!(figures["errors"] == 0 && figures["rates"]["errorsPerSecond"] == 0.0, "{figures}");
+        ensure!(
+            (counted - number("/requests")?).abs() < 0.01,
+            "the rate must cover these requests: {figures}"
+        );
+        ensure!(
+            figures["errors"] == 0 && figures["rates"]["errorsPerSecond"] == 0.0,
+            "{figures}"
+        );
     }
     Ok(())
 }
@@ -176,7 +299,13 @@ async fn check_figures(fixture: &Fixture) -> Result<()> {
 async fn check_stalled_pod(fixture: &Fixture) -> Result<()> {
     let worker = Pid::from_raw(fixture.haptic.processes()?.worker).context("the worker has no PID")?;
     kill_process(worker, Signal::STOP)?;
-    fixture.eventually("/?routes=half.localhost", "#unknown-figures", "pod local did not respond").await;
+    fixture
+        .eventually(
+            "/?routes=half.localhost",
+            "#unknown-figures",
+            "pod local did not respond",
+        )
+        .await;
     kill_process(worker, Signal::CONT)?;
     let row = fixture.browser.text(".route").await?;
     ensure!(row.matches("unknown").count() == 3 && !row.contains("in all"), "{row}");
@@ -185,12 +314,21 @@ async fn check_stalled_pod(fixture: &Fixture) -> Result<()> {
 
 /// Opens a search, and returns the text of each route.
 async fn rows(fixture: &Fixture, query: &str) -> Result<Vec<String>> {
-    fixture.navigate(&format!("/?routes={}", query.replace(' ', "+"))).await?;
-    let texts = fixture.browser.execute("return [...document.querySelectorAll('.route')].map((it) => it.innerText)");
+    fixture
+        .navigate(&format!("/?routes={}", query.replace(' ', "+")))
+        .await?;
+    let texts = fixture
+        .browser
+        .execute("return [...document.querySelectorAll('.route')].map((it) => it.innerText)");
     Ok(serde_json::from_value(texts.await?)?)
 }
 
 async fn routes(fixture: &Fixture, query: &str) -> Result<Value> {
-    let response = get(fixture.shop.debug(), "localhost", &format!("/debug/routes?routes={query}")).await?;
+    let response = get(
+        fixture.shop.debug(),
+        "localhost",
+        &format!("/debug/routes?routes={query}"),
+    )
+    .await?;
     serde_json::from_str(&response.body).with_context(|| response.body.clone())
 }

@@ -13,7 +13,11 @@ use super::Fixture;
 async fn finds_a_line_by_number_and_by_text() -> Result<()> {
     let fixture = Fixture::open(Scripts::Off).await?;
     let config = fixture.haptic.config()?;
-    let number = config.lines().position(|line| line.contains("server web-1")).context("no server line found")? + 1;
+    let number = config
+        .lines()
+        .position(|line| line.contains("server web-1"))
+        .context("no server line found")?
+        + 1;
     let found = fixture.search(&[("line", &number.to_string())]).await?;
     for expected in [
         &format!("haproxy.cfg:{number}"),
@@ -25,13 +29,22 @@ async fn finds_a_line_by_number_and_by_text() -> Result<()> {
     ] {
         ensure!(found.contains(expected), "{expected}:\n{found}");
     }
-    ensure!(fixture.browser.url().await?.contains(&format!("line={number}")), "the result must have its own URL");
+    ensure!(
+        fixture.browser.url().await?.contains(&format!("line={number}")),
+        "the result must have its own URL"
+    );
 
     let found = fixture.search(&[("line", "API.shop.localhost")]).await?;
-    ensure!(found.contains("maps/path-prefix.map:") && found.contains("Ingress shop/api"), "{found}");
+    ensure!(
+        found.contains("maps/path-prefix.map:") && found.contains("Ingress shop/api"),
+        "{found}"
+    );
 
     ensure!(
-        fixture.search(&[("line", "no line has this")]).await?.contains("No matching lines"),
+        fixture
+            .search(&[("line", "no line has this")])
+            .await?
+            .contains("No matching lines"),
         "the search must find nothing"
     );
     Ok(())
@@ -48,7 +61,9 @@ async fn page_and_explain_predict_the_route_of_a_request() -> Result<()> {
         ingress("deep", "shop.localhost", "/cart/deep/", &[], "web"),
     );
     fixture.shop.write("common/more.yaml", &manifest)?;
-    fixture.eventually("/?host=deep.shop.localhost&path=/wild/x", "#answer", "shop_wild_web_80").await;
+    fixture
+        .eventually("/?host=deep.shop.localhost&path=/wild/x", "#answer", "shop_wild_web_80")
+        .await;
 
     let cases = [
         ("shop.localhost", "/"),
@@ -71,7 +86,10 @@ async fn page_and_explain_predict_the_route_of_a_request() -> Result<()> {
             let response = get(fixture.shop.http(), host, path).await?;
             match response.served_by() {
                 Some(server) => {
-                    ensure!(result.contains(&format!("{server} ")), "{server} served {host}{path}:\n{result}");
+                    ensure!(
+                        result.contains(&format!("{server} ")),
+                        "{server} served {host}{path}:\n{result}"
+                    );
                     ensure!(offline.contains(server), "{server} served {host}{path}: {offline}");
                 }
                 None => {
@@ -90,14 +108,24 @@ async fn page_and_explain_predict_the_route_of_a_request() -> Result<()> {
 /// Runs `haptic explain` on the same manifests and returns its JSON output.
 fn explain(fixture: &Fixture, query: &[&str]) -> Result<String> {
     let mut command = Command::new(binary());
-    command.arg("explain").args(query).args(["--output", "json"]).arg("--haproxy").arg(&builds(&["3.4"])[0].path);
+    command
+        .arg("explain")
+        .args(query)
+        .args(["--output", "json"])
+        .arg("--haproxy")
+        .arg(&builds(&["3.4"])[0].path);
     for directory in ["common", "standalone"] {
-        command.arg("--standalone").arg(fixture.shop.manifests().join(directory));
+        command
+            .arg("--standalone")
+            .arg(fixture.shop.manifests().join(directory));
     }
     let output = command.output().context("run haptic explain")?;
     let result: Value = serde_json::from_slice(&output.stdout)
         .with_context(|| format!("haptic explain: {}", String::from_utf8_lossy(&output.stderr)))?;
     let found = output.status.success();
-    ensure!(found == result["entry"].is_object(), "the exit code must show whether a route exists: {result}");
+    ensure!(
+        found == result["entry"].is_object(),
+        "the exit code must show whether a route exists: {result}"
+    );
     Ok(result.to_string())
 }

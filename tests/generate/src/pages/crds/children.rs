@@ -28,11 +28,21 @@ impl PrintedChildren {
             let mut description = description.clone();
             rows = rest;
             if let Some(parent) = self.parents.get(&children) {
-                let section = if parent.kind == kind { String::new() } else { format!(" in {}", link(&parent.kind)) };
+                let section = if parent.kind == kind {
+                    String::new()
+                } else {
+                    format!(" in {}", link(&parent.kind))
+                };
                 description = sentences([description, format!("Same fields as `{}`{section}", parent.path)]);
                 rows = &rest[children.len()..];
             } else if is_worth_a_reference(&children) {
-                self.parents.insert(children, Parent { kind: kind.to_owned(), path: path.clone() });
+                self.parents.insert(
+                    children,
+                    Parent {
+                        kind: kind.to_owned(),
+                        path: path.clone(),
+                    },
+                );
             }
             kept.push([path.clone(), type_name.clone(), description]);
         }
@@ -69,6 +79,9 @@ mod tests {
         assert!(kept[2][2].ends_with("Same fields as `a`."), "{kept:?}");
 
         let kept = printed.replace_repeats("Second", &rows[4..]);
-        assert!(kept[0][2].ends_with("Same fields as `c` in [`First`](#first)."), "{kept:?}");
+        assert!(
+            kept[0][2].ends_with("Same fields as `c` in [`First`](#first)."),
+            "{kept:?}"
+        );
     }
 }

@@ -45,11 +45,16 @@ pub(super) fn rules(schema: &Value) -> Vec<String> {
 
 /// Returns the schema of the entries of a list or map.
 fn entries(schema: &Value) -> Option<&Value> {
-    [&schema["items"], &schema["additionalProperties"]].into_iter().find(|entry| entry.is_object())
+    [&schema["items"], &schema["additionalProperties"]]
+        .into_iter()
+        .find(|entry| entry.is_object())
 }
 
 fn named_type(schema: &Value) -> Option<&'static str> {
-    NAMED_TYPES.into_iter().find(|(_, part)| text(&schema["pattern"]).contains(part)).map(|(name, _)| name)
+    NAMED_TYPES
+        .into_iter()
+        .find(|(_, part)| text(&schema["pattern"]).contains(part))
+        .map(|(name, _)| name)
 }
 
 fn type_name(schema: &Value) -> String {
@@ -94,10 +99,15 @@ fn default(field: &Field<'_>) -> Option<String> {
 /// Returns a field's description without its sentence `Default: ….`, and the default that this sentence states.
 fn split_description(schema: &Value) -> (String, Option<String>) {
     let description = sentence(text(&schema["description"]));
-    let Some((before, rest)) = description.split_once(" Default: ") else { return (description, None) };
+    let Some((before, rest)) = description.split_once(" Default: ") else {
+        return (description, None);
+    };
     let (default, after) = rest.split_once(". ").unwrap_or((rest.trim_end_matches('.'), ""));
     let is_literal = !default.contains([' ', '`']) && default != "none";
-    (format!("{before} {after}"), Some(if is_literal { code(default) } else { default.to_owned() }))
+    (
+        format!("{before} {after}"),
+        Some(if is_literal { code(default) } else { default.to_owned() }),
+    )
 }
 
 /// Describes the allowed values of a field.
@@ -107,7 +117,9 @@ fn constraints(schema: &Value) -> Vec<String> {
         return found;
     }
     if let Some(values) = schema["enum"].as_array() {
-        let values = values.iter().map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        let values = values
+            .iter()
+            .map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
         found.push(format!("one of {}", code_list(values)));
     }
     for (lower, upper, unit) in LIMITS {
@@ -120,7 +132,10 @@ fn constraints(schema: &Value) -> Vec<String> {
         }
     }
     // The descriptions of RoutePolicy's fields already state their patterns in words.
-    if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.starts_with(r"^\s*(?:")) {
+    if let Some(pattern) = schema["pattern"]
+        .as_str()
+        .filter(|pattern| !pattern.starts_with(r"^\s*(?:"))
+    {
         found.push(format!("matches `{pattern}`"));
     }
     found

@@ -25,7 +25,9 @@ pub(super) fn extract_options(definitions: &mut Vec<Definition<3>>, native: &Voc
     let mut rows = Vec::new();
     definitions.retain_mut(|definition| {
         let [name, _, description] = &mut definition[0];
-        let Some((_, entry)) = native.keys().find(|(key, _)| field_name(key) == *name) else { return true };
+        let Some((_, entry)) = native.keys().find(|(key, _)| field_name(key) == *name) else {
+            return true;
+        };
         let known = annotation_text(entry, native);
         *description = without_known_sentences(description, &known);
         rows.append(definition);
@@ -45,19 +47,31 @@ pub(super) fn extract_options(definitions: &mut Vec<Definition<3>>, native: &Voc
 /// Returns what the annotation reference states about a key, in the wording of a field's description.
 fn annotation_text(entry: &Value, native: &Vocabulary) -> String {
     let expected = if let Some(values) = entry["values"].as_object() {
-        format!("one of {}", values.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
+        format!(
+            "one of {}",
+            values.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+        )
     } else {
         let syntax = native.forms.get(text(&entry["form"])).unwrap_or(entry);
-        text(&syntax["expected"]).trim_end_matches(", separated by commas").to_owned()
+        text(&syntax["expected"])
+            .trim_end_matches(", separated by commas")
+            .to_owned()
     };
-    format!("{} The value is {expected}. The entries are {expected}.", text(&entry["text"]))
+    format!(
+        "{} The value is {expected}. The entries are {expected}.",
+        text(&entry["text"])
+    )
 }
 
 fn without_known_sentences(description: &str, known: &str) -> String {
     // The name of a field differs from that of its annotation only in hyphens and case.
     let normalise = |sentence: &str| sentence.trim_end_matches('.').replace('-', "").to_lowercase();
     let known: BTreeSet<_> = known.split(". ").map(normalise).collect();
-    sentences(description.split(". ").filter(|sentence| !known.contains(&normalise(sentence))))
+    sentences(
+        description
+            .split(". ")
+            .filter(|sentence| !known.contains(&normalise(sentence))),
+    )
 }
 
 #[cfg(test)]
@@ -68,6 +82,9 @@ mod tests {
     fn a_sentence_that_the_annotation_lacks_is_kept() {
         let annotation = "Needs `auth-url`. Counts per Ingress.";
         let field = "Needs `authUrl`. Counts per route. At most 4 entries.";
-        assert_eq!(without_known_sentences(field, annotation), "Counts per route. At most 4 entries.");
+        assert_eq!(
+            without_known_sentences(field, annotation),
+            "Counts per route. At most 4 entries."
+        );
     }
 }

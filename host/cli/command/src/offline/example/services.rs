@@ -75,7 +75,9 @@ impl ServiceReferences {
                 self.add(namespace, text(&field["name"]), port);
             }
             "backendRef" => self.add_backend(field, namespace),
-            "backendRefs" => items(field).iter().for_each(|reference| self.add_backend(reference, namespace)),
+            "backendRefs" => items(field)
+                .iter()
+                .for_each(|reference| self.add_backend(reference, namespace)),
             "default-backend" | "fallback-service" | "fallbackService" => {
                 let (service, port) = text(field).split_once(':').unwrap_or((text(field), ""));
                 let (namespace, name) = service.split_once('/').unwrap_or((namespace, service));
@@ -121,8 +123,16 @@ impl ServiceReferences {
 impl Ports {
     fn to_spec(&self) -> Value {
         let spare = (DEFAULT_PORT..=u64::from(u16::MAX)).filter(|number| !self.numbers.contains(number));
-        let named = self.names.iter().zip(spare).map(|(name, number)| json!({ "name": name, "port": number }));
-        self.numbers.iter().map(|number| json!({ "port": number })).chain(named).collect()
+        let named = self
+            .names
+            .iter()
+            .zip(spare)
+            .map(|(name, number)| json!({ "name": name, "port": number }));
+        self.numbers
+            .iter()
+            .map(|number| json!({ "port": number }))
+            .chain(named)
+            .collect()
     }
 }
 
@@ -166,7 +176,11 @@ mod tests {
         ];
         let created = missing(&objects.iter().filter_map(added_object).collect::<Vec<_>>());
         let summary = |service: &Value| {
-            json!([service["metadata"]["namespace"], service["metadata"]["name"], service["spec"]["ports"]])
+            json!([
+                service["metadata"]["namespace"],
+                service["metadata"]["name"],
+                service["spec"]["ports"]
+            ])
         };
         let expected = json!([
             ["auth", "login", [{ "port": 443 }]],

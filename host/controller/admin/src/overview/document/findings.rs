@@ -83,7 +83,11 @@ impl Objects {
             findings.sort_by_key(|finding| finding.severity == Severity::Warning);
             ObjectEntry {
                 name: truncate(&name, MAX_TEXT_BYTES),
-                severity: if is_error(&findings) { Severity::Error } else { Severity::Warning },
+                severity: if is_error(&findings) {
+                    Severity::Error
+                } else {
+                    Severity::Warning
+                },
                 total: findings.len(),
                 findings: findings
                     .iter()
@@ -92,7 +96,12 @@ impl Objects {
                     .collect(),
             }
         });
-        Self { errors, warnings, closed, shown: shown.collect() }
+        Self {
+            errors,
+            warnings,
+            closed,
+            shown: shown.collect(),
+        }
     }
 }
 
@@ -105,17 +114,30 @@ impl FindingEntry {
             code: finding.code,
             reason: finding.reason().to_owned(),
             message: truncate(&finding.message, MAX_TEXT_BYTES),
-            object: finding.object.as_ref().map(|object| truncate(&object.to_string(), MAX_TEXT_BYTES)),
-            at: finding.location.as_ref().map(|location| truncate(&location.to_string(), MAX_TEXT_BYTES)),
+            object: finding
+                .object
+                .as_ref()
+                .map(|object| truncate(&object.to_string(), MAX_TEXT_BYTES)),
+            at: finding
+                .location
+                .as_ref()
+                .map(|location| truncate(&location.to_string(), MAX_TEXT_BYTES)),
             next_step: finding.hint.as_deref().map(|hint| truncate(hint, MAX_TEXT_BYTES)),
         }
     }
 }
 
 pub(in crate::overview) fn entries(findings: &[Finding]) -> Vec<FindingEntry> {
-    findings.iter().take(MAX_FINDINGS).map(FindingEntry::from_finding).collect()
+    findings
+        .iter()
+        .take(MAX_FINDINGS)
+        .map(FindingEntry::from_finding)
+        .collect()
 }
 
 pub(super) fn listed(findings: &[Finding]) -> TruncatedList<FindingEntry> {
-    TruncatedList { total: findings.len(), shown: entries(findings) }
+    TruncatedList {
+        total: findings.len(),
+        shown: entries(findings),
+    }
 }

@@ -120,7 +120,10 @@ impl ConfigChangeHandler {
 
     fn handle_candidate(&self, observed: Arc<ObservedConfig>, task: &mut Option<ValidationTask>) {
         let name = observed.objects.name();
-        self.bus.publish(Event::ConfigParsed { correlation: self.bus.correlate(), name: name.clone() });
+        self.bus.publish(Event::ConfigParsed {
+            correlation: self.bus.correlate(),
+            name: name.clone(),
+        });
         if self.authority.parsed() {
             tracing::info!(target: "haptic::config", "{name} changed again; discarding the previously accepted candidate");
         }
@@ -152,12 +155,24 @@ impl ConfigChangeHandler {
         result: Result<AcceptedSnapshot, LoadError>,
         before: Option<Retry>,
     ) -> LastCandidate {
-        let mut last = LastCandidate { observed, awaits_dependencies: false, retry: None, rejected: true };
+        let mut last = LastCandidate {
+            observed,
+            awaits_dependencies: false,
+            retry: None,
+            rejected: true,
+        };
         let backoff = before.map_or(RETRY_BACKOFF.initial, |before| RETRY_BACKOFF.after(before.backoff));
-        let retry = Some(Retry { due: Instant::now() + backoff, backoff });
+        let retry = Some(Retry {
+            due: Instant::now() + backoff,
+            backoff,
+        });
         match result {
             Ok(snapshot) => {
-                last = LastCandidate { awaits_dependencies: snapshot.config.awaits_modules, rejected: false, ..last };
+                last = LastCandidate {
+                    awaits_dependencies: snapshot.config.awaits_modules,
+                    rejected: false,
+                    ..last
+                };
                 tracing::info!(target: "haptic::config", "{} is accepted", snapshot.config.candidate.name);
                 if last.observed.credentials_key() != self.active.credentials_key() {
                     self.authority.credentials_changed();
@@ -165,7 +180,10 @@ impl ConfigChangeHandler {
                 self.set_rejection(None);
                 self.authority.accepted(snapshot);
             }
-            Err(LoadError::Rejected { findings, awaits_dependencies }) => {
+            Err(LoadError::Rejected {
+                findings,
+                awaits_dependencies,
+            }) => {
                 self.reject(&last.observed, findings.into());
                 last.awaits_dependencies = awaits_dependencies;
                 last.retry = retry.filter(|_| awaits_dependencies);
@@ -183,7 +201,11 @@ impl ConfigChangeHandler {
         if self.set_rejection(Some(observed.rejection(findings.clone()))) {
             let correlation = self.bus.correlate();
             let name = observed.objects.name();
-            self.bus.publish(Event::ConfigInvalid { correlation, name, findings });
+            self.bus.publish(Event::ConfigInvalid {
+                correlation,
+                name,
+                findings,
+            });
         }
     }
 

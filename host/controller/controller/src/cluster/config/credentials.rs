@@ -59,7 +59,14 @@ impl AgentCredentials {
     /// Creates an instance that has no credentials until the first [`Self::update`].
     pub fn new(namespace: &str, name: &str, clock: WallClock) -> Self {
         let secret = ObjectRef::new("Secret", namespace, name);
-        Self { secret, clock, identity: None, digest_in_use: None, rejection: None, logged_expiry: ExpiryState::Valid }
+        Self {
+            secret,
+            clock,
+            identity: None,
+            digest_in_use: None,
+            rejection: None,
+            logged_expiry: ExpiryState::Valid,
+        }
     }
 
     /// Returns whether these credentials come from the given Secret.
@@ -69,7 +76,9 @@ impl AgentCredentials {
 
     /// Applies the newest state of the Secret, or `None` if it does not exist. Updates must arrive in order.
     pub fn update(&mut self, secret: Option<&Arc<RawObject>>) -> CredentialsChange {
-        let read = secret.ok_or_else(|| Box::new(self.missing())).and_then(|secret| self.read(secret));
+        let read = secret
+            .ok_or_else(|| Box::new(self.missing()))
+            .and_then(|secret| self.read(secret));
         let (digest, credentials) = match read {
             Ok(Some(read)) => read,
             Ok(None) => {
@@ -154,15 +163,18 @@ impl AgentCredentials {
     }
 
     fn entry(&self, secret: &Value, entry: &str) -> Result<Vec<u8>, Box<Finding>> {
-        let encoded = secret["data"][entry].as_str().filter(|text| !text.is_empty()).ok_or_else(|| {
-            let content = match entry {
-                CERTIFICATE => "the controller's client certificate in PEM",
-                KEY => "the client certificate's key in PEM",
-                _ => "the agents' CA certificate in PEM",
-            };
-            let message = format!("`{entry}` is missing; the controller needs it to connect to agents");
-            Box::new(self.finding(message).hint(format!("put {content} into `{entry}`")))
-        })?;
+        let encoded = secret["data"][entry]
+            .as_str()
+            .filter(|text| !text.is_empty())
+            .ok_or_else(|| {
+                let content = match entry {
+                    CERTIFICATE => "the controller's client certificate in PEM",
+                    KEY => "the client certificate's key in PEM",
+                    _ => "the agents' CA certificate in PEM",
+                };
+                let message = format!("`{entry}` is missing; the controller needs it to connect to agents");
+                Box::new(self.finding(message).hint(format!("put {content} into `{entry}`")))
+            })?;
         STANDARD.decode(encoded).map_err(|_| {
             let finding = self.finding(format!("`{entry}` is not valid base64"));
             Box::new(finding.hint("encode it, or use stringData to let the API server encode it"))
@@ -184,7 +196,11 @@ impl AgentCredentials {
 
     fn missing(&self) -> Finding {
         let message = "not found or not readable; the controller needs it to connect to agents";
-        Finding { code: FindingCode::UnresolvedReference, ..self.finding(message) }.hint(
+        Finding {
+            code: FindingCode::UnresolvedReference,
+            ..self.finding(message)
+        }
+        .hint(
             "create it, correct spec.credentialsSecretRef, or apply the output of `haptic rbac` for this \
              configuration",
         )
@@ -196,7 +212,9 @@ impl AgentCredentials {
             CredentialsPart::Key => KEY,
             CredentialsPart::Ca => CA,
         };
-        let source = std::error::Error::source(error).map(|source| format!(": {source}")).unwrap_or_default();
+        let source = std::error::Error::source(error)
+            .map(|source| format!(": {source}"))
+            .unwrap_or_default();
         self.finding(format!("`{entry}` is unusable: {error}{source}"))
             .hint(format!("replace `{entry}` in the Secret; it is reloaded immediately"))
     }
@@ -220,7 +238,9 @@ impl AgentCredentials {
     }
 
     fn expiry_state(&self) -> ExpiryState {
-        let Some(end) = self.not_after() else { return ExpiryState::Valid };
+        let Some(end) = self.not_after() else {
+            return ExpiryState::Valid;
+        };
         let now = self.clock.now().0;
         if now > end.as_secs() {
             ExpiryState::Expired

@@ -60,12 +60,17 @@ pub(crate) async fn watch_credentials(
 /// new installation does not start with an error. Returns at once if the configuration uses another Secret.
 pub(crate) async fn wait_until_issued(mut updates: ConfigUpdates, name: &str) {
     let is_pending = |secret: &CredentialsSecret| {
-        let has_certificate =
-            |object: &Arc<RawObject>| object.value()["data"]["tls.crt"].as_str().is_some_and(|pem| !pem.is_empty());
+        let has_certificate = |object: &Arc<RawObject>| {
+            object.value()["data"]["tls.crt"]
+                .as_str()
+                .is_some_and(|pem| !pem.is_empty())
+        };
         *secret.key.name == *name && !secret.object.as_ref().is_some_and(has_certificate)
     };
     let issued = updates.wait_for(|observed| {
-        observed.as_ref().is_some_and(|observed| !observed.credentials.as_ref().is_some_and(is_pending))
+        observed
+            .as_ref()
+            .is_some_and(|observed| !observed.credentials.as_ref().is_some_and(is_pending))
     });
     // After the timeout, the iteration reports what is missing.
     let _ = timeout(ISSUE_TIMEOUT, issued).await;

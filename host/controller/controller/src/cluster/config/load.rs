@@ -68,9 +68,13 @@ pub(crate) struct ConfigLoader {
 impl From<GateError> for LoadError {
     fn from(error: GateError) -> Self {
         match error {
-            GateError::Rejected(Rejection { findings, may_pass_later }) => {
-                Self::Rejected { findings, awaits_dependencies: may_pass_later }
-            }
+            GateError::Rejected(Rejection {
+                findings,
+                may_pass_later,
+            }) => Self::Rejected {
+                findings,
+                awaits_dependencies: may_pass_later,
+            },
             GateError::Panicked(error) => Self::Stopped(error),
         }
     }
@@ -82,7 +86,10 @@ impl ConfigLoader {
     /// Validates an observed configuration. Dropping the future also cancels running configuration checks.
     pub(crate) async fn load(&self, observed: Arc<ObservedConfig>) -> Result<AcceptedSnapshot, LoadError> {
         let cancelled = CancelOnDrop::default();
-        let invalid = |findings| LoadError::Rejected { findings, awaits_dependencies: false };
+        let invalid = |findings| LoadError::Rejected {
+            findings,
+            awaits_dependencies: false,
+        };
         if observed.objects.configs.is_empty() {
             return Err(invalid(vec![self.missing()]));
         }
@@ -93,17 +100,32 @@ impl ConfigLoader {
             return Err(invalid(missing));
         }
         let credentials = self.credentials(&observed).map_err(invalid)?;
-        let config =
-            validate(&self.bus, &self.gate, candidate, &CancellationToken::new(), cancelled.cancellation()).await?;
+        let config = validate(
+            &self.bus,
+            &self.gate,
+            candidate,
+            &CancellationToken::new(),
+            cancelled.cancellation(),
+        )
+        .await?;
         let resolution = match Resolution::resolve(&self.api, &config.validated.resources, self.missing).await {
             Ok(resolution) => resolution,
             Err(ResolveError::NotServed(findings)) => {
-                return Err(LoadError::Rejected { findings, awaits_dependencies: true });
+                return Err(LoadError::Rejected {
+                    findings,
+                    awaits_dependencies: true,
+                });
             }
             Err(ResolveError::Api(error)) => return Err(LoadError::Unresolved(error)),
         };
-        self.check_lease_access(&config.candidate.cluster.leader_election.lease_name).await?;
-        Ok(AcceptedSnapshot { observed, config, resolution, credentials })
+        self.check_lease_access(&config.candidate.cluster.leader_election.lease_name)
+            .await?;
+        Ok(AcceptedSnapshot {
+            observed,
+            config,
+            resolution,
+            credentials,
+        })
     }
 
     /// Checks that the Lease is readable. RBAC grants access to it by name, and without access no replica would become
@@ -114,7 +136,10 @@ impl ConfigLoader {
                 let message = format!("{}: spec.controller.leaderElection.leaseName: {error}", self.config);
                 let finding = Finding::error(FindingCode::ConfigInvalid, message)
                     .hint("apply the output of `haptic rbac` for this configuration");
-                Err(LoadError::Rejected { findings: vec![finding], awaits_dependencies: true })
+                Err(LoadError::Rejected {
+                    findings: vec![finding],
+                    awaits_dependencies: true,
+                })
             }
             // The election retries all other errors.
             _ => Ok(()),
@@ -131,7 +156,11 @@ impl ConfigLoader {
         };
         let mut credentials = AgentCredentials::new(&key.namespace, &key.name, self.gate.clock.clone());
         credentials.update(object.as_ref());
-        if credentials.identity().is_some() { Ok(credentials) } else { Err(credentials.findings()) }
+        if credentials.identity().is_some() {
+            Ok(credentials)
+        } else {
+            Err(credentials.findings())
+        }
     }
 
     fn missing(&self) -> Finding {
@@ -158,6 +187,10 @@ fn check_cluster_settings(candidate: &Candidate) -> Vec<Finding> {
 
 impl std::fmt::Debug for AcceptedSnapshot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "AcceptedSnapshot({} generation {})", self.config.candidate.name, self.observed.generation)
+        write!(
+            f,
+            "AcceptedSnapshot({} generation {})",
+            self.config.candidate.name, self.observed.generation
+        )
     }
 }

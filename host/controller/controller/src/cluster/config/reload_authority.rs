@@ -135,8 +135,14 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
 
 impl<Snapshot> Default for ReloadAuthority<Snapshot> {
     fn default() -> Self {
-        let state = PendingReload { pending: BTreeSet::new(), accepted: None };
-        Self { state: Mutex::new(state), changed: watch::Sender::new(0) }
+        let state = PendingReload {
+            pending: BTreeSet::new(),
+            accepted: None,
+        };
+        Self {
+            state: Mutex::new(state),
+            changed: watch::Sender::new(0),
+        }
     }
 }
 

@@ -35,8 +35,19 @@ impl SchemaWatch {
         stop: CancellationToken,
     ) -> Self {
         // The source handles single-version resources appearing and disappearing by itself.
-        let wanted = resources.iter().filter(|spec| spec.versions.len() > 1).cloned().collect();
-        Self { discovery: Discovery::new(api.clone()), wanted, resolution, definitions, authority, stop }
+        let wanted = resources
+            .iter()
+            .filter(|spec| spec.versions.len() > 1)
+            .cloned()
+            .collect();
+        Self {
+            discovery: Discovery::new(api.clone()),
+            wanted,
+            resolution,
+            definitions,
+            authority,
+            stop,
+        }
     }
 
     /// Runs until `stop` is cancelled.
@@ -73,7 +84,9 @@ impl SchemaWatch {
         let mut changed = false;
         for spec in &self.wanted {
             // Treat a failed request as no change.
-            let Ok(served) = self.discovery.resolve(&WatchRequest::whole(spec.clone())).await else { continue };
+            let Ok(served) = self.discovery.resolve(&WatchRequest::whole(spec.clone())).await else {
+                continue;
+            };
             if self.resolution.update(spec, served) {
                 tracing::info!(resource = %spec.name, "the resource's served API version changed; starting a successor iteration");
                 changed = true;

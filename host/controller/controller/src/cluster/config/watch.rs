@@ -99,7 +99,14 @@ impl ConfigWatch {
         let mut wanted = Vec::new();
         for (kind, resources, name) in own {
             let name = name.map(|name| &**name);
-            wanted.push(WatchRequest::whole(watched(resources, &group, resources, kind, &config.namespace, name)?));
+            wanted.push(WatchRequest::whole(watched(
+                resources,
+                &group,
+                resources,
+                kind,
+                &config.namespace,
+                name,
+            )?));
         }
         let unsynced = wanted.iter().map(|wanted| wanted.spec.name.clone()).collect();
         let source = Source::start(api, wanted, settings);
@@ -107,7 +114,19 @@ impl ConfigWatch {
         let (findings, found) = watch::channel(ManifestFindings::default());
         let objects = BTreeMap::new();
         let referenced = BTreeMap::new();
-        Ok((Self { source, objects, unsynced, referenced, in_use, config_updates, findings }, receiver, found))
+        Ok((
+            Self {
+                source,
+                objects,
+                unsynced,
+                referenced,
+                in_use,
+                config_updates,
+                findings,
+            },
+            receiver,
+            found,
+        ))
     }
 
     /// Returns the state of each watch.
@@ -154,14 +173,21 @@ impl ConfigWatch {
     }
 
     fn apply_update(&mut self, update: Update) {
-        let Update { resource, changes, synced, .. } = update;
+        let Update {
+            resource,
+            changes,
+            synced,
+            ..
+        } = update;
         let objects = self.objects.entry(resource.clone()).or_default();
         let mut changed = synced;
         for (change, _) in changes {
             match change {
                 // Status updates, which haptic itself writes, do not change the configuration.
                 RawChange::Upsert(object)
-                    if objects.get(&object.key()).is_some_and(|known| is_same_generation(known, &object)) =>
+                    if objects
+                        .get(&object.key())
+                        .is_some_and(|known| is_same_generation(known, &object)) =>
                 {
                     continue;
                 }
@@ -209,16 +235,26 @@ impl ConfigWatch {
         });
         let objects_of_group = ConfigObjects::select(wanted.into_iter().cloned());
         let config = objects_of_group.configs.first();
-        let secret = |key| CredentialsSecret { object: objects().find(|object| object.key() == key).cloned(), key };
+        let secret = |key| CredentialsSecret {
+            object: objects().find(|object| object.key() == key).cloned(),
+            key,
+        };
         let credentials = config.and_then(|config| credentials_secret_key(config)).map(secret);
         let credentials_in_use = self.in_use.borrow().clone().map(secret);
         let value = config.map(|config| config.value()).unwrap_or_default();
         let owner = config.map(|config| ConfigOwner {
             namespace: config.namespace.clone(),
             name: config.name.clone(),
-            uid: value.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().into(),
+            uid: value
+                .pointer("/metadata/uid")
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .into(),
         });
-        let generation = value.pointer("/metadata/generation").and_then(Value::as_i64).unwrap_or_default();
+        let generation = value
+            .pointer("/metadata/generation")
+            .and_then(Value::as_i64)
+            .unwrap_or_default();
         let release = chart_release(&objects_of_group);
         let unreferenced = input_versions(unreferenced);
         ObservedConfig {
@@ -233,14 +269,22 @@ impl ConfigWatch {
     }
 
     fn config_references(&self) -> References {
-        let config =
-            self.objects.values().flat_map(BTreeMap::values).find(|object| *object.kind == *"HAProxyTemplateConfig");
+        let config = self
+            .objects
+            .values()
+            .flat_map(BTreeMap::values)
+            .find(|object| *object.kind == *"HAProxyTemplateConfig");
         let spec = config.map(|config| config.value()).unwrap_or_default();
         let names = |list: &str| {
             let referenced = spec.pointer(list).and_then(Value::as_array).into_iter().flatten();
-            referenced.filter_map(|library| library.get("name")?.as_str().map(str::to_owned)).collect()
+            referenced
+                .filter_map(|library| library.get("name")?.as_str().map(str::to_owned))
+                .collect()
         };
-        References { libraries: names("/spec/libraryRefs"), plugins: names("/spec/plugins") }
+        References {
+            libraries: names("/spec/libraryRefs"),
+            plugins: names("/spec/plugins"),
+        }
     }
 
     fn watch_references(&mut self) {
@@ -253,7 +297,12 @@ impl ConfigWatch {
                 _ => {}
             }
         }
-        let gone: Vec<RawKey> = self.referenced.keys().filter(|key| !wanted.contains(*key)).cloned().collect();
+        let gone: Vec<RawKey> = self
+            .referenced
+            .keys()
+            .filter(|key| !wanted.contains(*key))
+            .cloned()
+            .collect();
         for key in gone {
             if let Some(resource) = self.referenced.remove(&key) {
                 self.source.unwatch(&resource);
@@ -265,7 +314,11 @@ impl ConfigWatch {
             if self.referenced.contains_key(&key) {
                 continue;
             }
-            let plural = if &*key.kind == "Secret" { "secrets" } else { "configmaps" };
+            let plural = if &*key.kind == "Secret" {
+                "secrets"
+            } else {
+                "configmaps"
+            };
             let name = format!("{plural} {}/{}", key.namespace, key.name);
             let Ok(spec) = watched(&name, "v1", plural, &key.kind, &key.namespace, Some(&key.name)) else {
                 // The name is invalid, so the object is reported as missing wherever it is referenced.
@@ -293,7 +346,11 @@ impl ObservedConfig {
     }
 
     pub(crate) fn rejection(&self, findings: Arc<[Finding]>) -> RejectedGeneration {
-        RejectedGeneration { generation: self.generation, inputs: self.inputs(), findings }
+        RejectedGeneration {
+            generation: self.generation,
+            inputs: self.inputs(),
+            findings,
+        }
     }
 
     /// Returns whether the credentials Secret changed.
@@ -309,13 +366,23 @@ impl ObservedConfig {
 
     /// Returns the matching Secret among the configured credentials and those of the active iteration.
     pub(crate) fn secret(&self, is_wanted: impl Fn(&RawKey) -> bool) -> Option<&CredentialsSecret> {
-        [&self.credentials, &self.credentials_in_use].into_iter().flatten().find(|secret| is_wanted(&secret.key))
+        [&self.credentials, &self.credentials_in_use]
+            .into_iter()
+            .flatten()
+            .find(|secret| is_wanted(&secret.key))
     }
 
     /// Returns the Lease name, even if the configuration is invalid.
     pub(crate) fn lease(&self) -> String {
-        let config = self.objects.configs.first().map(|config| config.value()).unwrap_or_default();
-        let name = config.pointer("/spec/controller/leaderElection/leaseName").and_then(Value::as_str);
+        let config = self
+            .objects
+            .configs
+            .first()
+            .map(|config| config.value())
+            .unwrap_or_default();
+        let name = config
+            .pointer("/spec/controller/leaderElection/leaseName")
+            .and_then(Value::as_str);
         name.map_or_else(default_lease_name, str::to_owned)
     }
 
@@ -339,14 +406,27 @@ fn input_versions<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) -> 
 /// any other version counts.
 fn chart_release(objects: &ConfigObjects) -> Option<Ordering> {
     let numbers = |version: &str| -> Option<Vec<u64>> {
-        version.split(['-', '_', '+']).next()?.split('.').map(|number| number.parse().ok()).collect()
+        version
+            .split(['-', '_', '+'])
+            .next()?
+            .split('.')
+            .map(|number| number.parse().ok())
+            .collect()
     };
     let own = numbers(env!("CARGO_PKG_VERSION"))?;
     let compare = |object: &Arc<RawObject>| {
-        let chart = object.value()["metadata"]["labels"]["helm.sh/chart"].as_str()?.strip_prefix("haptic-")?.to_owned();
+        let chart = object.value()["metadata"]["labels"]["helm.sh/chart"]
+            .as_str()?
+            .strip_prefix("haptic-")?
+            .to_owned();
         Some(numbers(&chart)?.cmp(&own))
     };
-    objects.configs.iter().chain(&objects.libraries).filter_map(compare).find(|order| order.is_ne())
+    objects
+        .configs
+        .iter()
+        .chain(&objects.libraries)
+        .filter_map(compare)
+        .find(|order| order.is_ne())
 }
 
 pub(crate) fn default_lease_name() -> String {
@@ -364,7 +444,12 @@ pub(crate) fn credentials_secret_key(config: &RawObject) -> Option<RawKey> {
     let text = |pointer: &str| value.pointer(pointer).and_then(Value::as_str);
     let name = text("/spec/credentialsSecretRef/name")?;
     let namespace = text("/spec/credentialsSecretRef/namespace").unwrap_or(&config.namespace);
-    Some(RawKey { group: "".into(), kind: "Secret".into(), namespace: namespace.into(), name: name.into() })
+    Some(RawKey {
+        group: "".into(),
+        kind: "Secret".into(),
+        namespace: namespace.into(),
+        name: name.into(),
+    })
 }
 
 impl std::fmt::Display for ConfigName {

@@ -54,9 +54,17 @@ impl Candidate {
         let mut containers: Vec<_> = statuses(&pod).map(Container::from_status).collect();
         containers.sort();
         let identity = Identity { uid, agent };
-        let lifecycle =
-            if pod.metadata.deletion_timestamp.is_some() { Lifecycle::Terminating } else { Lifecycle::Active };
-        Some(Self { name, identity, containers, lifecycle })
+        let lifecycle = if pod.metadata.deletion_timestamp.is_some() {
+            Lifecycle::Terminating
+        } else {
+            Lifecycle::Active
+        };
+        Some(Self {
+            name,
+            identity,
+            containers,
+            lifecycle,
+        })
     }
 }
 
@@ -83,7 +91,11 @@ pub(in crate::cluster) fn agent_address(pod: &Pod, agent_port: u16) -> Option<So
 impl Container {
     fn from_status(status: &ContainerStatus) -> Self {
         let id = status.container_id.clone().unwrap_or_default();
-        Self { name: status.name.clone(), id, restarts: status.restart_count }
+        Self {
+            name: status.name.clone(),
+            id,
+            restarts: status.restart_count,
+        }
     }
 }
 
@@ -91,10 +103,16 @@ impl Container {
 /// without it any running container counts, and the probe decides.
 fn agent_runs(pod: &Pod, agent_port: u16) -> bool {
     let declares = |container: &&core::Container| {
-        container.ports.iter().flatten().any(|port| port.container_port == i32::from(agent_port))
+        container
+            .ports
+            .iter()
+            .flatten()
+            .any(|port| port.container_port == i32::from(agent_port))
     };
-    let specified =
-        pod.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
+    let specified = pod
+        .spec
+        .iter()
+        .flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
     let agents: Vec<_> = specified.filter(declares).map(|container| &container.name).collect();
     statuses(pod).any(|status| {
         let is_running = status.state.as_ref().is_some_and(|state| state.running.is_some());

@@ -79,7 +79,12 @@ impl AgentProbe {
             let round = *self.requested_round.borrow_and_update();
             let outcome = self.probe().await;
             let complete = outcome.as_ref().is_ok_and(AgentInfo::is_complete);
-            let result = ProbeResult { pod: self.pod.clone(), probe_id: self.number, round, outcome };
+            let result = ProbeResult {
+                pod: self.pod.clone(),
+                probe_id: self.number,
+                round,
+                outcome,
+            };
             if self.results.send(result).await.is_err() {
                 return;
             }
@@ -110,7 +115,10 @@ impl AgentProbe {
         Ok(AgentInfo {
             rejection: Rejection::from_state(&state, self.min_haproxy),
             leader_epoch: state.token.leader_epoch,
-            haproxy: state.haproxy.map(|haproxy| HaproxyVersion { minor: haproxy.minor, full: haproxy.version }),
+            haproxy: state.haproxy.map(|haproxy| HaproxyVersion {
+                minor: haproxy.minor,
+                full: haproxy.version,
+            }),
         })
     }
 }

@@ -108,14 +108,21 @@ impl PodRegistry {
     }
 
     pub(super) fn record_result(&mut self, result: ProbeResult) {
-        let Some(entry) = self.pods.get_mut(&result.pod).filter(|entry| entry.probe == result.probe_id) else {
+        let Some(entry) = self
+            .pods
+            .get_mut(&result.pod)
+            .filter(|entry| entry.probe == result.probe_id)
+        else {
             return;
         };
         entry.round = entry.round.max(result.round);
         if let Ok(info) = &result.outcome {
             self.seen_epoch = self.seen_epoch.max(info.leader_epoch);
         }
-        let is_down = result.outcome.as_ref().map_or_else(ProbeError::is_unreachable, |info| !info.is_complete());
+        let is_down = result
+            .outcome
+            .as_ref()
+            .map_or_else(ProbeError::is_unreachable, |info| !info.is_complete());
         if is_down && entry.candidate.lifecycle == Lifecycle::Terminating {
             entry.stop();
             return self.settled(&result.pod);
@@ -143,7 +150,8 @@ impl PodRegistry {
 
     /// Starts a new round of probes.
     pub(super) fn probe_all(&self) {
-        self.requested_round.send_modify(|requested_round| *requested_round += 1);
+        self.requested_round
+            .send_modify(|requested_round| *requested_round += 1);
     }
 
     /// Returns when the next pending pod times out.
@@ -156,8 +164,11 @@ impl PodRegistry {
     }
 
     pub(super) fn time_out(&mut self, now: Instant) {
-        let late: Vec<_> =
-            self.pods.iter_mut().filter_map(|(name, entry)| entry.time_out(now).then(|| name.clone())).collect();
+        let late: Vec<_> = self
+            .pods
+            .iter_mut()
+            .filter_map(|(name, entry)| entry.time_out(now).then(|| name.clone()))
+            .collect();
         for name in late {
             self.settled(&name);
         }
@@ -171,9 +182,10 @@ impl PodRegistry {
 
     pub(super) fn rejected(&self) -> Vec<RejectedPod> {
         let rejected = self.pods.values().filter_map(|entry| match &entry.state {
-            PodState::Rejected(reason) => {
-                Some(RejectedPod { name: entry.candidate.name.clone(), reason: reason.to_string().into() })
-            }
+            PodState::Rejected(reason) => Some(RejectedPod {
+                name: entry.candidate.name.clone(),
+                reason: reason.to_string().into(),
+            }),
             _ => None,
         });
         rejected.collect()
@@ -183,7 +195,9 @@ impl PodRegistry {
     pub(super) fn terminating(&self) -> Vec<Endpoint> {
         let candidates = self.pods.values().map(|entry| &entry.candidate);
         let terminating = candidates.filter(|candidate| candidate.lifecycle == Lifecycle::Terminating);
-        terminating.map(|candidate| Endpoint::Tls(candidate.identity.agent)).collect()
+        terminating
+            .map(|candidate| Endpoint::Tls(candidate.identity.agent))
+            .collect()
     }
 
     /// Returns whether any pod is still pending.
@@ -201,7 +215,11 @@ impl PodRegistry {
         if self.initial_pending.is_none() {
             return 0;
         }
-        self.pods.values().map(|entry| entry.round).min().unwrap_or_else(|| *self.requested_round.borrow())
+        self.pods
+            .values()
+            .map(|entry| entry.round)
+            .min()
+            .unwrap_or_else(|| *self.requested_round.borrow())
     }
 
     pub(super) fn seen_epoch(&self) -> u64 {
@@ -210,7 +228,9 @@ impl PodRegistry {
 
     /// Returns whether an admitted pod's HAProxy version is still unknown.
     pub(super) fn lacks_version(&self) -> bool {
-        self.pods.values().any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
+        self.pods
+            .values()
+            .any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
     }
 
     /// Reaps finished probe tasks and updates the gauges. A probe only finishes when it is aborted.
@@ -223,9 +243,15 @@ impl PodRegistry {
             }
         }
         let count = |is: fn(&PodState) -> bool| self.pods.values().filter(|entry| is(&entry.state)).count();
-        self.metrics.admitted.set(count(|state| matches!(state, PodState::Admitted { .. })) as u64);
-        self.metrics.silent.set(count(|state| matches!(state, PodState::Pending { .. } | PodState::TimedOut)) as u64);
-        self.metrics.rejected_pods.set(count(|state| matches!(state, PodState::Rejected(_))) as u64);
+        self.metrics
+            .admitted
+            .set(count(|state| matches!(state, PodState::Admitted { .. })) as u64);
+        self.metrics
+            .silent
+            .set(count(|state| matches!(state, PodState::Pending { .. } | PodState::TimedOut)) as u64);
+        self.metrics
+            .rejected_pods
+            .set(count(|state| matches!(state, PodState::Rejected(_))) as u64);
         Ok(())
     }
 
@@ -247,10 +273,22 @@ impl PodRegistry {
                 state = Some(std::mem::replace(&mut entry.state, PodState::TimedOut));
             }
         }
-        let pending = || PodState::Pending { time_out: Instant::now() + RESPONSE_TIMEOUT, error: None };
+        let pending = || PodState::Pending {
+            time_out: Instant::now() + RESPONSE_TIMEOUT,
+            error: None,
+        };
         let state = state.unwrap_or_else(pending);
         let (probe, task) = self.spawn_probe(&candidate);
-        self.pods.insert(candidate.name.clone(), PodEntry { candidate, probe, task, round, state });
+        self.pods.insert(
+            candidate.name.clone(),
+            PodEntry {
+                candidate,
+                probe,
+                task,
+                round,
+                state,
+            },
+        );
     }
 
     fn spawn_probe(&mut self, candidate: &Candidate) -> (u64, AbortHandle) {
@@ -312,7 +350,10 @@ impl PodEntry {
                 let before = match &self.state {
                     PodState::Admitted { haproxy } => *haproxy,
                     _ => {
-                        let haproxy = info.haproxy.as_ref().map_or("not running yet", |version| version.full.as_str());
+                        let haproxy = info
+                            .haproxy
+                            .as_ref()
+                            .map_or("not running yet", |version| version.full.as_str());
                         tracing::info!(pod = %name, agent = %self.candidate.identity.agent, haproxy, "pod joined the fleet");
                         None
                     }
@@ -327,11 +368,15 @@ impl PodEntry {
 
     /// Marks the pod as timed out if its deadline has passed, and returns whether it did.
     fn time_out(&mut self, now: Instant) -> bool {
-        let PodState::Pending { time_out, error } = &self.state else { return false };
+        let PodState::Pending { time_out, error } = &self.state else {
+            return false;
+        };
         if *time_out > now {
             return false;
         }
-        let reason = error.as_ref().map_or_else(|| ProbeError::TimedOut.to_string(), ToString::to_string);
+        let reason = error
+            .as_ref()
+            .map_or_else(|| ProbeError::TimedOut.to_string(), ToString::to_string);
         tracing::warn!(
             pod = %self.candidate.name, agent = %self.candidate.identity.agent, error = %reason,
             "the pod's agent has not responded for {RESPONSE_TIMEOUT:?} and counts as failed until a retry succeeds; check \
@@ -348,6 +393,11 @@ impl PodEntry {
             PodState::Pending { .. } | PodState::Rejected(_) | PodState::Stopped => return None,
         };
         let Candidate { name, identity, .. } = &self.candidate;
-        Some(Pod { name: name.clone(), uid: identity.uid.clone(), endpoint: Endpoint::Tls(identity.agent), haproxy })
+        Some(Pod {
+            name: name.clone(),
+            uid: identity.uid.clone(),
+            endpoint: Endpoint::Tls(identity.agent),
+            haproxy,
+        })
     }
 }

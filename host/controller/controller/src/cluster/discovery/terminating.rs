@@ -31,7 +31,11 @@ pub(in crate::cluster) fn delay_shutdown_errors(connect: Connect, fleet: &Fleet)
     let terminating = fleet.terminating.clone();
     Arc::new(move |endpoint: &Endpoint| {
         let agent = connect(endpoint);
-        Arc::new(FleetAgent { agent, endpoint: endpoint.clone(), terminating: terminating.clone() }) as Arc<dyn Agent>
+        Arc::new(FleetAgent {
+            agent,
+            endpoint: endpoint.clone(),
+            terminating: terminating.clone(),
+        }) as Arc<dyn Agent>
     })
 }
 

@@ -58,7 +58,9 @@ impl World {
         let agents: Arc<Mutex<HashMap<String, FakeAgent>>> = Arc::default();
         let known = agents.clone();
         let connect: Connect = Arc::new(move |endpoint: &Endpoint| {
-            let Endpoint::Tls(address) = endpoint else { unreachable!("pods are probed over TLS") };
+            let Endpoint::Tls(address) = endpoint else {
+                unreachable!("pods are probed over TLS")
+            };
             let agent = known.lock().entry(address.to_string()).or_default().clone();
             Arc::new(agent) as Arc<dyn Agent>
         });
@@ -68,14 +70,27 @@ impl World {
         let metrics = DiscoveryMetrics::register(&mut registry);
         let settings = DiscoverySettings::new("shop", &labels, PORT, source, metrics, min_haproxy).unwrap();
         // The client never connects, because the updates are scripted.
-        let access = haptic_kubernetes::ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
-        let client = haptic_kubernetes::connect(&access, Duration::from_secs(1)).await.unwrap();
+        let access = haptic_kubernetes::ClusterAccess::Plain {
+            url: "http://127.0.0.1:1".to_owned(),
+        };
+        let client = haptic_kubernetes::connect(&access, Duration::from_secs(1))
+            .await
+            .unwrap();
         let api = Api::new(client, haptic_kubernetes::Limits::default());
         let stop = CancellationToken::new();
         let (discovery, fleet) = Discovery::new(&bus, api, settings, connect, stop.clone());
         let (updates, scripted) = mpsc::channel(8);
         let task = tokio::spawn(discovery.run_with(Scripted(scripted)));
-        Self { bus, events, fleet, updates, agents, registry, stop, task }
+        Self {
+            bus,
+            events,
+            fleet,
+            updates,
+            agents,
+            registry,
+            stop,
+            task,
+        }
     }
 
     /// Returns the agent at `10.0.0.{last}`.
@@ -86,7 +101,12 @@ impl World {
 
     async fn send_update(&self, changes: Vec<RawChange>, synced: bool) {
         let changes = changes.into_iter().map(|change| (change, Effect::Changed)).collect();
-        let update = Update { resource: "spec.podSelector".into(), changes, listed: synced, synced };
+        let update = Update {
+            resource: "spec.podSelector".into(),
+            changes,
+            listed: synced,
+            synced,
+        };
         self.updates.send(update).await.unwrap();
     }
 
@@ -100,8 +120,14 @@ impl World {
 
     /// Returns the names and versions in the next published event.
     async fn discovered(&mut self) -> Vec<(String, Option<MinorVersion>)> {
-        let Event::HAProxyPodsDiscovered { pods, .. } = next(&mut self.events).await else { unreachable!() };
-        assert_eq!(pods, *self.fleet.pods().borrow(), "the event and the Fleet handle agree");
+        let Event::HAProxyPodsDiscovered { pods, .. } = next(&mut self.events).await else {
+            unreachable!()
+        };
+        assert_eq!(
+            pods,
+            *self.fleet.pods().borrow(),
+            "the event and the Fleet handle agree"
+        );
         pods.iter().map(|pod| (pod.name.to_string(), pod.haproxy)).collect()
     }
 
@@ -155,7 +181,12 @@ fn upsert(pod: &Value) -> RawChange {
 }
 
 fn gone(name: &str) -> RawChange {
-    RawChange::Delete(RawKey { group: "".into(), kind: "Pod".into(), namespace: "shop".into(), name: name.into() })
+    RawChange::Delete(RawKey {
+        group: "".into(),
+        kind: "Pod".into(),
+        namespace: "shop".into(),
+        name: name.into(),
+    })
 }
 
 fn known(name: &str) -> (String, Option<MinorVersion>) {
@@ -168,7 +199,11 @@ fn unknown(name: &str) -> (String, Option<MinorVersion>) {
 
 fn haproxy(minor: MinorVersion) -> HaproxyState {
     let worker = haptic_agent_api::WorkerIdentity { pid: 1, start_ticks: 1 };
-    HaproxyState { version: format!("{minor}.1"), minor, worker }
+    HaproxyState {
+        version: format!("{minor}.1"),
+        minor,
+        worker,
+    }
 }
 
 fn is_candidate(pod: &Value) -> bool {
@@ -178,7 +213,9 @@ fn is_candidate(pod: &Value) -> bool {
 #[tokio::test]
 async fn pod_with_an_ipv6_address_is_probed_at_that_address() {
     let mut world = World::start().await;
-    world.list(&[with(pod("a", 1), "/status/podIP", json!("fd00::1"))]).await;
+    world
+        .list(&[with(pod("a", 1), "/status/podIP", json!("fd00::1"))])
+        .await;
     assert_eq!(world.discovered().await.len(), 1);
     assert_eq!(world.agents.lock().keys().collect::<Vec<_>>(), ["[fd00::1]:8443"]);
 }
@@ -192,14 +229,28 @@ fn pod_is_a_candidate_once_it_has_an_ip_and_a_running_agent() {
     not_ready["status"]["conditions"] = ready;
     assert!(is_candidate(&not_ready), "a pod only becomes ready after a deployment");
     for phase in ["Failed", "Succeeded"] {
-        assert!(!is_candidate(&with(good.clone(), "/status/phase", json!(phase))), "{phase}");
+        assert!(
+            !is_candidate(&with(good.clone(), "/status/phase", json!(phase))),
+            "{phase}"
+        );
     }
     assert!(!is_candidate(&with(good.clone(), "/status/podIP", json!(""))));
-    assert!(!is_candidate(&with(good.clone(), "/spec/containers", json!(7))), "a malformed pod is skipped");
+    assert!(
+        !is_candidate(&with(good.clone(), "/spec/containers", json!(7))),
+        "a malformed pod is skipped"
+    );
     assert!(is_candidate(&deleted(good.clone())));
     let waiting = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
-    assert!(!is_candidate(&with(good.clone(), "/status/containerStatuses/1/state", waiting.clone())));
-    assert!(is_candidate(&with(good.clone(), "/status/containerStatuses/0/state", waiting.clone())));
+    assert!(!is_candidate(&with(
+        good.clone(),
+        "/status/containerStatuses/1/state",
+        waiting.clone()
+    )));
+    assert!(is_candidate(&with(
+        good.clone(),
+        "/status/containerStatuses/0/state",
+        waiting.clone()
+    )));
 
     let mut sidecar = good.clone();
     sidecar["spec"]["containers"].as_array_mut().unwrap().pop();
@@ -213,39 +264,66 @@ fn pod_is_a_candidate_once_it_has_an_ip_and_a_running_agent() {
     assert!(is_candidate(&undeclared), "the probe decides");
     let undeclared = with(undeclared, "/status/containerStatuses/1/state", waiting.clone());
     assert!(is_candidate(&undeclared));
-    assert!(!is_candidate(&with(undeclared, "/status/containerStatuses/0/state", waiting)));
+    assert!(!is_candidate(&with(
+        undeclared,
+        "/status/containerStatuses/0/state",
+        waiting
+    )));
 }
 
 #[test]
 fn requires_valid_labels() {
     let settings = |labels: &[(&str, &str)]| {
-        let labels = labels.iter().map(|(label, value)| ((*label).to_owned(), (*value).to_owned())).collect();
+        let labels = labels
+            .iter()
+            .map(|(label, value)| ((*label).to_owned(), (*value).to_owned()))
+            .collect();
         let metrics = DiscoveryMetrics::register(&mut Registry::default());
-        DiscoverySettings::new("shop", &labels, PORT, SourceSettings::new(Jitter::new(|| 0.0)), metrics, None)
+        DiscoverySettings::new(
+            "shop",
+            &labels,
+            PORT,
+            SourceSettings::new(Jitter::new(|| 0.0)),
+            metrics,
+            None,
+        )
     };
     let findings = settings(&[]).unwrap_err();
     assert!(findings[0].to_string().contains("matchLabels is empty"), "{findings:?}");
     assert!(findings[0].hint.is_some());
-    assert!(settings(&[("app", "a b,c!")]).is_err(), "an invalid label would change the selector");
+    assert!(
+        settings(&[("app", "a b,c!")]).is_err(),
+        "an invalid label would change the selector"
+    );
     assert!(settings(&[("app.kubernetes.io/name", "haproxy"), ("tier", "edge")]).is_ok());
 }
 
 #[tokio::test(start_paused = true)]
 async fn publishes_pods_sorted_by_name_with_their_versions() {
     let mut world = World::start().await;
-    world.agent(2).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
+    world
+        .agent(2)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
     world.list(&[pod("b", 2), pod("a", 1)]).await;
-    assert_eq!(world.discovered().await, [known("a"), ("b".to_owned(), Some(MinorVersion::new(3, 4)))]);
+    assert_eq!(
+        world.discovered().await,
+        [known("a"), ("b".to_owned(), Some(MinorVersion::new(3, 4)))]
+    );
     let pods = world.fleet.pods().borrow().clone();
     assert_eq!(&*pods[1].uid, "b-2");
     assert_eq!(pods[1].endpoint, Endpoint::Tls(([10, 0, 0, 2], PORT).into()));
     world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
 
     // An irrelevant change publishes nothing.
-    world.change(&with(pod("a", 1), "/status/phase", json!("Pending"))).await;
+    world
+        .change(&with(pod("a", 1), "/status/phase", json!("Pending")))
+        .await;
     world.assert_unchanged().await;
     world.send_update(vec![gone("a")], false).await;
-    assert_eq!(world.discovered().await, [("b".to_owned(), Some(MinorVersion::new(3, 4)))]);
+    assert_eq!(
+        world.discovered().await,
+        [("b".to_owned(), Some(MinorVersion::new(3, 4)))]
+    );
     world.send_update(vec![gone("b")], false).await;
     assert_eq!(world.discovered().await, []);
 }
@@ -255,7 +333,10 @@ async fn publishes_nothing_before_the_initial_list_completes() {
     let mut world = World::start().await;
     world.send_update(vec![upsert(&pod("a", 1))], false).await;
     let round = tokio::time::timeout(Duration::from_mins(5), world.fleet.probe_all().completed());
-    assert!(round.await.is_err(), "a pod that is not listed yet may have seen a higher epoch");
+    assert!(
+        round.await.is_err(),
+        "a pod that is not listed yet may have seen a higher epoch"
+    );
     assert!(world.events.try_next().is_none());
     assert!(!*world.fleet.synced().borrow());
     world.list(&[]).await;
@@ -284,7 +365,11 @@ async fn unresponsive_pod_delays_no_other_and_is_published_after_the_timeout() {
     assert_eq!(world.discovered().await, [known("a"), unknown("b")]);
     assert_eq!(before.elapsed().as_secs(), registry::RESPONSE_TIMEOUT.as_secs());
     assert!(*world.fleet.synced().borrow());
-    assert!(world.metrics().contains(r#"haptic_haproxy_pods{state="silent"} 1"#), "{}", world.metrics());
+    assert!(
+        world.metrics().contains(r#"haptic_haproxy_pods{state="silent"} 1"#),
+        "{}",
+        world.metrics()
+    );
 
     world.agent(2).set_response_mode(ResponseMode::Normal);
     assert_eq!(world.discovered().await, [known("a"), known("b")]);
@@ -320,7 +405,9 @@ async fn admitted_pod_stays_while_its_agent_is_unavailable() {
 async fn terminating_pod_is_in_the_fleet_only_while_it_runs_haproxy() {
     let mut world = World::start().await;
     world.agent(2).modify_state(|state| state.haproxy = None);
-    world.list(&[pod("a", 1), deleted(pod("b", 2)), deleted(pod("c", 3))]).await;
+    world
+        .list(&[pod("a", 1), deleted(pod("b", 2)), deleted(pod("c", 3))])
+        .await;
     assert_eq!(world.discovered().await, [known("a"), known("c")]);
     assert!(*world.fleet.synced().borrow());
     world.change(&deleted(pod("a", 1))).await;
@@ -370,9 +457,16 @@ async fn restarted_container_is_probed_again_and_stays_in_the_fleet() {
     let mut world = World::start().await;
     world.list(&[pod("a", 1)]).await;
     assert_eq!(world.discovered().await, [known("a")]);
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
-    world.change(&with(pod("a", 1), "/status/containerStatuses/0", status("haproxy", 1))).await;
-    assert_eq!(world.discovered().await, [("a".to_owned(), Some(MinorVersion::new(3, 4)))]);
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
+    world
+        .change(&with(pod("a", 1), "/status/containerStatuses/0", status("haproxy", 1)))
+        .await;
+    assert_eq!(
+        world.discovered().await,
+        [("a".to_owned(), Some(MinorVersion::new(3, 4)))]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -380,9 +474,16 @@ async fn every_drift_check_probes_again() {
     let mut world = World::start().await;
     world.list(&[pod("a", 1)]).await;
     assert_eq!(world.discovered().await, [known("a")]);
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
-    world.bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(1) });
-    assert_eq!(world.discovered().await, [("a".to_owned(), Some(MinorVersion::new(3, 4)))]);
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 4))));
+    world.bus.publish(Event::DriftPreventionTriggered {
+        correlation: Correlation(1),
+    });
+    assert_eq!(
+        world.discovered().await,
+        [("a".to_owned(), Some(MinorVersion::new(3, 4)))]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -392,41 +493,74 @@ async fn admits_pod_without_haproxy_and_reads_its_version_after_the_first_deploy
     world.list(&[pod("a", 1)]).await;
     assert_eq!(world.discovered().await, [unknown("a")]);
     assert!(*world.fleet.synced().borrow(), "the agent responded");
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
     let before = Instant::now();
     let render = render(1, "global\n");
-    world.bus.publish(Event::DeploymentCompleted { correlation: Correlation(1), render, reports: [].into() });
-    assert_eq!(world.discovered().await, [("a".to_owned(), Some(MinorVersion::new(3, 0)))]);
+    world.bus.publish(Event::DeploymentCompleted {
+        correlation: Correlation(1),
+        render,
+        reports: [].into(),
+    });
+    assert_eq!(
+        world.discovered().await,
+        [("a".to_owned(), Some(MinorVersion::new(3, 0)))]
+    );
     assert_eq!(before.elapsed(), Duration::ZERO, "the probe skipped the backoff");
 }
 
 #[tokio::test(start_paused = true)]
 async fn unsupported_haproxy_or_api_version_is_rejected_once() {
     let mut world = World::start().await;
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(2, 8))));
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(2, 8))));
     world.agent(2).modify_state(|state| state.api_version = API_VERSION + 1);
     world.list(&[pod("a", 1), pod("b", 2), pod("c", 3)]).await;
     assert_eq!(world.discovered().await, [known("c")]);
     world.assert_unchanged().await;
     let metrics = world.metrics();
     for reason in ["haproxy_version", "api_version"] {
-        assert!(metrics.contains(&format!(r#"rejected_total{{reason="{reason}"}} 1"#)), "{metrics}");
+        assert!(
+            metrics.contains(&format!(r#"rejected_total{{reason="{reason}"}} 1"#)),
+            "{metrics}"
+        );
     }
-    let rejected: Vec<_> = world.fleet.rejected().borrow().iter().map(|pod| pod.name.to_string()).collect();
+    let rejected: Vec<_> = world
+        .fleet
+        .rejected()
+        .borrow()
+        .iter()
+        .map(|pod| pod.name.to_string())
+        .collect();
     assert_eq!(rejected, ["a", "b"]);
     // The same pod restarts with a newer image.
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
-    world.change(&with(pod("a", 1), "/status/containerStatuses/0", status("haproxy", 1))).await;
-    assert_eq!(world.discovered().await, [("a".to_owned(), Some(MinorVersion::new(3, 0))), known("c")]);
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
+    world
+        .change(&with(pod("a", 1), "/status/containerStatuses/0", status("haproxy", 1)))
+        .await;
+    assert_eq!(
+        world.discovered().await,
+        [("a".to_owned(), Some(MinorVersion::new(3, 0))), known("c")]
+    );
     assert_eq!(world.fleet.rejected().borrow().len(), 1);
 }
 
 #[test]
 fn rejection_explains_the_fix() {
     let old = Rejection::OldHaproxy(MinorVersion::new(2, 8));
-    assert_eq!(old.to_string(), "it runs HAProxy 2.8, but haptic requires 3.0 or later; use a newer HAProxy image");
+    assert_eq!(
+        old.to_string(),
+        "it runs HAProxy 2.8, but haptic requires 3.0 or later; use a newer HAProxy image"
+    );
     let other = Rejection::OtherApi(2).to_string();
-    assert!(other.contains("run the same release of agent and controller"), "{other}");
+    assert!(
+        other.contains("run the same release of agent and controller"),
+        "{other}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -473,7 +607,9 @@ async fn stops_on_cancellation_or_when_the_bus_closes() {
 async fn outdated_agent_is_rejected_but_one_whose_engine_does_not_load_is_admitted() {
     let mut world = World::start().await;
     // This is the report of 0.4.0.
-    world.agent(1).modify_state(|state| state.features.retain(|feature| feature != "engine_interface_3"));
+    world
+        .agent(1)
+        .modify_state(|state| state.features.retain(|feature| feature != "engine_interface_3"));
     world.agent(2).modify_state(|state| {
         state.haproxy = None;
         state.request_engine = None;
@@ -492,15 +628,24 @@ async fn outdated_agent_is_rejected_but_one_whose_engine_does_not_load_is_admitt
     world.assert_unchanged().await;
 
     let rejected = world.fleet.rejected().borrow().clone();
-    assert_eq!(rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(), ["a", "b", "d"]);
+    assert_eq!(
+        rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(),
+        ["a", "b", "d"]
+    );
     assert!(rejected.iter().all(|pod| pod.reason.contains("0.5.0")), "{rejected:?}");
-    assert!(world.metrics().contains(r#"rejected_total{reason="api_version"} 3"#), "{}", world.metrics());
+    assert!(
+        world.metrics().contains(r#"rejected_total{reason="api_version"} 3"#),
+        "{}",
+        world.metrics()
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn haproxy_that_is_too_old_for_the_libraries_is_rejected_also_before_its_start() {
     let mut world = World::with_min_haproxy(Some(MinorVersion::new(3, 2))).await;
-    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
+    world
+        .agent(1)
+        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
     world.agent(2).modify_state(|state| {
         state.haproxy = None;
         state.haproxy_binary = Some(MinorVersion::new(3, 0));
@@ -512,6 +657,15 @@ async fn haproxy_that_is_too_old_for_the_libraries_is_rejected_also_before_its_s
 
     let rejected = world.fleet.rejected().borrow().clone();
     assert_eq!(rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(), ["a", "b"]);
-    assert!(rejected.iter().all(|pod| pod.reason.contains("libraries need 3.2")), "{rejected:?}");
-    assert!(world.metrics().contains(r#"rejected_total{reason="haproxy_version"} 2"#), "{}", world.metrics());
+    assert!(
+        rejected.iter().all(|pod| pod.reason.contains("libraries need 3.2")),
+        "{rejected:?}"
+    );
+    assert!(
+        world
+            .metrics()
+            .contains(r#"rejected_total{reason="haproxy_version"} 2"#),
+        "{}",
+        world.metrics()
+    );
 }

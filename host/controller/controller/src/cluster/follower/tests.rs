@@ -38,7 +38,10 @@ fn three_units() -> ActiveConfig {
     let compiled = compile_candidate(&ConfigObjects::select([raw(&config)]).candidate().unwrap());
     let service =
         |name| json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "namespace": "shop", "name": name } });
-    compiled.store.lock().sync(&["a", "b", "c"].map(|name| RawChange::Upsert(raw(&service(name)))));
+    compiled
+        .store
+        .lock()
+        .sync(&["a", "b", "c"].map(|name| RawChange::Upsert(raw(&service(name)))));
     ActiveConfig::new(Arc::new(compiled))
 }
 
@@ -47,8 +50,14 @@ async fn start_warmer(compiled: &ActiveConfig) -> watch::Receiver<bool> {
     let bus = EventBus::new();
     let labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
     let metrics = DiscoveryMetrics::register(&mut Registry::default());
-    let settings =
-        DiscoverySettings::new("shop", &labels, 5555, SourceSettings::new(Jitter::new(|| 0.0)), metrics, None);
+    let settings = DiscoverySettings::new(
+        "shop",
+        &labels,
+        5555,
+        SourceSettings::new(Jitter::new(|| 0.0)),
+        metrics,
+        None,
+    );
     let api = FakeApi::start().await.api;
     let connect = client::connect(None);
     let (_, fleet) = Discovery::new(&bus, api, settings.unwrap(), connect, CancellationToken::new());
@@ -63,7 +72,10 @@ async fn start_warmer(compiled: &ActiveConfig) -> watch::Receiver<bool> {
         leads,
     );
     tokio::spawn(warmer.run());
-    bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+    bus.publish(Event::ReconciliationTriggered {
+        correlation: bus.correlate(),
+        trigger: trigger(),
+    });
     bus.start();
     warm
 }
@@ -72,10 +84,23 @@ async fn first_render_as_leader(compiled: &ActiveConfig) -> (CacheState, u64) {
     let bus = EventBus::new();
     let mut events = bus.observe("test", &[EventKind::TemplateRendered, EventKind::ReconciliationFailed]);
     tokio::spawn(
-        Coordinator::new(&bus, compiled.clone(), Arc::default(), WallClock::fixed(0), MinorVersion::new(3, 2)).run(),
+        Coordinator::new(
+            &bus,
+            compiled.clone(),
+            Arc::default(),
+            WallClock::fixed(0),
+            MinorVersion::new(3, 2),
+        )
+        .run(),
     );
-    bus.publish(Event::BecameLeader { correlation: bus.correlate(), epoch: 2 });
-    bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+    bus.publish(Event::BecameLeader {
+        correlation: bus.correlate(),
+        epoch: 2,
+    });
+    bus.publish(Event::ReconciliationTriggered {
+        correlation: bus.correlate(),
+        trigger: trigger(),
+    });
     bus.start();
     match next(&mut events).await {
         Event::TemplateRendered { render, .. } => {
@@ -87,7 +112,11 @@ async fn first_render_as_leader(compiled: &ActiveConfig) -> (CacheState, u64) {
 
 #[tokio::test]
 async fn first_render_as_leader_reuses_every_unit_from_the_warm_up() {
-    assert_eq!(first_render_as_leader(&three_units()).await, (CacheState::Cold, 3), "without a warm-up");
+    assert_eq!(
+        first_render_as_leader(&three_units()).await,
+        (CacheState::Cold, 3),
+        "without a warm-up"
+    );
 
     let compiled = three_units();
     let warm = start_warmer(&compiled).await;
@@ -130,7 +159,9 @@ fn renders_a_few_changes_at_once_and_a_long_burst_once_a_second() {
     let mut budget = RenderBudget(start);
     let mut renders = |from: u64, changes: u64| {
         let times = (0..changes).map(|change| start + Duration::from_millis(from * 1000 + change * 100));
-        times.filter(|now| (budget.next_render(*now) == *now).then(|| budget.spend(*now)).is_some()).count()
+        times
+            .filter(|now| (budget.next_render(*now) == *now).then(|| budget.spend(*now)).is_some())
+            .count()
     };
     assert_eq!(renders(0, 10), 10);
     assert_eq!(renders(1, 600), 60);

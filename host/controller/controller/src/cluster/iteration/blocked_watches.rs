@@ -54,10 +54,18 @@ impl EarlierWatches {
         mut states: watch::Receiver<States>,
     ) -> BlockedWatches {
         loop {
-            if states.wait_for(|states| self.assess(resources, states).is_some()).await.is_err() {
+            if states
+                .wait_for(|states| self.assess(resources, states).is_some())
+                .await
+                .is_err()
+            {
                 return std::future::pending().await;
             }
-            _ = timeout(GRACE_PERIOD, states.wait_for(|states| self.assess(resources, states).is_none())).await;
+            _ = timeout(
+                GRACE_PERIOD,
+                states.wait_for(|states| self.assess(resources, states).is_none()),
+            )
+            .await;
             let blocked = self.assess(resources, &states.borrow());
             if let Some(blocked) = blocked {
                 return blocked;
@@ -96,9 +104,10 @@ impl EarlierWatches {
             (Self::Predecessor { resources, .. }, Some(namespace)) => resources.iter().any(|earlier| {
                 earlier.name == resource.name && earlier.namespaces.iter().any(|name| **name == *namespace)
             }),
-            (Self::Predecessor { states, .. }, None) => {
-                states.borrow().get(&resource.name).is_some_and(|state| state.blocked_scopes().is_some())
-            }
+            (Self::Predecessor { states, .. }, None) => states
+                .borrow()
+                .get(&resource.name)
+                .is_some_and(|state| state.blocked_scopes().is_some()),
         }
     }
 }
@@ -111,9 +120,15 @@ pub(super) async fn wait_until_readable(
 ) {
     let is_blocked = |states: &States, namespace: &Arc<str>| {
         let policies = resources.iter().filter(|resource| resource.retain_on_crd_deletion);
-        policies.filter_map(|resource| states.get(&resource.name)).any(|state| state.awaits_list_of(namespace))
+        policies
+            .filter_map(|resource| states.get(&resource.name))
+            .any(|state| state.awaits_list_of(namespace))
     };
-    if states.wait_for(|states| skipped.iter().any(|namespace| !is_blocked(states, namespace))).await.is_err() {
+    if states
+        .wait_for(|states| skipped.iter().any(|namespace| !is_blocked(states, namespace)))
+        .await
+        .is_err()
+    {
         std::future::pending::<()>().await;
     }
 }

@@ -81,11 +81,29 @@ impl Iteration {
         if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
             loader.gate.haproxy = version;
         }
-        let missing = if self.inheritance.was_active { MissingResources::Tolerate } else { MissingResources::Reject };
-        let AcceptedSnapshot { observed, mut config, resolution, credentials } =
-            self.load_accepted_config(&ConfigLoader { missing, ..loader.clone() }, attempt).await?;
+        let missing = if self.inheritance.was_active {
+            MissingResources::Tolerate
+        } else {
+            MissingResources::Reject
+        };
+        let AcceptedSnapshot {
+            observed,
+            mut config,
+            resolution,
+            credentials,
+        } = self
+            .load_accepted_config(
+                &ConfigLoader {
+                    missing,
+                    ..loader.clone()
+                },
+                attempt,
+            )
+            .await?;
         config.validated.inheritance = std::mem::take(&mut self.inheritance);
-        let synced = self.start_resource_watchers(&loader, observed, config, resolution, serving).await?;
+        let synced = self
+            .start_resource_watchers(&loader, observed, config, resolution, serving)
+            .await?;
         let connect = self.start_config_watchers(&loader, &synced, credentials);
         let warm = self.start_reconciliation(loader.gate, synced, connect)?;
         tokio::select! {
@@ -142,7 +160,9 @@ impl Iteration {
             feed.skipped_namespaces.clone_from(&skipped_namespaces);
             let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
             let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
-            let blocked = self.sync(&mut feed, &mut store, &earlier, &resources, &candidate.name).await?;
+            let blocked = self
+                .sync(&mut feed, &mut store, &earlier, &resources, &candidate.name)
+                .await?;
             if blocked.unsafe_namespaces.is_subset(&skipped_namespaces) {
                 break (feed, store, blocked);
             }
@@ -154,9 +174,20 @@ impl Iteration {
         let accepted = self.validate_live(loader, config, store, serving).await?;
         // The pods' current configuration is of more use than one without any server.
         if blocked.has_unread_resource && !accepted.has_servers {
-            return Err(StartError::NotSynced(unsynced_findings(&feed.states().borrow(), &candidate.name)));
+            return Err(StartError::NotSynced(unsynced_findings(
+                &feed.states().borrow(),
+                &candidate.name,
+            )));
         }
-        Ok(SyncedConfig { observed, candidate, awaits_modules, resources, resolution, feed, accepted })
+        Ok(SyncedConfig {
+            observed,
+            candidate,
+            awaits_modules,
+            resources,
+            resolution,
+            feed,
+            accepted,
+        })
     }
 
     fn start_feed(&self, resources: &[WatchedResource], resolution: &Resolution) -> ResourceFeed {
@@ -257,7 +288,11 @@ impl Iteration {
         let authority = self.authority.clone();
         let stop = self.stop.clone();
         self.supervisor.spawn("SkippedNamespaces", async move {
-            if stop.run_until_cancelled(wait_until_readable(&resources, &skipped, states)).await.is_some() {
+            if stop
+                .run_until_cancelled(wait_until_readable(&resources, &skipped, states))
+                .await
+                .is_some()
+            {
                 authority.schema_changed();
             }
             stop.cancelled().await;
@@ -272,7 +307,15 @@ impl Iteration {
         connect: Connect,
     ) -> Result<watch::Receiver<bool>, LoadError> {
         self.health.stage(Stage::Reconciliation);
-        let SyncedConfig { observed, candidate, resources, resolution, feed, mut accepted, .. } = synced;
+        let SyncedConfig {
+            observed,
+            candidate,
+            resources,
+            resolution,
+            feed,
+            mut accepted,
+            ..
+        } = synced;
         let quarantine = Arc::new(Quarantine::default());
         accepted.fill_quarantine(&quarantine);
         announce_initial_sync(&self.bus, &accepted.compiled.store.lock());
@@ -290,19 +333,27 @@ impl Iteration {
             gate.haproxy,
             is_leader_rx,
         );
-        let warmer = warmer.with_overview(self.shared.debug_state.overview()).with_last_served(&gate.last_served);
+        let warmer = warmer
+            .with_overview(self.shared.debug_state.overview())
+            .with_last_served(&gate.last_served);
         self.supervisor.spawn("FollowerWarmer", warmer.run());
         let states = feed.states();
         let own_writes = self.shared.own_writes.clone();
         let stop = self.stop.clone();
-        self.supervisor
-            .spawn_fallible("ResourceWatcher", feed.run(self.bus.clone(), compiled.clone(), own_writes, stop));
-        self.bus.publish(Event::IndexSynchronized { correlation: self.bus.correlate() });
+        self.supervisor.spawn_fallible(
+            "ResourceWatcher",
+            feed.run(self.bus.clone(), compiled.clone(), own_writes, stop),
+        );
+        self.bus.publish(Event::IndexSynchronized {
+            correlation: self.bus.correlate(),
+        });
         self.bus.start();
 
         // Findings about watched objects would outlast those objects. Every render reports them in Events.
         let is_watched = |object: &ObjectRef| resources.iter().any(|resource| resource.is_kind(&object.kind));
-        accepted.warnings.retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
+        accepted
+            .warnings
+            .retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
         let source = ConfigSource {
             objects: observed.objects.clone(),
             modules: PluginLoader::wanted(&candidate),
@@ -345,7 +396,10 @@ impl Iteration {
             self.shared.discovery_metrics.clone(),
             candidate.min_haproxy(),
         )
-        .map_err(|findings| LoadError::Rejected { findings, awaits_dependencies: false })?;
+        .map_err(|findings| LoadError::Rejected {
+            findings,
+            awaits_dependencies: false,
+        })?;
         let (discovery, fleet) =
             Discovery::new(&self.bus, self.shared.api.clone(), settings, connect, self.stop.clone());
         self.supervisor.spawn_fallible("Discovery", discovery.run());
@@ -361,7 +415,8 @@ impl Iteration {
             haproxy: Box::new(move || lowest_version(&fleet).unwrap_or(assumed)),
             metrics: self.shared.observers.metrics.http.clone(),
         };
-        self.supervisor.spawn_fallible("HTTPFetcher", HttpFetcher::new(&self.bus, inputs).run());
+        self.supervisor
+            .spawn_fallible("HTTPFetcher", HttpFetcher::new(&self.bus, inputs).run());
     }
 
     fn election_settings(&self, candidate: &Candidate) -> ElectionSettings {

@@ -26,7 +26,11 @@ pub(super) async fn sync_timeout(mut states: watch::Receiver<States>) {
     let needs_operator = |state: &ResourceState| {
         !state.is_synced() && state.api_error().is_some_and(|error| error.needs_operator_action())
     };
-    let _ = timeout(LIST_GRACE_PERIOD, states.wait_for(|states| states.values().any(needs_operator))).await;
+    let _ = timeout(
+        LIST_GRACE_PERIOD,
+        states.wait_for(|states| states.values().any(needs_operator)),
+    )
+    .await;
 }
 
 pub(super) async fn wait_if_some(sync_timeout: Option<impl Future<Output = ()>>) {
@@ -40,7 +44,12 @@ pub(super) async fn wait_if_some(sync_timeout: Option<impl Future<Output = ()>>)
 fn waiting(states: &States) -> impl Iterator<Item = (&Arc<str>, String)> {
     let unsynced_findings = states.iter().filter(|(_, state)| !state.is_synced());
     unsynced_findings.map(|(name, state)| {
-        (name, state.api_error().map_or_else(|| "the initial list has not completed".to_owned(), ToString::to_string))
+        (
+            name,
+            state
+                .api_error()
+                .map_or_else(|| "the initial list has not completed".to_owned(), ToString::to_string),
+        )
     })
 }
 
@@ -62,9 +71,13 @@ pub(super) async fn report_unsynced(
     health: &IterationHealth,
 ) -> Infallible {
     loop {
-        let waiting: Vec<String> =
-            waiting(&states.borrow_and_update()).map(|(name, reason)| format!("{name}: {reason}")).collect();
-        health.component(component, Some(waiting.join("; ")).filter(|waiting| !waiting.is_empty()));
+        let waiting: Vec<String> = waiting(&states.borrow_and_update())
+            .map(|(name, reason)| format!("{name}: {reason}"))
+            .collect();
+        health.component(
+            component,
+            Some(waiting.join("; ")).filter(|waiting| !waiting.is_empty()),
+        );
         if states.changed().await.is_err() {
             std::future::pending::<()>().await;
         }

@@ -76,7 +76,8 @@ impl Writers {
         let config_state = self.config_state.clone();
         let stop = stop.clone();
         supervisor.spawn("WatchTrouble", async move {
-            stop.run_until_cancelled(watch_errors::report_watch_errors(states, &config_state)).await;
+            stop.run_until_cancelled(watch_errors::report_watch_errors(states, &config_state))
+                .await;
         });
         let jitter = Jitter::random();
         let settings = PublisherSettings::new(&compiled.get().reporting, jitter.clone());

@@ -27,13 +27,20 @@ impl Fixture {
         let config_state: watch::Sender<Arc<ConfigState>> = watch::Sender::default();
         let stages = Metrics::register(&mut registry);
         let metrics = ClusterMetrics::register(&mut registry, stages, config_state.subscribe());
-        Self { registry, metrics, config_state }
+        Self {
+            registry,
+            metrics,
+            config_state,
+        }
     }
 
     fn assert_line(&self, line: &str) {
         let mut encoded = String::new();
         text::encode(&mut encoded, &self.registry).unwrap();
-        assert!(encoded.lines().any(|found| found == line), "no line `{line}` in:\n{encoded}");
+        assert!(
+            encoded.lines().any(|found| found == line),
+            "no line `{line}` in:\n{encoded}"
+        );
     }
 }
 
@@ -64,8 +71,14 @@ async fn counts_terms_and_accumulates_time_as_leader() {
 fn config_metric_mirrors_the_accepted_condition() {
     let fixture = Fixture::new();
     fixture.assert_line("haptic_config_validated{status=\"Unknown\",reason=\"Pending\"} 1");
-    let serving = Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() });
-    fixture.config_state.send_replace(Arc::new(ConfigState { active: serving, ..ConfigState::default() }));
+    let serving = Some(ActiveGeneration {
+        generation: 1,
+        ..ActiveGeneration::default()
+    });
+    fixture.config_state.send_replace(Arc::new(ConfigState {
+        active: serving,
+        ..ConfigState::default()
+    }));
     fixture.assert_line("haptic_config_validated{status=\"True\",reason=\"Accepted\"} 1");
     let findings = [Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword")].into();
     let rejected = Some(RejectedGeneration {
@@ -73,14 +86,18 @@ fn config_metric_mirrors_the_accepted_condition() {
         inputs: haptic_status::config_inputs::ConfigInputs::default(),
         findings,
     });
-    fixture.config_state.send_modify(|config_state| Arc::make_mut(config_state).rejected = rejected);
+    fixture
+        .config_state
+        .send_modify(|config_state| Arc::make_mut(config_state).rejected = rejected);
     fixture.assert_line("haptic_config_validated{status=\"False\",reason=\"HAProxyValidationFailed\"} 1");
 }
 
 #[test]
 fn counts_the_objects_of_the_active_iteration() {
     let fixture = Fixture::new();
-    fixture.metrics.set_active(2, ActiveConfig::new(Arc::new(compile("global\n"))));
+    fixture
+        .metrics
+        .set_active(2, ActiveConfig::new(Arc::new(compile("global\n"))));
     fixture.assert_line("haptic_resource_count{type=\"services\"} 0");
     fixture.assert_line("haptic_resource_bytes{type=\"services\"} 0");
     // An iteration that stops late does not clear its successor's metrics.
@@ -101,7 +118,9 @@ async fn sums_queues_across_iterations_and_keeps_counters_after_they_stop() {
     let waiting = [&first, &second].map(|bus| {
         bus.start();
         let subscription = bus.subscribe("Reconciler", &kinds);
-        bus.publish(Event::IndexSynchronized { correlation: bus.correlate() });
+        bus.publish(Event::IndexSynchronized {
+            correlation: bus.correlate(),
+        });
         subscription
     });
     fixture.assert_line("haptic_component_mailbox_depth{component=\"Reconciler\"} 2");

@@ -69,7 +69,11 @@ impl Grants {
 
     /// Grants `verbs` on one named object.
     pub(super) fn named(&mut self, scope: &GrantScope, group: &str, resource: &str, verbs: Verbs, name: &str) {
-        self.objects(scope, group, resource).named.entry(name.to_owned()).or_default().extend(verbs.0);
+        self.objects(scope, group, resource)
+            .named
+            .entry(name.to_owned())
+            .or_default()
+            .extend(verbs.0);
     }
 
     pub(super) fn scopes(&self) -> impl Iterator<Item = &GrantScope> {
@@ -82,7 +86,10 @@ impl Grants {
         let mut rules: BTreeMap<RuleKey<'_>, Vec<&str>> = BTreeMap::new();
         for ((group, resource), objects) in self.0.get(scope).into_iter().flatten() {
             if !objects.all.is_empty() {
-                rules.entry((group, Vec::new(), objects.all.clone())).or_default().push(resource);
+                rules
+                    .entry((group, Vec::new(), objects.all.clone()))
+                    .or_default()
+                    .push(resource);
             }
             let mut by_verbs: BTreeMap<BTreeSet<&'static str>, Vec<&str>> = BTreeMap::new();
             for (name, verbs) in &objects.named {
@@ -106,6 +113,10 @@ impl Grants {
     }
 
     fn objects(&mut self, scope: &GrantScope, group: &str, resource: &str) -> &mut Objects {
-        self.0.entry(scope.clone()).or_default().entry((group.to_owned(), resource.to_owned())).or_default()
+        self.0
+            .entry(scope.clone())
+            .or_default()
+            .entry((group.to_owned(), resource.to_owned()))
+            .or_default()
     }
 }

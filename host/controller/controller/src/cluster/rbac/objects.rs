@@ -27,7 +27,10 @@ pub enum RbacObject {
 }
 
 pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -> Vec<RbacObject> {
-    let account = ServiceAccount { metadata: metadata(&names.service_account, Some(namespace)), ..Default::default() };
+    let account = ServiceAccount {
+        metadata: metadata(&names.service_account, Some(namespace)),
+        ..Default::default()
+    };
     let subject = Subject {
         api_group: None,
         kind: ServiceAccount::KIND.to_owned(),
@@ -44,17 +47,36 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
                 let metadata = metadata(&qualified_name, None);
                 let role_ref = role_ref(ClusterRole::KIND, &qualified_name);
                 [
-                    RbacObject::ClusterRole(ClusterRole { metadata: metadata.clone(), rules, aggregation_rule: None }),
-                    RbacObject::ClusterRoleBinding(ClusterRoleBinding { metadata, role_ref, subjects }),
+                    RbacObject::ClusterRole(ClusterRole {
+                        metadata: metadata.clone(),
+                        rules,
+                        aggregation_rule: None,
+                    }),
+                    RbacObject::ClusterRoleBinding(ClusterRoleBinding {
+                        metadata,
+                        role_ref,
+                        subjects,
+                    }),
                 ]
             }
             GrantScope::Namespace(scope) => {
-                let name = if scope == namespace { &names.name } else { &qualified_name };
+                let name = if scope == namespace {
+                    &names.name
+                } else {
+                    &qualified_name
+                };
                 let metadata = metadata(name, Some(scope));
                 let role_ref = role_ref(Role::KIND, name);
                 [
-                    RbacObject::Role(Role { metadata: metadata.clone(), rules }),
-                    RbacObject::RoleBinding(RoleBinding { metadata, role_ref, subjects }),
+                    RbacObject::Role(Role {
+                        metadata: metadata.clone(),
+                        rules,
+                    }),
+                    RbacObject::RoleBinding(RoleBinding {
+                        metadata,
+                        role_ref,
+                        subjects,
+                    }),
                 ]
             }
         });
@@ -63,11 +85,19 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
 }
 
 fn metadata(name: &str, namespace: Option<&str>) -> ObjectMeta {
-    ObjectMeta { name: Some(name.to_owned()), namespace: namespace.map(str::to_owned), ..ObjectMeta::default() }
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        namespace: namespace.map(str::to_owned),
+        ..ObjectMeta::default()
+    }
 }
 
 fn role_ref(kind: &str, name: &str) -> RoleRef {
-    RoleRef { api_group: Role::GROUP.to_owned(), kind: kind.to_owned(), name: name.to_owned() }
+    RoleRef {
+        api_group: Role::GROUP.to_owned(),
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+    }
 }
 
 fn policy_rule(rule: Rule) -> PolicyRule {

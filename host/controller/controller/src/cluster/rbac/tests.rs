@@ -12,7 +12,13 @@ use super::*;
 
 fn names() -> AccessNames {
     let name = || "haptic".to_owned();
-    AccessNames { namespace: None, service_account: name(), name: name(), certificates: None, webhook_token_for: None }
+    AccessNames {
+        namespace: None,
+        service_account: name(),
+        name: name(),
+        certificates: None,
+        webhook_token_for: None,
+    }
 }
 
 fn object(kind: &str, name: &str, spec: Value) -> std::sync::Arc<RawObject> {
@@ -40,7 +46,12 @@ fn compare(file: &str, found: &str) {
         fs::write(&path, found).unwrap();
     }
     let expected = fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, expected, "{} differs; run the tests with HAPTIC_BLESS=1 and review", path.display());
+    assert_eq!(
+        found,
+        expected,
+        "{} differs; run the tests with HAPTIC_BLESS=1 and review",
+        path.display()
+    );
 }
 
 /// Returns whether a rule in `namespace`, or in the ClusterRole for `None`, allows the request.
@@ -110,7 +121,13 @@ fn large_configuration_gets_access_to_what_it_references() {
 
 #[test]
 fn output_has_no_wildcards_and_ignores_input_order() {
-    let plugin = |name: &str| object("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": "maps" } } }));
+    let plugin = |name: &str| {
+        object(
+            "HAProxyPlugin",
+            name,
+            json!({ "module": { "builtin": { "name": "maps" } } }),
+        )
+    };
     let main = || config(json!({ "plugins": [{ "name": "b" }, { "name": "a" }] }));
     let one = access([main(), plugin("a"), plugin("b")], names()).yaml();
     assert_eq!(one, access([plugin("b"), main(), plugin("a")], names()).yaml());
@@ -119,20 +136,41 @@ fn output_has_no_wildcards_and_ignores_input_order() {
 
 #[test]
 fn secrets_are_granted_by_name_only() {
-    let access = access([config(json!({ "credentialsSecretRef": { "name": "agents" } }))], names());
-    assert!(!allows(&access, Some("edge"), "get", ":secrets", "agents"), "the Secret is only watched");
+    let access = access(
+        [config(json!({ "credentialsSecretRef": { "name": "agents" } }))],
+        names(),
+    );
+    assert!(
+        !allows(&access, Some("edge"), "get", ":secrets", "agents"),
+        "the Secret is only watched"
+    );
     for verb in ["list", "watch"] {
         assert!(allows(&access, Some("edge"), verb, ":secrets", "agents"), "{verb}");
         assert!(!allows(&access, Some("edge"), verb, ":secrets", "other"), "{verb}");
         assert!(!allows(&access, None, verb, ":secrets", "agents"), "{verb}");
     }
     for verb in ["create", "get", "patch"] {
-        assert!(allows(&access, Some("edge"), verb, ":secrets", "main-retained-15"), "{verb}");
+        assert!(
+            allows(&access, Some("edge"), verb, ":secrets", "main-retained-15"),
+            "{verb}"
+        );
         assert!(!allows(&access, Some("edge"), verb, ":secrets", "other"), "{verb}");
     }
     assert!(!allows(&access, Some("edge"), "delete", ":pods", "haproxy-0"));
-    assert!(!allows(&access, Some("edge"), "update", "coordination.k8s.io:leases", "other"));
-    assert!(allows(&access, Some("edge"), "update", "coordination.k8s.io:leases", "haptic-leader"));
+    assert!(!allows(
+        &access,
+        Some("edge"),
+        "update",
+        "coordination.k8s.io:leases",
+        "other"
+    ));
+    assert!(allows(
+        &access,
+        Some("edge"),
+        "update",
+        "coordination.k8s.io:leases",
+        "haptic-leader"
+    ));
 }
 
 #[test]
@@ -148,12 +186,26 @@ fn issuer_can_write_only_its_secrets_and_one_webhook_configuration() {
         }),
     };
     let spec = || config(json!({ "credentialsSecretRef": { "name": "haptic-controller" } }));
-    let access = access([spec()], AccessNames { certificates: Some(certificates), ..names() });
+    let access = access(
+        [spec()],
+        AccessNames {
+            certificates: Some(certificates),
+            ..names()
+        },
+    );
     compare("certificates.yaml", &access.yaml());
-    let secrets = ["haptic-authority", "haptic-agent", "haptic-controller", "haptic-webhook"];
+    let secrets = [
+        "haptic-authority",
+        "haptic-agent",
+        "haptic-controller",
+        "haptic-webhook",
+    ];
     for secret in secrets {
         for verb in ["get", "list", "watch", "update", "create", "patch"] {
-            assert!(allows(&access, Some("edge"), verb, ":secrets", secret), "{verb} {secret}");
+            assert!(
+                allows(&access, Some("edge"), verb, ":secrets", secret),
+                "{verb} {secret}"
+            );
         }
         assert!(!allows(&access, Some("edge"), "delete", ":secrets", secret), "{secret}");
     }
@@ -162,7 +214,13 @@ fn issuer_can_write_only_its_secrets_and_one_webhook_configuration() {
     assert!(allows(&access, None, "patch", webhooks, "haptic") && allows(&access, None, "get", webhooks, "haptic"));
     assert!(!allows(&access, None, "patch", webhooks, "other") && !allows(&access, None, "list", webhooks, "haptic"));
     let without = self::access([spec()], names());
-    assert!(!allows(&without, Some("edge"), "update", ":secrets", "haptic-controller"));
+    assert!(!allows(
+        &without,
+        Some("edge"),
+        "update",
+        ":secrets",
+        "haptic-controller"
+    ));
     assert!(!allows(&without, None, "patch", webhooks, "haptic"));
 }
 
@@ -170,13 +228,19 @@ fn issuer_can_write_only_its_secrets_and_one_webhook_configuration() {
 fn ingress_status_is_granted_only_when_enabled() {
     let granted = |controller: Value| {
         let watched = json!({ "ingresses": { "apiVersion": "networking.k8s.io/v1", "resources": "ingresses" } });
-        let access = access([config(json!({ "controller": controller, "watchedResources": watched }))], names());
+        let access = access(
+            [config(json!({ "controller": controller, "watchedResources": watched }))],
+            names(),
+        );
         let status = allows(&access, None, "patch", "networking.k8s.io:ingresses/status", "web");
         (status, allows(&access, Some("front"), "get", ":services", "haproxy"))
     };
     assert_eq!(granted(json!({})), (false, false));
     assert_eq!(granted(json!({ "ingressStatus": null })), (false, false));
-    assert_eq!(granted(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } })), (true, false));
+    assert_eq!(
+        granted(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } })),
+        (true, false)
+    );
     let service = json!({ "publishService": { "name": "haproxy", "namespace": "front" } });
     assert_eq!(granted(json!({ "ingressStatus": service })), (true, true));
 
@@ -186,7 +250,13 @@ fn ingress_status_is_granted_only_when_enabled() {
         let access = access([config(spec)], names());
         let may = |verb, resource| allows(&access, Some("shop"), verb, resource, "web");
         // The status is read and compared before it is written.
-        assert_eq!([may("patch", "example.com:sites/status"), may("get", "example.com:sites")], [wanted; 2]);
+        assert_eq!(
+            [
+                may("patch", "example.com:sites/status"),
+                may("get", "example.com:sites")
+            ],
+            [wanted; 2]
+        );
         assert!(!may("update", "example.com:sites/status"));
     }
 }
@@ -195,7 +265,10 @@ fn ingress_status_is_granted_only_when_enabled() {
 fn invalid_configuration_yields_findings_and_no_permissions() {
     let incomplete = config(json!({ "libraryRefs": [{ "name": "gone" }] }));
     let findings = ControllerPermissions::from_objects(&ConfigObjects::select([incomplete]), names()).unwrap_err();
-    assert!(findings[0].message.contains("the library `gone` is missing"), "{findings:?}");
+    assert!(
+        findings[0].message.contains("the library `gone` is missing"),
+        "{findings:?}"
+    );
     assert!(ControllerPermissions::from_objects(&ConfigObjects::default(), names()).is_err());
 }
 
@@ -226,37 +299,61 @@ fn get_is_granted_for_on_demand_stores_and_admission_lookups() {
         }
         let routes =
             json!({ "apiVersion": "example.com/v1", "resources": "routes", "enableValidationWebhook": admission });
-        let access =
-            access([config(json!({ "watchedResources": { "services": services, "routes": routes } }))], names());
+        let access = access(
+            [config(
+                json!({ "watchedResources": { "services": services, "routes": routes } }),
+            )],
+            names(),
+        );
         assert!(allows(&access, None, "watch", ":services", "any"));
         allows(&access, None, "get", ":services", "any")
     };
     assert!(!gets(false, json!({})));
     assert!(gets(false, json!({ "store": "on-demand" })));
     assert!(gets(true, json!({})));
-    assert!(gets(true, json!({ "indexBy": ["metadata['namespace']", "{.metadata.name}"] })));
-    assert!(!gets(true, json!({ "indexBy": ["metadata.namespace", "metadata.labels['app']"] })));
+    assert!(gets(
+        true,
+        json!({ "indexBy": ["metadata['namespace']", "{.metadata.name}"] })
+    ));
+    assert!(!gets(
+        true,
+        json!({ "indexBy": ["metadata.namespace", "metadata.labels['app']"] })
+    ));
 }
 
 #[test]
 fn events_for_cluster_scoped_kinds_are_granted_in_the_default_namespace() {
     let classes = json!({ "apiVersion": "networking.k8s.io/v1", "resources": "ingressclasses" });
-    let access = access([config(json!({ "watchedResources": { "classes": classes.clone() } }))], names());
+    let access = access(
+        [config(json!({ "watchedResources": { "classes": classes.clone() } }))],
+        names(),
+    );
     let events = "events.k8s.io:events";
     assert!(allows(&access, Some("default"), "create", events, ""));
     assert!(!allows(&access, None, "create", events, ""));
     let services = json!({ "apiVersion": "v1", "resources": "services" });
     let both = json!({ "watchedResources": { "classes": classes, "services": services } });
     let access = self::access([config(both)], names());
-    assert!(!allows(&access, Some("default"), "create", events, ""), "the ClusterRole already covers it");
+    assert!(
+        !allows(&access, Some("default"), "create", events, ""),
+        "the ClusterRole already covers it"
+    );
     assert!(allows(&access, None, "create", events, ""));
 }
 
 #[test]
 fn malformed_module_of_an_unused_plugin_is_reported() {
-    let plugin =
-        object("HAProxyPlugin", "broken", json!({ "module": { "oci": { "image": "r/p:1", "pullSecret": 7 } } }));
+    let plugin = object(
+        "HAProxyPlugin",
+        "broken",
+        json!({ "module": { "oci": { "image": "r/p:1", "pullSecret": 7 } } }),
+    );
     let findings =
         ControllerPermissions::from_objects(&ConfigObjects::select([config(json!({})), plugin]), names()).unwrap_err();
-    assert!(findings.iter().any(|finding| finding.to_string().contains("pullSecret")), "{findings:?}");
+    assert!(
+        findings
+            .iter()
+            .any(|finding| finding.to_string().contains("pullSecret")),
+        "{findings:?}"
+    );
 }

@@ -24,7 +24,9 @@ const VERDICT_TIMEOUT: Duration = Duration::from_mins(1);
 impl Reinitialization {
     /// Activates an iteration, unless there is no usable accepted state.
     pub(super) async fn resume(&mut self) {
-        let first = self.successor.insert(Iteration::new(self.shared.clone(), self.number + 1));
+        let first = self
+            .successor
+            .insert(Iteration::new(self.shared.clone(), self.number + 1));
         first.wait_for_config().await;
         let (stored, inheritance) = last_accepted(&self.shared).await;
         self.last_good = inheritance.last_good;
@@ -42,11 +44,19 @@ impl Reinitialization {
         if *self.shared.active.borrow() || self.active_iteration.is_none() {
             return;
         }
-        tracing::info!(generation = stored.generation, "continuing with the last accepted configuration");
+        tracing::info!(
+            generation = stored.generation,
+            "continuing with the last accepted configuration"
+        );
         self.drop_successor().await;
         self.successor = self.active_iteration.take();
         // A live configuration that failed is retried as usual.
-        let unfinished = (self.failures, self.failed.take(), self.retry, std::mem::take(&mut self.pending));
+        let unfinished = (
+            self.failures,
+            self.failed.take(),
+            self.retry,
+            std::mem::take(&mut self.pending),
+        );
         self.hand_over().await;
         if self.active_iteration.is_some() {
             (self.failures, self.failed, self.retry, self.pending) = unfinished;
@@ -57,7 +67,13 @@ impl Reinitialization {
         loop {
             let mut next = self.next_iteration().await;
             next.inheritance.was_active = true;
-            match Box::pin(self.successor.insert(next).prepare(Attempt::LastGood(stored.clone()), None)).await {
+            match Box::pin(
+                self.successor
+                    .insert(next)
+                    .prepare(Attempt::LastGood(stored.clone()), None),
+            )
+            .await
+            {
                 Ok(()) => return Ok(()),
                 Err(StartError::NotAccepted(LoadError::Unresolved(_))) => sleep(BACKOFF.initial).await,
                 Err(error) => return Err(error),
@@ -78,6 +94,10 @@ impl Reinitialization {
             () = sleep(VERDICT_TIMEOUT) => return None,
         };
         self.pending.extend(reasons);
-        Some(snapshot.filter(|_| !self.has_invalid_snapshots()).map_or_else(|| self.live(), Attempt::Snapshot))
+        Some(
+            snapshot
+                .filter(|_| !self.has_invalid_snapshots())
+                .map_or_else(|| self.live(), Attempt::Snapshot),
+        )
     }
 }

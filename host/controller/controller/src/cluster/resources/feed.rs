@@ -46,10 +46,25 @@ impl ResourceFeed {
         settings: SourceSettings,
     ) -> Self {
         let mut watcher = ResourceWatcher::default();
-        watcher.configure(resources.iter().map(|resource| (resource.name.clone(), resource.debounce)));
+        watcher.configure(
+            resources
+                .iter()
+                .map(|resource| (resource.name.clone(), resource.debounce)),
+        );
         let unsynced = resources.iter().map(|resource| resource.name.clone()).collect();
-        let source = Source::start(api, resources.iter().map(|resource| resolution.pinned(resource)), settings);
-        Self { source, watcher, unsynced, hidden, skipped_namespaces: BTreeSet::new(), retained }
+        let source = Source::start(
+            api,
+            resources.iter().map(|resource| resolution.pinned(resource)),
+            settings,
+        );
+        Self {
+            source,
+            watcher,
+            unsynced,
+            hidden,
+            skipped_namespaces: BTreeSet::new(),
+            retained,
+        }
     }
 
     /// Returns the state of each watch.
@@ -140,9 +155,11 @@ impl ResourceFeed {
                 // A listed object can also include another client's change from before haptic's write.
                 RawChange::Upsert(object) if !update.listed && own_writes.contains(object) => continue,
                 RawChange::Upsert(object) => object.reference(),
-                RawChange::Delete(key) => {
-                    ObjectRef { kind: key.kind.clone(), namespace: key.namespace.clone(), name: key.name.clone() }
-                }
+                RawChange::Delete(key) => ObjectRef {
+                    kind: key.kind.clone(),
+                    namespace: key.namespace.clone(),
+                    name: key.name.clone(),
+                },
             };
             if changed.objects.contains(&object) {
                 let change = match effect {
@@ -150,7 +167,8 @@ impl ResourceFeed {
                     Effect::Changed => Change::Changed,
                     Effect::Removed => Change::Removed,
                 };
-                self.watcher.changed(bus, &update.resource, ChangedObject { object, change });
+                self.watcher
+                    .changed(bus, &update.resource, ChangedObject { object, change });
             }
         }
     }
@@ -169,7 +187,10 @@ pub(crate) fn announce_initial_sync(bus: &EventBus, store: &Store) {
             total,
             since: Instant::now(),
         };
-        bus.publish(Event::ResourceIndexUpdated { correlation: bus.correlate(), change });
+        bus.publish(Event::ResourceIndexUpdated {
+            correlation: bus.correlate(),
+            change,
+        });
     }
 }
 
@@ -183,7 +204,9 @@ fn without_hidden(mut update: Update, hidden: &BTreeSet<RawKey>) -> Update {
 
 fn apply(store: &mut Store, update: &Update) -> Changed {
     let changes: Vec<RawChange> = update.changes.iter().map(|(change, _)| change.clone()).collect();
-    store.apply(&update.resource, &changes).expect("the source watches exactly the store's resources")
+    store
+        .apply(&update.resource, &changes)
+        .expect("the source watches exactly the store's resources")
 }
 
 #[cfg(test)]

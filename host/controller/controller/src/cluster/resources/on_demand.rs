@@ -34,7 +34,12 @@ const BACKOFF: Backoff = Backoff {
 impl OnDemandReader {
     /// Creates the reader. Must be called in a Tokio runtime.
     pub(crate) fn new(api: Api, resolution: Resolution) -> Self {
-        Self { api, resolution, runtime: Handle::current(), jitter: Jitter::random() }
+        Self {
+            api,
+            resolution,
+            runtime: Handle::current(),
+            jitter: Jitter::random(),
+        }
     }
 
     async fn get(&self, objects: &Objects, name: &str) -> Result<Option<Value>, ApiError> {
@@ -68,14 +73,16 @@ impl BodyReader for OnDemandReader {
         } else {
             Objects::in_namespace(&self.api, version, &resource.resources, &object.namespace)
         };
-        self.runtime.block_on(self.get(&objects, &object.name)).map_err(|error| {
-            let hint = if error.is_forbidden() {
-                "; the service account lacks the get permission: apply the output of `haptic rbac`"
-            } else {
-                "; nothing new is deployed until the API server responds"
-            };
-            UnreadableBody(format!("{error}{hint}"))
-        })
+        self.runtime
+            .block_on(self.get(&objects, &object.name))
+            .map_err(|error| {
+                let hint = if error.is_forbidden() {
+                    "; the service account lacks the get permission: apply the output of `haptic rbac`"
+                } else {
+                    "; nothing new is deployed until the API server responds"
+                };
+                UnreadableBody(format!("{error}{hint}"))
+            })
     }
 }
 

@@ -72,7 +72,14 @@ struct RoundOutcome {
 impl RetainedObjects {
     pub(crate) fn new(api: &Api, namespace: &str, secret: String, resources: &[WatchedResource]) -> Self {
         let tracked = resources.iter().filter(|spec| spec.retain_on_crd_deletion).map(|spec| {
-            (spec.name.clone(), Tracked { spec: spec.clone(), live: BTreeMap::new(), deleted: BTreeMap::new() })
+            (
+                spec.name.clone(),
+                Tracked {
+                    spec: spec.clone(),
+                    live: BTreeMap::new(),
+                    deleted: BTreeMap::new(),
+                },
+            )
         });
         Self {
             api: api.clone(),
@@ -87,11 +94,16 @@ impl RetainedObjects {
 
     /// Removes the deletions from an update. [`Self::next`] returns those that take effect.
     pub(crate) fn hold_deletions(&mut self, mut update: Update) -> Update {
-        let Some(Tracked { live, deleted, .. }) = self.resources.get_mut(&update.resource) else { return update };
+        let Some(Tracked { live, deleted, .. }) = self.resources.get_mut(&update.resource) else {
+            return update;
+        };
         update.changes.retain(|(change, _)| match change {
             RawChange::Upsert(object) => {
                 live.insert(object.key(), object.clone());
-                if let Some(old) = deleted.remove(&object.key()).filter(|old| old.object.uid() != object.uid()) {
+                if let Some(old) = deleted
+                    .remove(&object.key())
+                    .filter(|old| old.object.uid() != object.uid())
+                {
                     self.replaced.insert(old.object.uid());
                     self.due = Instant::now();
                 }
@@ -99,7 +111,13 @@ impl RetainedObjects {
             }
             RawChange::Delete(key) => {
                 let Some(object) = live.remove(key) else { return true };
-                deleted.insert(key.clone(), DeletedObject { object, state: Retention::Undecided });
+                deleted.insert(
+                    key.clone(),
+                    DeletedObject {
+                        object,
+                        state: Retention::Undecided,
+                    },
+                );
                 self.due = Instant::now();
                 false
             }
@@ -140,11 +158,18 @@ impl RetainedObjects {
 
     /// Returns each resource, and a description of its retained objects if it has any.
     pub(crate) fn reports(&self) -> impl Iterator<Item = (&str, Option<String>)> {
-        self.resources.iter().map(|(name, tracked)| (&**name, self.report(tracked)))
+        self.resources
+            .iter()
+            .map(|(name, tracked)| (&**name, self.report(tracked)))
     }
 
     fn report(&self, tracked: &Tracked) -> Option<String> {
-        let retained = || tracked.deleted.values().filter(|deleted| deleted.state != Retention::Undecided);
+        let retained = || {
+            tracked
+                .deleted
+                .values()
+                .filter(|deleted| deleted.state != Retention::Undecided)
+        };
         let count = Some(retained().count()).filter(|count| *count > 0)?;
         let names = retained().take(NAMED_OBJECTS).map(|deleted| deleted.object.reference());
         let definition = tracked.definition();
@@ -152,7 +177,10 @@ impl RetainedObjects {
         let secret = &self.secret;
         let storage = match &self.error {
             None => format!("they are stored in {secret}"),
-            Some(error) => format!("a restart may lose them, because {secret} is not usable: {}", ErrorChain(error)),
+            Some(error) => format!(
+                "a restart may lose them, because {secret} is not usable: {}",
+                ErrorChain(error)
+            ),
         };
         Some(format!(
             "objects that were deleted with the CRD {definition} stay in use ({count}, such as {names}); {storage}"
@@ -164,9 +192,12 @@ impl RetainedObjects {
         let secret = self.secret.clone();
         let replaced = self.replaced.clone();
         let tracked = || self.resources.values();
-        let undecided: Vec<_> =
-            tracked().map(|resource| (resource.definition(), resource.objects(Retention::Undecided))).collect();
-        let mut retained: Vec<_> = tracked().flat_map(|resource| resource.objects(Retention::Unrecorded)).collect();
+        let undecided: Vec<_> = tracked()
+            .map(|resource| (resource.definition(), resource.objects(Retention::Undecided)))
+            .collect();
+        let mut retained: Vec<_> = tracked()
+            .flat_map(|resource| resource.objects(Retention::Unrecorded))
+            .collect();
         Box::pin(async move {
             let mut verdicts = BTreeMap::new();
             for (name, objects) in undecided {
@@ -190,7 +221,10 @@ impl RetainedObjects {
                     retained.extend(is_retained.then_some(object));
                 }
             }
-            RoundOutcome { verdicts, record: secret.update(retained, &replaced).await }
+            RoundOutcome {
+                verdicts,
+                record: secret.update(retained, &replaced).await,
+            }
         })
     }
 
@@ -203,7 +237,12 @@ impl RetainedObjects {
                 changes.extend(tracked.apply_record(record, &mut self.replaced));
             }
             if !changes.is_empty() {
-                updates.push(Update { resource: name.clone(), changes, listed: true, synced: false });
+                updates.push(Update {
+                    resource: name.clone(),
+                    changes,
+                    listed: true,
+                    synced: false,
+                });
             }
         }
         if let (Err(error), None) = (&record, &self.error) {
@@ -215,7 +254,9 @@ impl RetainedObjects {
             || self.replaced.len() > known
             || self.error.as_ref().is_some_and(RecordError::is_transient);
         if is_unfinished || deleted().next().is_some() {
-            self.due = self.due.min(Instant::now() + if is_unfinished { RETRY_INTERVAL } else { POLL_INTERVAL });
+            self.due = self
+                .due
+                .min(Instant::now() + if is_unfinished { RETRY_INTERVAL } else { POLL_INTERVAL });
         }
         updates
     }
@@ -227,11 +268,19 @@ impl Tracked {
     /// Returns the name of the CRD.
     fn definition(&self) -> String {
         let object = self.deleted.values().next();
-        format!("{}.{}", self.spec.resources, object.map_or("", |deleted| deleted.object.group()))
+        format!(
+            "{}.{}",
+            self.spec.resources,
+            object.map_or("", |deleted| deleted.object.group())
+        )
     }
 
     fn objects(&self, state: Retention) -> Vec<Arc<RawObject>> {
-        self.deleted.values().filter(|deleted| deleted.state == state).map(|deleted| deleted.object.clone()).collect()
+        self.deleted
+            .values()
+            .filter(|deleted| deleted.state == state)
+            .map(|deleted| deleted.object.clone())
+            .collect()
     }
 
     fn apply_verdicts(&mut self, verdicts: &BTreeMap<String, bool>) -> Vec<(RawChange, Effect)> {
@@ -254,15 +303,24 @@ impl Tracked {
             if let Some(live) = self.live.get(key) {
                 // With an equal UID, the watch is about to deliver the deletion.
                 replaced.extend((live.uid() != uid).then_some(uid));
-            } else if let Some(deleted) =
-                self.deleted.get_mut(key).filter(|deleted| deleted.state != Retention::Recorded)
+            } else if let Some(deleted) = self
+                .deleted
+                .get_mut(key)
+                .filter(|deleted| deleted.state != Retention::Recorded)
             {
                 if deleted.object.uid() == uid {
                     deleted.state = Retention::Recorded;
                 }
             } else if !replaced.contains(&uid) {
-                let recorded = DeletedObject { object: object.clone(), state: Retention::Recorded };
-                if self.deleted.insert(key.clone(), recorded).is_none_or(|old| old.object.uid() != uid) {
+                let recorded = DeletedObject {
+                    object: object.clone(),
+                    state: Retention::Recorded,
+                };
+                if self
+                    .deleted
+                    .insert(key.clone(), recorded)
+                    .is_none_or(|old| old.object.uid() != uid)
+                {
                     changes.push((RawChange::Upsert(object.clone()), Effect::Added));
                 }
             }
@@ -272,7 +330,9 @@ impl Tracked {
 
     fn release(&mut self, mut is_released: impl FnMut(&mut DeletedObject) -> bool) -> Vec<(RawChange, Effect)> {
         let released = self.deleted.extract_if(.., |_, deleted| is_released(deleted));
-        released.map(|(key, _)| (RawChange::Delete(key), Effect::Removed)).collect()
+        released
+            .map(|(key, _)| (RawChange::Delete(key), Effect::Removed))
+            .collect()
     }
 }
 
@@ -281,7 +341,9 @@ async fn read_definition(api: &Api, name: &str) -> Result<Option<Value>, ApiErro
     let mut found = None;
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
     definitions
-        .for_each("", &format!("metadata.name={name}"), |mut metadata| found = Some(metadata["metadata"].take()))
+        .for_each("", &format!("metadata.name={name}"), |mut metadata| {
+            found = Some(metadata["metadata"].take())
+        })
         .await?;
     Ok(found)
 }

@@ -59,7 +59,11 @@ impl Resolution {
                 Err(error) => return Err(ResolveError::Api(error)),
             }
         }
-        if missing.is_empty() { Ok(Self(resolved)) } else { Err(ResolveError::NotServed(missing)) }
+        if missing.is_empty() {
+            Ok(Self(resolved))
+        } else {
+            Err(ResolveError::NotServed(missing))
+        }
     }
 
     /// Returns the watch to start. A resource with several candidate versions is pinned to the resolved one.

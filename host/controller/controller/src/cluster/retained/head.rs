@@ -89,13 +89,18 @@ pub(super) struct AcceptedSecrets<'a> {
 impl Head {
     /// Returns the checkpoint unless a newer plan was sent to the pods.
     pub(super) fn current(&self) -> Option<&Checkpoint> {
-        self.checkpoint.as_ref().filter(|checkpoint| self.intent == Some(checkpoint.plan))
+        self.checkpoint
+            .as_ref()
+            .filter(|checkpoint| self.intent == Some(checkpoint.plan))
     }
 }
 
 impl Secrets {
     pub(super) fn new(api: &Api, owner: &ConfigOwner) -> Self {
-        Self { objects: SECRET.objects(api, &owner.namespace), owner: owner.clone() }
+        Self {
+            objects: SECRET.objects(api, &owner.namespace),
+            owner: owner.clone(),
+        }
     }
 
     /// Reads the head. It is empty if the Secret is missing, damaged or owned by another configuration object.
@@ -108,27 +113,44 @@ impl Secrets {
         let content = self.content(secret, HEAD_KEY);
         let head = serde_json::from_slice::<Head>(&content);
         let is_damaged = head.is_err() && !content.is_empty();
-        Ok(StoredHead { head: head.unwrap_or_default(), resource_version, is_damaged })
+        Ok(StoredHead {
+            head: head.unwrap_or_default(),
+            resource_version,
+            is_damaged,
+        })
     }
 
     /// Replaces the head. The API server reports a conflict if it has changed since `previous` was read.
     pub(super) async fn put_head(&self, head: Head, previous: &StoredHead) -> Result<StoredHead, ApiError> {
         let name = head_name(&self.owner.name);
-        let mut secret = self.secret(&name, HEAD_KEY, &serde_json::to_vec(&head).expect("a head is plain data"));
+        let mut secret = self.secret(
+            &name,
+            HEAD_KEY,
+            &serde_json::to_vec(&head).expect("a head is plain data"),
+        );
         secret.metadata.resource_version.clone_from(&previous.resource_version);
         let written = self.objects.apply(&name, &to_json(&secret)).await?;
-        Ok(StoredHead { head, resource_version: decode_metadata(&written)?.resource_version, is_damaged: false })
+        Ok(StoredHead {
+            head,
+            resource_version: decode_metadata(&written)?.resource_version,
+            is_damaged: false,
+        })
     }
 
     /// Reads a part. Returns `None` if its Secret does not exist.
     pub(super) async fn part(&self, part: impl Display) -> Result<Option<Vec<u8>>, ApiError> {
         let secret = self.objects.get(&part_name(&self.owner.name, part)).await?;
-        secret.map(|secret| Ok(self.content(decode(&secret)?, PART_KEY))).transpose()
+        secret
+            .map(|secret| Ok(self.content(decode(&secret)?, PART_KEY)))
+            .transpose()
     }
 
     pub(super) async fn put_part(&self, part: impl Display, content: &[u8]) -> Result<(), ApiError> {
         let name = part_name(&self.owner.name, part);
-        self.objects.apply(&name, &to_json(&self.secret(&name, PART_KEY, content))).await.map(drop)
+        self.objects
+            .apply(&name, &to_json(&self.secret(&name, PART_KEY, content)))
+            .await
+            .map(drop)
     }
 
     /// Takes over the Secrets that were restored from a backup, so that they are deleted with the configuration.
@@ -141,19 +163,34 @@ impl Secrets {
         // The head comes last, so that an interrupted attempt is repeated.
         for name in secret_names(&self.owner.name).skip(1).chain([head]) {
             if self.has_restored(&name).await? {
-                self.objects.merge(&name, &serde_json::json!({ "metadata": { "ownerReferences": owners } })).await?;
+                self.objects
+                    .merge(&name, &serde_json::json!({ "metadata": { "ownerReferences": owners } }))
+                    .await?;
             }
         }
         Ok(())
     }
 
     async fn has_restored(&self, name: &str) -> Result<bool, ApiError> {
-        Ok(self.objects.get(name).await?.as_ref().map(decode).transpose()?.as_ref().is_some_and(is_restored))
+        Ok(self
+            .objects
+            .get(name)
+            .await?
+            .as_ref()
+            .map(decode)
+            .transpose()?
+            .as_ref()
+            .is_some_and(is_restored))
     }
 
     fn content(&self, secret: Secret, key: &str) -> Vec<u8> {
         let is_ours = is_restored(&secret) || (has_type(&secret) && is_owned_by(&secret.metadata, &self.owner));
-        secret.data.filter(|_| is_ours).and_then(|mut data| data.remove(key)).unwrap_or_default().0
+        secret
+            .data
+            .filter(|_| is_ours)
+            .and_then(|mut data| data.remove(key))
+            .unwrap_or_default()
+            .0
     }
 
     fn secret(&self, name: &str, key: &str, content: &[u8]) -> Secret {
@@ -183,7 +220,16 @@ impl Storage for AcceptedSecrets<'_> {
     }
 
     async fn put_index(&mut self, accepted: Index) -> Result<(), ApiError> {
-        *self.stored = self.secrets.put_head(Head { accepted, ..self.stored.head.clone() }, self.stored).await?;
+        *self.stored = self
+            .secrets
+            .put_head(
+                Head {
+                    accepted,
+                    ..self.stored.head.clone()
+                },
+                self.stored,
+            )
+            .await?;
         Ok(())
     }
 

@@ -94,7 +94,13 @@ impl Recovery {
             "Whether this replica deployed the retained configuration to a pod and still cannot render",
             active.clone(),
         );
-        Self { shared, credentials: None, last_active: Instant::now(), reports: Reports::default(), active }
+        Self {
+            shared,
+            credentials: None,
+            last_active: Instant::now(),
+            reports: Reports::default(),
+            active,
+        }
     }
 
     pub(crate) async fn run(mut self) -> Infallible {
@@ -107,10 +113,14 @@ impl Recovery {
                 self.reports = Reports::default();
                 continue;
             }
-            let Some(observed) = self.shared.config_updates.borrow().clone() else { continue };
+            let Some(observed) = self.shared.config_updates.borrow().clone() else {
+                continue;
+            };
             let Some(owner) = &observed.owner else { continue };
             if let Err(reason) = self.recover(&observed, owner).await {
-                self.reports.send(&self.shared, owner, RecoveryOutcome::Unavailable(&reason)).await;
+                self.reports
+                    .send(&self.shared, owner, RecoveryOutcome::Unavailable(&reason))
+                    .await;
                 interval = BACKOFF.after(previous);
             }
         }
@@ -125,8 +135,11 @@ impl Recovery {
         if shared.config_state.borrow().rejected.is_none() && self.last_active.elapsed() < START_TIMEOUT {
             return false;
         }
-        let lease =
-            shared.config_updates.borrow().as_ref().map_or_else(default_lease_name, |observed| observed.lease());
+        let lease = shared
+            .config_updates
+            .borrow()
+            .as_ref()
+            .map_or_else(default_lease_name, |observed| observed.lease());
         let settings = ElectionSettings::new(&*shared.config.namespace, lease, shared.identity.clone());
         matches!(
             is_held_by_another(&shared.api, &settings, &ElectionClock::new(shared.clock.reader())).await,
@@ -138,7 +151,9 @@ impl Recovery {
         let secrets = Secrets::new(&self.shared.api, owner);
         let head = secrets.head().await?.head;
         // Nothing was ever deployed, as in a new installation.
-        let Some(checkpoint) = &head.checkpoint else { return Ok(()) };
+        let Some(checkpoint) = &head.checkpoint else {
+            return Ok(());
+        };
         let pods = self.pods(observed, checkpoint).await?;
         let summaries = join_all(pods.iter().map(|pod| pod.agent.serving())).await;
         if !summaries.iter().flatten().any(|summary| summary.applied_plan.is_none()) {
@@ -152,7 +167,11 @@ impl Recovery {
         self.check(&files, checkpoint, running.collect()).await?;
 
         let mut outcome = Ok(());
-        for (index, pod) in pods.iter().enumerate().filter(|(index, _)| is_bootstrap(&states[*index])) {
+        for (index, pod) in pods
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| is_bootstrap(&states[*index]))
+        {
             // The configuration check and earlier applies took time, in which a leader may have deployed.
             if !self.is_needed().await || secrets.head().await?.head != head {
                 break;
@@ -165,10 +184,22 @@ impl Recovery {
                 Ok(()) => {
                     self.active.set(1);
                     self.reports
-                        .send(&self.shared, owner, RecoveryOutcome::Active { pod: &pod.name, plan: checkpoint.plan })
+                        .send(
+                            &self.shared,
+                            owner,
+                            RecoveryOutcome::Active {
+                                pod: &pod.name,
+                                plan: checkpoint.plan,
+                            },
+                        )
                         .await;
                 }
-                Err(error) => outcome = Err(Unavailable::Apply { pod: pod.name.clone(), error }),
+                Err(error) => {
+                    outcome = Err(Unavailable::Apply {
+                        pod: pod.name.clone(),
+                        error,
+                    })
+                }
             }
         }
         outcome
@@ -182,19 +213,32 @@ impl Recovery {
         let namespace = &secret.key.namespace;
         let name = &secret.key.name;
         self.credentials.take_if(|known| !known.is_from_secret(namespace, name));
-        let credentials =
-            self.credentials.get_or_insert_with(|| AgentCredentials::new(namespace, name, shared.clock.clone()));
+        let credentials = self
+            .credentials
+            .get_or_insert_with(|| AgentCredentials::new(namespace, name, shared.clock.clone()));
         credentials.update(secret.object.as_ref());
         let connect = client::connect(Some(credentials.identity().ok_or(Unavailable::Credentials)?));
 
-        let labels: Vec<_> = checkpoint.pod_labels.iter().map(|(label, value)| format!("{label}={value}")).collect();
-        let pods =
-            POD.objects(&shared.api, &shared.config.namespace).list(&labels.join(","), ListContent::Whole).await?;
+        let labels: Vec<_> = checkpoint
+            .pod_labels
+            .iter()
+            .map(|(label, value)| format!("{label}={value}"))
+            .collect();
+        let pods = POD
+            .objects(&shared.api, &shared.config.namespace)
+            .list(&labels.join(","), ListContent::Whole)
+            .await?;
         // HAProxy must not start in a terminating pod.
-        let pods = pods.iter().filter_map(decode_pod).filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        let pods = pods
+            .iter()
+            .filter_map(decode_pod)
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none());
         let agents = pods.filter_map(|pod| {
             let agent = connect(&Endpoint::Tls(agent_address(&pod, shared.agent_port)?));
-            Some(PodAgent { name: pod.metadata.name?, agent })
+            Some(PodAgent {
+                name: pod.metadata.name?,
+                agent,
+            })
         });
         Ok(agents.collect())
     }
@@ -210,13 +254,19 @@ impl Recovery {
         if versions.is_empty() {
             versions.insert(self.shared.gate.haproxy);
         }
-        let bounds = ConfigCheckBudget { time: checkpoint.check_timeout, memory: checkpoint.check_memory };
+        let bounds = ConfigCheckBudget {
+            time: checkpoint.check_timeout,
+            memory: checkpoint.check_memory,
+        };
         let cancel_on_drop = CancelOnDrop::default();
         for haproxy in versions {
             let checker = self.shared.gate.checker.clone();
             let files = files.clone();
             let cancelled = cancel_on_drop.cancellation();
-            let ask = ConfigCheckRequest { haproxy, budget: bounds };
+            let ask = ConfigCheckRequest {
+                haproxy,
+                budget: bounds,
+            };
             let error = match spawn_blocking(move || checker.check(&files, ask, &cancelled)).await {
                 // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.
                 Ok(ConfigCheckResult::Passed { .. } | ConfigCheckResult::Unavailable { .. }) => continue,
@@ -252,8 +302,9 @@ pub(super) async fn read_modules(
     }
     match read_archive(secrets, owner, checkpoint.parts.len(), &checkpoint.module_parts).await {
         Ok(files) => {
-            let modules =
-                files.values().map(|module| (module.sha256(), ModuleCode::uncompiled(module.content.bytes().clone())));
+            let modules = files
+                .values()
+                .map(|module| (module.sha256(), ModuleCode::uncompiled(module.content.bytes().clone())));
             Ok(Arc::new(modules.collect()))
         }
         Err(Unavailable::Damaged(_)) => Ok(RequestModules::default()),
@@ -270,11 +321,18 @@ async fn read_archive(
     let damaged = |index| Unavailable::Damaged(part_name(&owner.name, index));
     let mut archive = Vec::new();
     for (index, digest) in (first..).zip(parts) {
-        let part = secrets.part(index).await?.filter(|content| Digest::compute(content) == *digest);
+        let part = secrets
+            .part(index)
+            .await?
+            .filter(|content| Digest::compute(content) == *digest);
         archive.extend(part.ok_or_else(|| damaged(index))?);
     }
     let files = spawn_blocking(move || decode(&archive)).await;
-    files.ok().and_then(Result::ok).map(Arc::new).ok_or_else(|| damaged(first))
+    files
+        .ok()
+        .and_then(Result::ok)
+        .map(Arc::new)
+        .ok_or_else(|| damaged(first))
 }
 
 /// Reads the state of every pod, in order. Fails unless each pod either runs `plan` or has no configuration.
@@ -283,7 +341,10 @@ async fn agreeing_states(pods: &[PodAgent], plan: PlanId, query: StateQuery) -> 
     let verified = pods.iter().zip(states).map(|(pod, state)| match state {
         Ok(state) if agrees(&state, plan) => Ok(state),
         Ok(_) => Err(Unavailable::Differs(pod.name.clone())),
-        Err(error) => Err(Unavailable::Unreachable { pod: pod.name.clone(), error: error.to_string() }),
+        Err(error) => Err(Unavailable::Unreachable {
+            pod: pod.name.clone(),
+            error: error.to_string(),
+        }),
     });
     verified.collect()
 }

@@ -21,12 +21,14 @@ pub(super) struct Reports {
 impl Reports {
     pub(super) async fn send(&mut self, shared: &ProcessContext, owner: &ConfigOwner, outcome: RecoveryOutcome<'_>) {
         let (reason, summary) = match outcome {
-            RecoveryOutcome::Active { pod, plan } => {
-                ("RetainedConfigActive", format!("pod {pod} runs the retained plan {}", plan.0.short()))
-            }
-            RecoveryOutcome::Unavailable(cause) => {
-                ("RetainedConfigUnavailable", format!("new pods cannot get the retained configuration: {cause}"))
-            }
+            RecoveryOutcome::Active { pod, plan } => (
+                "RetainedConfigActive",
+                format!("pod {pod} runs the retained plan {}", plan.0.short()),
+            ),
+            RecoveryOutcome::Unavailable(cause) => (
+                "RetainedConfigUnavailable",
+                format!("new pods cannot get the retained configuration: {cause}"),
+            ),
         };
         if self.last == summary {
             return;
@@ -39,7 +41,10 @@ impl Reports {
 
         // The name is the same on every replica, so they do not report one outcome twice.
         let prefix = owner.name[..owner.name.floor_char_boundary(200)].trim_end_matches(['.', '-']);
-        let name = format!("{prefix}.haptic-{}", Digest::compute(format!("{} {note}", owner.uid).as_bytes()).short());
+        let name = format!(
+            "{prefix}.haptic-{}",
+            Digest::compute(format!("{} {note}", owner.uid).as_bytes()).short()
+        );
         let reporter = Reporter::new(&shared.identity);
         let warning = Warning {
             name: &name,

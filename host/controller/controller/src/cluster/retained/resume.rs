@@ -24,17 +24,28 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let restored = read_with_retries(shared).await;
     let losses = restored.report_damage();
     let Restored { objects, last_good, .. } = restored;
-    let inheritance = Inheritance { last_good, was_active: false, losses };
+    let inheritance = Inheritance {
+        last_good,
+        was_active: false,
+        losses,
+    };
     let config = objects.as_ref().and_then(|objects| objects.configs.first().cloned());
-    let Some((objects, config)) = objects.zip(config) else { return (None, inheritance) };
-    let Some(key) = credentials_secret_key(&config) else { return (None, inheritance) };
+    let Some((objects, config)) = objects.zip(config) else {
+        return (None, inheritance);
+    };
+    let Some(key) = credentials_secret_key(&config) else {
+        return (None, inheritance);
+    };
     // The live configuration may name another Secret.
     shared.credentials_in_use.send_replace(Some(key.clone()));
     let secret =
         |observed: &Option<Arc<ObservedConfig>>| observed.as_ref()?.secret(|candidate| *candidate == key).cloned();
     let mut updates = shared.config_updates.clone();
-    let credentials =
-        updates.wait_for(|observed| secret(observed).is_some()).await.ok().and_then(|observed| secret(&observed));
+    let credentials = updates
+        .wait_for(|observed| secret(observed).is_some())
+        .await
+        .ok()
+        .and_then(|observed| secret(&observed));
     let observed = ObservedConfig {
         objects,
         credentials_in_use: credentials.clone(),
@@ -65,9 +76,14 @@ async fn read_with_retries(shared: &ProcessContext) -> Restored {
 
 async fn read(shared: &ProcessContext) -> Result<Restored, ApiError> {
     let live = shared.observed().await;
-    let Some(owner) = &live.owner else { return Ok(Restored::default()) };
+    let Some(owner) = &live.owner else {
+        return Ok(Restored::default());
+    };
     let secrets = Secrets::new(&shared.api, owner);
-    let storage = AcceptedSecrets { secrets: &secrets, stored: &mut secrets.head().await? };
+    let storage = AcceptedSecrets {
+        secrets: &secrets,
+        stored: &mut secrets.head().await?,
+    };
     let mut restored = restore(&storage, live.objects.clone(), shared.gate.loader.modules().clone()).await?;
     if storage.stored.is_damaged {
         restored.damaged.push("head".to_owned());

@@ -42,7 +42,10 @@ struct Leader {
 
 impl Leader {
     fn new(server: &FakeApi, epoch: u64) -> Self {
-        let observed = Arc::new(ObservedConfig { owner: Some(owner()), ..ObservedConfig::default() });
+        let observed = Arc::new(ObservedConfig {
+            owner: Some(owner()),
+            ..ObservedConfig::default()
+        });
         let state = watch::Sender::new(TermState::default());
         let config_writer = RetainedConfigWriter::new(create_fetcher(tempfile::tempdir().unwrap().path()).unwrap());
         let writer = Writer::new(
@@ -53,7 +56,10 @@ impl Leader {
             Arc::default(),
         );
         state.send_modify(|state| {
-            state.settings = Arc::new(TermSettings { lease: "leader".to_owned(), ..TermSettings::default() });
+            state.settings = Arc::new(TermSettings {
+                lease: "leader".to_owned(),
+                ..TermSettings::default()
+            });
             state.apply_event(&Event::BecameLeader { correlation: ID, epoch });
         });
         Self { state, writer }
@@ -72,7 +78,11 @@ impl Leader {
 }
 
 fn owner() -> ConfigOwner {
-    ConfigOwner { namespace: "edge".into(), name: "shop".into(), uid: "uid-1".into() }
+    ConfigOwner {
+        namespace: "edge".into(),
+        name: "shop".into(),
+        uid: "uid-1".into(),
+    }
 }
 
 async fn head(server: &FakeApi) -> Head {
@@ -80,16 +90,29 @@ async fn head(server: &FakeApi) -> Head {
 }
 
 async fn restore(server: &FakeApi) -> Result<Arc<FileSet>, Unavailable> {
-    read_files(&Secrets::new(&server.api, &owner()), &owner(), head(server).await.current().unwrap()).await
+    read_files(
+        &Secrets::new(&server.api, &owner()),
+        &owner(),
+        head(server).await.current().unwrap(),
+    )
+    .await
 }
 
 fn scheduled(render: &Arc<Render>) -> Event {
-    Event::DeploymentScheduled { correlation: ID, render: render.clone(), pods: [pod("one")].into() }
+    Event::DeploymentScheduled {
+        correlation: ID,
+        render: render.clone(),
+        pods: [pod("one")].into(),
+    }
 }
 
 fn completed(render: &Arc<Render>, outcome: PodOutcome) -> Event {
     let reports = [pod_report("one", render.plan(), outcome)].into();
-    Event::DeploymentCompleted { correlation: ID, render: render.clone(), reports }
+    Event::DeploymentCompleted {
+        correlation: ID,
+        render: render.clone(),
+        reports,
+    }
 }
 
 fn checked(render: &Arc<Render>, verdict: GateVerdict) -> Event {
@@ -102,13 +125,18 @@ fn checked(render: &Arc<Render>, verdict: GateVerdict) -> Event {
         duration: Duration::ZERO,
         quarantined: 0,
     };
-    Event::RenderGateCompleted { correlation: ID, outcome: Arc::new(outcome), render: render.clone() }
+    Event::RenderGateCompleted {
+        correlation: ID,
+        outcome: Arc::new(outcome),
+        render: render.clone(),
+    }
 }
 
 /// Returns a render with a certificate of `bytes` bytes that do not compress.
 fn with_certificate(seq: u64, text: &str, bytes: usize) -> Arc<Render> {
-    let content: Vec<u8> =
-        (0..bytes / 32).flat_map(|block| *Digest::compute(&block.to_le_bytes()).as_bytes()).collect();
+    let content: Vec<u8> = (0..bytes / 32)
+        .flat_map(|block| *Digest::compute(&block.to_le_bytes()).as_bytes())
+        .collect();
     let mut render = (*render(seq, text)).clone();
     let path = FilePath::new("ssl/site.pem").unwrap();
     Arc::make_mut(&mut render.output.rendered.files).insert(path.clone(), File::new(path, FileKind::Cert, content));
@@ -140,7 +168,11 @@ async fn retains_the_modules_that_checks_use() {
         "tenant": "shop", "owner": "Ingress/web", "kind": { "plugin": plugin }, "settings": {}, "secrets": {},
         "timeout_ms": 1, "on_failure": "deny",
     });
-    let file = File::new(FilePath::new("general/request-checks/1.json").unwrap(), FileKind::General, check.to_string());
+    let file = File::new(
+        FilePath::new("general/request-checks/1.json").unwrap(),
+        FileKind::General,
+        check.to_string(),
+    );
     let mut checked = (*render(1, "a")).clone();
     Arc::make_mut(&mut checked.output.rendered.files).insert(file.path.clone(), file);
     checked.output.rendered.modules = Arc::new(
@@ -167,8 +199,11 @@ async fn only_the_newest_acknowledged_plan_is_eligible() {
     leader.retain(&first).await;
     assert_eq!(restore(&server).await.unwrap(), first.output.rendered.files);
 
-    for event in [scheduled(&second), completed(&second, PodOutcome::Scheduled), completed(&second, PodOutcome::Failed)]
-    {
+    for event in [
+        scheduled(&second),
+        completed(&second, PodOutcome::Scheduled),
+        completed(&second, PodOutcome::Failed),
+    ] {
         leader.take(event);
         leader.writer.flush().await;
         assert_eq!(head(&server).await.current(), None);
@@ -203,7 +238,10 @@ async fn burst_of_changes_costs_one_write_and_checkpoint_skips_unchanged_certifi
     }
     assert_eq!(server.writes("") - before, 1);
     leader.retain(&with_certificate(50, "b", 64)).await;
-    assert_eq!((server.writes("shop-retained-0"), server.writes("shop-retained-1")), (1, 2));
+    assert_eq!(
+        (server.writes("shop-retained-0"), server.writes("shop-retained-1")),
+        (1, 2)
+    );
 
     leader.retain(&render(51, "no certificate")).await;
     let leftover = Secrets::new(&server.api, &owner()).part(1).await.unwrap();
@@ -215,14 +253,23 @@ async fn damaged_part_is_reported_and_the_next_drift_check_repairs_it() {
     let server = FakeApi::start().await;
     let mut leader = Leader::new(&server, 1);
     leader.retain(&render(1, "a")).await;
-    server.put(&format!("{SECRETS}/shop-retained-0"), &json!({ "data": { "part.v1.zst": "AAAA" } }));
+    server.put(
+        &format!("{SECRETS}/shop-retained-0"),
+        &json!({ "data": { "part.v1.zst": "AAAA" } }),
+    );
     assert!(matches!(restore(&server).await, Err(Unavailable::Damaged(name)) if name == "shop-retained-0"));
     leader.take(Event::DriftPreventionTriggered { correlation: ID });
     leader.writer.flush().await;
     assert!(restore(&server).await.is_ok());
 
-    let recreated = ConfigOwner { uid: "uid-2".into(), ..owner() };
-    assert_eq!(Secrets::new(&server.api, &recreated).head().await.unwrap().head, Head::default());
+    let recreated = ConfigOwner {
+        uid: "uid-2".into(),
+        ..owner()
+    };
+    assert_eq!(
+        Secrets::new(&server.api, &recreated).head().await.unwrap().head,
+        Head::default()
+    );
 }
 
 #[tokio::test]
@@ -241,15 +288,25 @@ async fn lower_epoch_overwrites_a_higher_one_only_if_it_is_the_leases_epoch() {
 
 #[test]
 fn recovery_is_needed_only_until_a_render_of_the_term_passes() {
-    let error = Arc::new(PipelineError { phase: Phase::Render, findings: Vec::new() });
-    let failed = Event::ReconciliationFailed { correlation: ID, error, trigger: trigger() };
+    let error = Arc::new(PipelineError {
+        phase: Phase::Render,
+        findings: Vec::new(),
+    });
+    let failed = Event::ReconciliationFailed {
+        correlation: ID,
+        error,
+        trigger: trigger(),
+    };
     for failure in [failed, checked(&render(1, "a"), rejected_verdict())] {
         let mut state = TermState::default();
         state.apply_event(&failure);
         assert!(state.render_error.is_some());
         state.apply_event(&checked(&render(2, "b"), GateVerdict::Passed));
         state.apply_event(&failure);
-        assert_eq!(state.render_error, None, "the scheduler gives new pods the render that passed");
+        assert_eq!(
+            state.render_error, None,
+            "the scheduler gives new pods the render that passed"
+        );
     }
 }
 
@@ -258,13 +315,30 @@ async fn pod_agrees_if_it_is_new_or_runs_exactly_the_retained_plan() {
     let plan = render(1, "a").plan();
     let other = Some(render(2, "b").plan());
     let new = FakeAgent::new().state(StateQuery::Recorded).await.unwrap();
-    let runs = AgentState { applied_plan: Some(plan), running_plan: Some(plan), ..new.clone() };
+    let runs = AgentState {
+        applied_plan: Some(plan),
+        running_plan: Some(plan),
+        ..new.clone()
+    };
     assert!(agrees(&new, plan) && agrees(&runs, plan));
     for state in [
-        AgentState { applied_plan: other, running_plan: other, ..new.clone() },
-        AgentState { running_plan: other, ..runs.clone() },
-        AgentState { reload_pending: true, ..runs.clone() },
-        AgentState { lkg_plan: other, ..new.clone() },
+        AgentState {
+            applied_plan: other,
+            running_plan: other,
+            ..new.clone()
+        },
+        AgentState {
+            running_plan: other,
+            ..runs.clone()
+        },
+        AgentState {
+            reload_pending: true,
+            ..runs.clone()
+        },
+        AgentState {
+            lkg_plan: other,
+            ..new.clone()
+        },
         AgentState { api_version: 2, ..new },
     ] {
         assert!(!agrees(&state, plan), "{state:?}");

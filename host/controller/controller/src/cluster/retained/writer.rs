@@ -122,7 +122,10 @@ impl Writer {
     pub(crate) async fn flush(&mut self) {
         self.next_checkpoint = Instant::now();
         self.retained_config.expedite();
-        match timeout(FLUSH_TIMEOUT, self.sync()).await.unwrap_or(Err(ApiError::TimedOut(FLUSH_TIMEOUT))) {
+        match timeout(FLUSH_TIMEOUT, self.sync())
+            .await
+            .unwrap_or(Err(ApiError::TimedOut(FLUSH_TIMEOUT)))
+        {
             // In a conflict, the next leader has taken over the Secrets.
             Err(error) if !error.is_conflict() => {
                 tracing::warn!(%error, "cannot store the last retained configuration");
@@ -134,21 +137,34 @@ impl Writer {
     /// Brings the Secrets up to date. Returns when a postponed checkpoint is due.
     pub(super) async fn sync(&mut self) -> Result<Option<Instant>, ApiError> {
         let state = self.state.borrow_and_update().clone();
-        let owner = self.config_updates.borrow().as_ref().and_then(|observed| observed.owner.clone());
+        let owner = self
+            .config_updates
+            .borrow()
+            .as_ref()
+            .and_then(|observed| observed.owner.clone());
         let has_content = state.intent.is_some() || state.last_good.is_some();
-        let Some(owner) = owner.filter(|_| has_content) else { return Ok(None) };
+        let Some(owner) = owner.filter(|_| has_content) else {
+            return Ok(None);
+        };
         let secrets = Secrets::new(&self.api, &owner);
-        let mut cache =
-            match self.cache.take().filter(|cache| cache.owner == owner && cache.resync_count == state.resync_count) {
-                Some(cache) => cache,
-                None => self.read(&secrets, owner, &state).await?,
-            };
+        let mut cache = match self
+            .cache
+            .take()
+            .filter(|cache| cache.owner == owner && cache.resync_count == state.resync_count)
+        {
+            Some(cache) => cache,
+            None => self.read(&secrets, owner, &state).await?,
+        };
         let mut due = Vec::new();
         if !cache.fenced {
             let head = &cache.stored.head;
             let intent = state.intent.map(|(_, plan)| plan).or(head.intent);
             if head.epoch != state.epoch || head.current().is_some_and(|current| Some(current.plan) != intent) {
-                let marked = Head { epoch: state.epoch, intent, ..head.clone() };
+                let marked = Head {
+                    epoch: state.epoch,
+                    intent,
+                    ..head.clone()
+                };
                 cache.stored = secrets.put_head(marked, &cache.stored).await?;
             }
             due.extend(self.sync_accepted(&secrets, &mut cache, &state).await?);
@@ -163,7 +179,13 @@ impl Writer {
         }
         // A warning about a failed write stays until all writes succeed.
         if !cache.fenced && cache.accepted != Parts::Forbidden && due.is_empty() {
-            self.report(self.retained_config.warnings().into_iter().chain(self.oversize.clone()).collect());
+            self.report(
+                self.retained_config
+                    .warnings()
+                    .into_iter()
+                    .chain(self.oversize.clone())
+                    .collect(),
+            );
         }
         self.cache = Some(cache);
         Ok(due.into_iter().min())
@@ -175,15 +197,25 @@ impl Writer {
         cache: &mut Cache,
         state: &TermState,
     ) -> Result<Option<Instant>, ApiError> {
-        let Some(config) = state.settings.config.as_ref().filter(|_| cache.accepted != Parts::Forbidden) else {
+        let Some(config) = state
+            .settings
+            .config
+            .as_ref()
+            .filter(|_| cache.accepted != Parts::Forbidden)
+        else {
             return Ok(None);
         };
-        let mut storage = AcceptedSecrets { secrets, stored: &mut cache.stored };
+        let mut storage = AcceptedSecrets {
+            secrets,
+            stored: &mut cache.stored,
+        };
         let sync = async {
             if std::mem::replace(&mut cache.accepted, Parts::Verified) == Parts::Unverified {
                 self.retained_config.verify(&storage).await?;
             }
-            self.retained_config.sync(&mut storage, config, state.last_good.as_ref()).await
+            self.retained_config
+                .sync(&mut storage, config, state.last_good.as_ref())
+                .await
         };
         match sync.await {
             Ok(due) => Ok(due),
@@ -216,8 +248,15 @@ impl Writer {
         // Epochs restart if the Lease and all pods are deleted, so a higher one fences only if the Lease has moved on.
         let mut fenced = stored.head.epoch > state.epoch;
         if fenced {
-            let lease = LEASE.objects(&self.api, &owner.namespace).get(&state.settings.lease).await?;
-            let annotations = lease.as_ref().map(decode_metadata).transpose()?.and_then(|lease| lease.annotations);
+            let lease = LEASE
+                .objects(&self.api, &owner.namespace)
+                .get(&state.settings.lease)
+                .await?;
+            let annotations = lease
+                .as_ref()
+                .map(decode_metadata)
+                .transpose()?
+                .and_then(|lease| lease.annotations);
             fenced = annotations.unwrap_or_default().get(FENCING_EPOCH) != Some(&state.epoch.to_string());
         }
         let mut parts = Vec::new();
@@ -226,23 +265,40 @@ impl Writer {
         {
             parts.push(Digest::compute(&content));
         }
-        Ok(Cache { owner, resync_count: state.resync_count, stored, parts, fenced, accepted: Parts::Unverified })
+        Ok(Cache {
+            owner,
+            resync_count: state.resync_count,
+            stored,
+            parts,
+            fenced,
+            accepted: Parts::Unverified,
+        })
     }
 
     async fn write_checkpoint(
         &mut self,
         secrets: &Secrets,
         cache: &mut Cache,
-        Acknowledged { plan, files, modules, .. }: &Acknowledged,
+        Acknowledged {
+            plan, files, modules, ..
+        }: &Acknowledged,
         state: &TermState,
     ) -> Result<(), ApiError> {
         let started = Instant::now();
         let mut encoder = std::mem::take(&mut self.encoder);
         let files = files.clone();
         let modules = modules.clone();
-        let encode = move || (encoder.encode(&files), encoder.encode_modules(&used_modules(&files, &modules)), encoder);
+        let encode = move || {
+            (
+                encoder.encode(&files),
+                encoder.encode_modules(&used_modules(&files, &modules)),
+                encoder,
+            )
+        };
         // The task is lost only when the runtime shuts down.
-        let Ok((parts, mut module_parts, encoder)) = spawn_blocking(encode).await else { return Ok(()) };
+        let Ok((parts, mut module_parts, encoder)) = spawn_blocking(encode).await else {
+            return Ok(());
+        };
         self.encoder = encoder;
         if parts.len() > MAX_PARTS {
             let loss = format!("the compressed configuration has more than {MAX_PARTS} MB, so new pods get none");
@@ -263,7 +319,9 @@ impl Writer {
         let count = all.len().max(cache.parts.len());
         cache.parts.resize(count, empty);
         for index in 0..count {
-            let (content, digest) = all.get(index).map_or((&[][..], empty), |part| (&part.content, part.digest));
+            let (content, digest) = all
+                .get(index)
+                .map_or((&[][..], empty), |part| (&part.content, part.digest));
             if cache.parts[index] != digest {
                 secrets.put_part(index, content).await?;
                 cache.parts[index] = digest;
@@ -273,7 +331,14 @@ impl Writer {
             plan: plan.id,
             parts: parts.iter().map(|part| part.digest).collect(),
             module_parts: module_parts.iter().map(|part| part.digest).collect(),
-            binds: plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect(),
+            binds: plan
+                .binds
+                .iter()
+                .map(|bind| BindAddress {
+                    address: bind.address,
+                    port: bind.port,
+                })
+                .collect(),
             pod_labels: state.settings.pod_labels.clone(),
             haproxy: state.haproxy.clone(),
             min_haproxy: state.settings.min_haproxy,
@@ -282,7 +347,11 @@ impl Writer {
         };
         // A plan that was sent meanwhile has already superseded this checkpoint.
         let intent = self.state.borrow().intent.map_or(plan.id, |(_, newest)| newest);
-        let head = Head { intent: Some(intent), checkpoint: Some(checkpoint), ..cache.stored.head.clone() };
+        let head = Head {
+            intent: Some(intent),
+            checkpoint: Some(checkpoint),
+            ..cache.stored.head.clone()
+        };
         cache.stored = secrets.put_head(head, &cache.stored).await?;
         self.next_checkpoint = next_write(started);
         tracing::debug!(plan = %plan.id.0.short(), parts = parts.len(), "stored the retained configuration");
@@ -294,7 +363,9 @@ impl Cache {
     fn holds(&self, settled: &Acknowledged, state: &TermState) -> bool {
         self.stored.head.current().is_some_and(|checkpoint| {
             checkpoint.plan == settled.plan.id
-                && self.parts.starts_with(&[checkpoint.parts.as_slice(), &checkpoint.module_parts].concat())
+                && self
+                    .parts
+                    .starts_with(&[checkpoint.parts.as_slice(), &checkpoint.module_parts].concat())
                 && (&checkpoint.pod_labels, &checkpoint.haproxy) == (&state.settings.pod_labels, &state.haproxy)
                 && checkpoint.min_haproxy == state.settings.min_haproxy
         })

@@ -39,9 +39,22 @@ pub(super) struct WebhookCertificate {
 impl WebhookCertificate {
     /// Creates the loader. The process is not ready until a certificate is loaded.
     pub(super) fn new(directory: PathBuf, health: Health, clock: WallClock) -> Self {
-        health.require(COMPONENT, Some(format!("{} has not been read yet", directory.display())));
-        let reloader = Arc::new(CertificateReloader::new(directory.join("tls.crt"), directory.join("tls.key")));
-        Self { directory, health, clock, reloader, started: Instant::now(), awaits_mount: AtomicBool::new(false) }
+        health.require(
+            COMPONENT,
+            Some(format!("{} has not been read yet", directory.display())),
+        );
+        let reloader = Arc::new(CertificateReloader::new(
+            directory.join("tls.crt"),
+            directory.join("tls.key"),
+        ));
+        Self {
+            directory,
+            health,
+            clock,
+            reloader,
+            started: Instant::now(),
+            awaits_mount: AtomicBool::new(false),
+        }
     }
 
     /// Returns the TLS acceptor, or `None` if there is no certificate yet.
@@ -63,7 +76,9 @@ impl WebhookCertificate {
 
     async fn poll(&self) {
         let reloader = self.reloader.clone();
-        let Ok(reload) = tokio::task::spawn_blocking(move || reloader.reload()).await else { return };
+        let Ok(reload) = tokio::task::spawn_blocking(move || reloader.reload()).await else {
+            return;
+        };
         match reload {
             Reload::Unchanged => {}
             Reload::Loaded(not_after) => {

@@ -86,38 +86,72 @@ impl WebhookConfiguration {
     /// Returns findings, each with file and line, if the objects are not a valid configuration.
     pub fn from_objects(objects: &ConfigObjects, names: WebhookNames) -> Result<Self, Vec<Finding>> {
         let candidate = objects.candidate()?;
-        let watched = candidate.resources().map_err(|findings| candidate.sources.all_in_manifests(findings))?;
+        let watched = candidate
+            .resources()
+            .map_err(|findings| candidate.sources.all_in_manifests(findings))?;
         let own = objects.configs.first().map(|config| config.namespace.to_string());
         let namespace = names.namespace.clone().or(own).unwrap_or_default();
-        Ok(Self { names, namespace, rules: rules(&watched) })
+        Ok(Self {
+            names,
+            namespace,
+            rules: rules(&watched),
+        })
     }
 
     /// Returns the object, and the empty copy that the controllers fill. The output is deterministic.
     pub fn manifests(&self) -> [ValidatingWebhookConfiguration; 2] {
-        let metadata = ObjectMeta { name: Some(token_configuration_name(&self.name())), ..ObjectMeta::default() };
-        [self.manifest(), ValidatingWebhookConfiguration { metadata, webhooks: None }]
+        let metadata = ObjectMeta {
+            name: Some(token_configuration_name(&self.name())),
+            ..ObjectMeta::default()
+        };
+        [
+            self.manifest(),
+            ValidatingWebhookConfiguration {
+                metadata,
+                webhooks: None,
+            },
+        ]
     }
 
     fn name(&self) -> String {
-        self.names.name.clone().unwrap_or_else(|| format!("haptic-{}", self.namespace))
+        self.names
+            .name
+            .clone()
+            .unwrap_or_else(|| format!("haptic-{}", self.namespace))
     }
 
     /// Returns the object. It has no webhooks if no resource enables admission.
     fn manifest(&self) -> ValidatingWebhookConfiguration {
         let mut webhooks = Vec::new();
         // The groups are numbered separately, because a webhook that is renamed loses an injected `caBundle`.
-        for (prefix, purpose) in
-            [("admission", Purpose::Writes), ("deletion", Purpose::Deletions), ("lenient", Purpose::Lenient)]
-        {
+        for (prefix, purpose) in [
+            ("admission", Purpose::Writes),
+            ("deletion", Purpose::Deletions),
+            ("lenient", Purpose::Lenient),
+        ] {
             let is_lenient = purpose == Purpose::Lenient;
-            let group: Vec<_> = self.rules.iter().filter(|(scope, _)| scope.is_lenient == is_lenient).collect();
+            let group: Vec<_> = self
+                .rules
+                .iter()
+                .filter(|(scope, _)| scope.is_lenient == is_lenient)
+                .collect();
             for (index, (scope, rules)) in group.iter().enumerate() {
-                let number = if group.len() > 1 { format!("-{index}") } else { String::new() };
+                let number = if group.len() > 1 {
+                    format!("-{index}")
+                } else {
+                    String::new()
+                };
                 webhooks.push(self.webhook(&format!("{prefix}{number}.haptic.rs"), purpose, scope, rules));
             }
         }
-        let metadata = ObjectMeta { name: Some(self.name()), ..ObjectMeta::default() };
-        ValidatingWebhookConfiguration { metadata, webhooks: Some(webhooks) }
+        let metadata = ObjectMeta {
+            name: Some(self.name()),
+            ..ObjectMeta::default()
+        };
+        ValidatingWebhookConfiguration {
+            metadata,
+            webhooks: Some(webhooks),
+        }
     }
 
     /// Returns [`Self::manifests`] as YAML documents.
@@ -142,17 +176,24 @@ impl WebhookConfiguration {
             Purpose::Deletions => (["UPDATE", "DELETE"], FailurePolicy::Ignore),
             Purpose::Lenient => (["CREATE", "UPDATE"], FailurePolicy::Ignore),
         };
-        let rules = rules.iter().cloned().map(|(group, resources, versions)| RuleWithOperations {
-            api_groups: Some(vec![group]),
-            api_versions: Some(versions),
-            resources: Some(vec![resources]),
-            operations: Some(operations.map(str::to_owned).into()),
-            scope: Some("*".to_owned()),
-        });
+        let rules = rules
+            .iter()
+            .cloned()
+            .map(|(group, resources, versions)| RuleWithOperations {
+                api_groups: Some(vec![group]),
+                api_versions: Some(versions),
+                resources: Some(vec![resources]),
+                operations: Some(operations.map(str::to_owned).into()),
+                scope: Some("*".to_owned()),
+            });
         ValidatingWebhook {
             name: name.to_owned(),
             admission_review_versions: vec!["v1".to_owned()],
-            client_config: WebhookClientConfig { service: Some(service), ca_bundle, url: None },
+            client_config: WebhookClientConfig {
+                service: Some(service),
+                ca_bundle,
+                url: None,
+            },
             failure_policy: Some(failure_policy.name().to_owned()),
             match_conditions: purpose.condition().map(|condition| vec![condition]),
             match_policy: Some("Equivalent".to_owned()),
@@ -176,7 +217,10 @@ impl WebhookConfiguration {
         if !namespaces.is_empty() {
             requirements.push(requirement("In", namespaces));
         }
-        LabelSelector { match_expressions: Some(requirements), match_labels: None }
+        LabelSelector {
+            match_expressions: Some(requirements),
+            match_labels: None,
+        }
     }
 }
 
@@ -189,7 +233,10 @@ impl Purpose {
             Self::Deletions => ("deletion", IS_DELETION.to_owned()),
             Self::Lenient => return None,
         };
-        Some(MatchCondition { name: name.to_owned(), expression })
+        Some(MatchCondition {
+            name: name.to_owned(),
+            expression,
+        })
     }
 }
 
@@ -229,10 +276,14 @@ fn rules(watched: &[WatchedResource]) -> BTreeMap<WebhookScope, BTreeSet<Rule>> 
     }
     let mut rules: BTreeMap<WebhookScope, BTreeSet<Rule>> = BTreeMap::new();
     for ((group, resources), (versions, namespaces)) in kinds {
-        let mut enabled =
-            watched.iter().filter(|resource| resource.admission && resource.matches_resource(&group, &resources));
+        let mut enabled = watched
+            .iter()
+            .filter(|resource| resource.admission && resource.matches_resource(&group, &resources));
         let is_lenient = enabled.all(|resource| resource.lenient_admission.is_some());
-        let scope = WebhookScope { is_lenient, namespaces: namespaces.unwrap_or_default() };
+        let scope = WebhookScope {
+            is_lenient,
+            namespaces: namespaces.unwrap_or_default(),
+        };
         rules.entry(scope).or_default().insert((group, resources, versions));
     }
     rules

@@ -42,20 +42,37 @@ struct ObjectAddress {
 impl ApiReader {
     /// Must be called in a Tokio runtime.
     pub(crate) fn new(api: Api, resources: impl IntoIterator<Item = ResolvedResource>) -> Self {
-        let resources = resources.into_iter().map(|resolved| (resolved.resource.name.clone(), resolved)).collect();
-        Self { api, resources, runtime: Handle::current() }
+        let resources = resources
+            .into_iter()
+            .map(|resolved| (resolved.resource.name.clone(), resolved))
+            .collect();
+        Self {
+            api,
+            resources,
+            runtime: Handle::current(),
+        }
     }
 
     /// Resolves a lookup to the one object it can refer to. Returns `None` unless the key is a namespace and a name.
     fn address(&self, read: &Read) -> Option<ObjectAddress> {
-        let Read::Fetch { resource, keys } = read else { return None };
-        let ResolvedResource { resource: spec, api_version } = self.resources.get(resource)?;
+        let Read::Fetch { resource, keys } = read else {
+            return None;
+        };
+        let ResolvedResource {
+            resource: spec,
+            api_version,
+        } = self.resources.get(resource)?;
         let [namespace, name] = &**keys else { return None };
         if !spec.is_indexed_by_names() || !is_valid_name(namespace) || !is_valid_name(name) {
             return None;
         }
         let objects = Objects::in_namespace(&self.api, api_version, &spec.resources, namespace);
-        Some(ObjectAddress { resource: resource.clone(), objects, namespace: namespace.clone(), name: name.clone() })
+        Some(ObjectAddress {
+            resource: resource.clone(),
+            objects,
+            namespace: namespace.clone(),
+            name: name.clone(),
+        })
     }
 }
 
@@ -67,7 +84,10 @@ impl FreshObjects for ApiReader {
             reads.spawn_on(address.read(), &self.runtime);
         }
         let results = self.runtime.block_on(reads.join_all());
-        let mut found = results.into_iter().filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()?;
+        let mut found = results
+            .into_iter()
+            .filter_map(Result::transpose)
+            .collect::<Result<Vec<_>, _>>()?;
         found.sort_by_key(|(resource, change)| match change {
             RawChange::Upsert(object) => (resource.clone(), object.key()),
             RawChange::Delete(key) => (resource.clone(), key.clone()),
@@ -85,10 +105,19 @@ fn is_valid_name(text: &str) -> bool {
 
 impl ObjectAddress {
     async fn read(self) -> Result<Option<(Arc<str>, RawChange)>, Box<Finding>> {
-        let Self { resource, objects, namespace, name } = self;
+        let Self {
+            resource,
+            objects,
+            namespace,
+            name,
+        } = self;
         let cause = match timeout(READ_TIMEOUT, objects.get(&name)).await {
             Ok(Ok(found)) => {
-                let no_location = SourceLocation { file: "".into(), line: 0, column: 0 };
+                let no_location = SourceLocation {
+                    file: "".into(),
+                    line: 0,
+                    column: 0,
+                };
                 let object = found.and_then(|found| RawObject::new(&found, &namespace, no_location));
                 return Ok(object.map(|object| (resource, RawChange::Upsert(Arc::new(object)))));
             }
@@ -99,6 +128,8 @@ impl ObjectAddress {
             Err(_) => format!("timed out after {READ_TIMEOUT:?}"),
         };
         let message = format!("cannot look up {namespace}/{name} of `{resource}` on the API server: {cause}");
-        Err(Box::new(Finding::error(FindingCode::ReadFailed, message).hint("try again in a moment")))
+        Err(Box::new(
+            Finding::error(FindingCode::ReadFailed, message).hint("try again in a moment"),
+        ))
     }
 }

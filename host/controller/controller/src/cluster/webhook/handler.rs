@@ -95,11 +95,18 @@ impl Handler {
         active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>,
         metrics: WebhookMetrics,
     ) -> Self {
-        Self { queue, active_reviewer, metrics, read_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)) }
+        Self {
+            queue,
+            active_reviewer,
+            metrics,
+            read_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
+        }
     }
 
     pub(super) fn router(self, tokens: TokenCheck) -> Router {
-        let router = Router::new().route("/validate", post(validate)).route("/validate/{token}", post(validate));
+        let router = Router::new()
+            .route("/validate", post(validate))
+            .route("/validate/{token}", post(validate));
         router.with_state((self, tokens))
     }
 
@@ -115,18 +122,21 @@ impl Handler {
         let mut label = None;
         let (result, response) = match self.decide(body, budget, &mut label).await {
             Ok((uid, decision)) if access == Access::Decision => respond_without_findings(uid, &decision),
-            Ok((uid, AdmissionDecision::Allowed { warnings })) => {
-                (RequestResult::Allowed, Json(AdmissionResponse::allowed(uid, &warnings)).into_response())
-            }
-            Ok((uid, AdmissionDecision::Denied { causes })) => {
-                (RequestResult::Denied, Json(AdmissionResponse::denied(uid, &causes)).into_response())
-            }
+            Ok((uid, AdmissionDecision::Allowed { warnings })) => (
+                RequestResult::Allowed,
+                Json(AdmissionResponse::allowed(uid, &warnings)).into_response(),
+            ),
+            Ok((uid, AdmissionDecision::Denied { causes })) => (
+                RequestResult::Denied,
+                Json(AdmissionResponse::denied(uid, &causes)).into_response(),
+            ),
             Ok((_, AdmissionDecision::Undetermined(finding))) => {
                 ReviewError::Undetermined { finding }.into_error_response()
             }
             Err(error) => error.into_error_response(),
         };
-        self.metrics.record_response(label.as_deref(), result, started.elapsed());
+        self.metrics
+            .record_response(label.as_deref(), result, started.elapsed());
         response
     }
 
@@ -154,7 +164,11 @@ impl Handler {
     ) -> Result<(String, AdmissionDecision), ReviewError> {
         let started = Instant::now();
         let (permit, request) = self.read(body, budget).await?;
-        let reviewer = self.active_reviewer.borrow().clone().ok_or(ReviewError::NoActiveConfig)?;
+        let reviewer = self
+            .active_reviewer
+            .borrow()
+            .clone()
+            .ok_or(ReviewError::NoActiveConfig)?;
         let registered = reviewer.registered.label(&request);
         let gvk = registered.ok_or_else(|| ReviewError::Unregistered {
             group: request.resource.group.clone(),
@@ -170,8 +184,15 @@ impl Handler {
         if request.operation == Operation::Delete && proposed.proposal.lenient.is_some() {
             return Ok((request.uid, AdmissionDecision::Allowed { warnings: Vec::new() }));
         }
-        let effect = if request.dry_run { Effect::DryRun } else { Effect::Stored };
-        let waiting = self.queue.enqueue(proposed.proposal.clone(), effect).map_err(|_| ReviewError::QueueFull)?;
+        let effect = if request.dry_run {
+            Effect::DryRun
+        } else {
+            Effect::Stored
+        };
+        let waiting = self
+            .queue
+            .enqueue(proposed.proposal.clone(), effect)
+            .map_err(|_| ReviewError::QueueFull)?;
         let remaining = budget.saturating_sub(started.elapsed());
         let decision = match waiting.decision(remaining).await {
             Some(decision) => decision,
@@ -206,17 +227,21 @@ async fn validate(
 
     // Whole seconds keep the budget readable in errors, and the margin covers the rest.
     let waited = Duration::from_secs(started.elapsed().as_secs());
-    handler.respond(body, budget.saturating_sub(waited + MARGIN.min(budget / 4)), access).await
+    handler
+        .respond(body, budget.saturating_sub(waited + MARGIN.min(budget / 4)), access)
+        .await
 }
 
 fn respond_without_findings(uid: String, decision: &AdmissionDecision) -> (RequestResult, Response) {
     match decision {
-        AdmissionDecision::Allowed { .. } => {
-            (RequestResult::Allowed, Json(AdmissionResponse::allowed(uid, &[])).into_response())
-        }
-        AdmissionDecision::Denied { .. } => {
-            (RequestResult::Denied, Json(AdmissionResponse::denied_without_causes(uid)).into_response())
-        }
+        AdmissionDecision::Allowed { .. } => (
+            RequestResult::Allowed,
+            Json(AdmissionResponse::allowed(uid, &[])).into_response(),
+        ),
+        AdmissionDecision::Denied { .. } => (
+            RequestResult::Denied,
+            Json(AdmissionResponse::denied_without_causes(uid)).into_response(),
+        ),
         AdmissionDecision::Undetermined(_) => ReviewError::Withheld.into_error_response(),
     }
 }
@@ -244,7 +269,9 @@ async fn allow_on_version_mismatch(
     let warning = Finding::warning(FindingCode::ConfigInvalid, message)
         .about(Some(proposed.proposal.object.clone()))
         .hint("list only one version in the webhook's rules, with `matchPolicy: Equivalent`");
-    AdmissionDecision::Allowed { warnings: vec![warning] }
+    AdmissionDecision::Allowed {
+        warnings: vec![warning],
+    }
 }
 
 /// The conversion settings of a CRD. Its schemas are large and not needed, so they are not decoded.
@@ -263,8 +290,11 @@ async fn has_no_conversion(request: &AdmissionRequest, api: &Api) -> bool {
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
     let name = format!("{}.{}", request.resource.resource, request.resource.group);
     match timeout(MARGIN / 2, definitions.get(&name)).await {
-        Ok(Ok(Some(definition))) => CrdConversion::deserialize(&definition)
-            .is_ok_and(|crd| crd.spec.conversion.is_none_or(|conversion| conversion.strategy == "None")),
+        Ok(Ok(Some(definition))) => CrdConversion::deserialize(&definition).is_ok_and(|crd| {
+            crd.spec
+                .conversion
+                .is_none_or(|conversion| conversion.strategy == "None")
+        }),
         Ok(Ok(None) | Err(_)) | Err(_) => false,
     }
 }
@@ -315,8 +345,14 @@ fn seconds(text: &str) -> Option<Duration> {
     if text.is_empty() {
         return None;
     }
-    let (minutes, rest) = text.split_once('m').map_or((Some(0), text), |(minutes, rest)| (minutes.parse().ok(), rest));
-    let seconds: f64 = if rest.is_empty() { 0.0 } else { rest.strip_suffix('s')?.parse().ok()? };
+    let (minutes, rest) = text
+        .split_once('m')
+        .map_or((Some(0), text), |(minutes, rest)| (minutes.parse().ok(), rest));
+    let seconds: f64 = if rest.is_empty() {
+        0.0
+    } else {
+        rest.strip_suffix('s')?.parse().ok()?
+    };
     let minutes: u32 = minutes?;
     Duration::try_from_secs_f64(f64::from(minutes) * 60.0 + seconds).ok()
 }

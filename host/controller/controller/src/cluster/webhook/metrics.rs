@@ -110,12 +110,22 @@ impl WebhookMetrics {
     /// Records a response. `gvk` is a kind with admission enabled, or `None` if it is unknown.
     pub(super) fn record_response(&self, gvk: Option<&str>, result: RequestResult, duration: Duration) {
         let gvk = gvk.unwrap_or("unregistered").to_owned();
-        self.requests.get_or_create(&Labels { gvk, result: result.name() }).inc();
+        self.requests
+            .get_or_create(&Labels {
+                gvk,
+                result: result.name(),
+            })
+            .inc();
         self.request_seconds.observe(duration.as_secs_f64());
     }
 
     pub(super) fn record_validation(&self, gvk: &str, result: ValidationResult) {
-        self.validations.get_or_create(&Labels { gvk: gvk.to_owned(), result: result.name() }).inc();
+        self.validations
+            .get_or_create(&Labels {
+                gvk: gvk.to_owned(),
+                result: result.name(),
+            })
+            .inc();
     }
 
     pub(super) fn record_wait(&self, duration: Duration) {
@@ -124,7 +134,10 @@ impl WebhookMetrics {
 
     /// Wraps a checker so that its durations are recorded.
     pub(super) fn timed(&self, checker: Arc<dyn ConfigCheck>) -> Arc<dyn ConfigCheck> {
-        Arc::new(TimedChecker { checker, seconds: self.check_seconds.clone() })
+        Arc::new(TimedChecker {
+            checker,
+            seconds: self.check_seconds.clone(),
+        })
     }
 
     pub(super) fn set_queue_depth(&self, proposals: usize) {

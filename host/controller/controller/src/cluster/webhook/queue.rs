@@ -65,7 +65,12 @@ pub(super) struct QueueFull;
 
 impl AdmissionQueue {
     pub(super) fn new(metrics: WebhookMetrics) -> Arc<Self> {
-        Arc::new(Self { waiting: Mutex::default(), arrived: Notify::new(), grown: Notify::new(), metrics })
+        Arc::new(Self {
+            waiting: Mutex::default(),
+            arrived: Notify::new(),
+            grown: Notify::new(),
+            metrics,
+        })
     }
 
     pub(super) fn enqueue(self: &Arc<Self>, proposal: Proposal, effect: Effect) -> Result<PendingDecision, QueueFull> {
@@ -76,12 +81,22 @@ impl AdmissionQueue {
         }
         let number = state.next;
         state.next += 1;
-        state.tickets.push(Ticket { number, proposal, effect, since: Instant::now(), reply });
+        state.tickets.push(Ticket {
+            number,
+            proposal,
+            effect,
+            since: Instant::now(),
+            reply,
+        });
         self.metrics.set_queue_depth(state.tickets.len());
         drop(state);
         self.arrived.notify_one();
         self.grown.notify_waiters();
-        Ok(PendingDecision { number, queue: Arc::clone(self), decision })
+        Ok(PendingDecision {
+            number,
+            queue: Arc::clone(self),
+            decision,
+        })
     }
 
     /// Waits for the next batch: the oldest requests with the same effect, at most one per object, up to the batch size.
@@ -101,7 +116,11 @@ impl AdmissionQueue {
     pub(super) async fn gather(&self, writers: usize, took: Duration) {
         for _ in 0..MAX_GATHER_STEPS {
             let before = self.depth();
-            let filled = timeout(took.min(MAX_GATHER_STEP), self.wait_for_depth(writers.min(MAX_BATCH_SIZE))).await;
+            let filled = timeout(
+                took.min(MAX_GATHER_STEP),
+                self.wait_for_depth(writers.min(MAX_BATCH_SIZE)),
+            )
+            .await;
             if filled.is_ok() || self.depth() <= before {
                 return;
             }

@@ -55,7 +55,11 @@ impl RegisteredResources {
     pub(super) fn propose(&self, request: &AdmissionRequest) -> Result<Proposed, ProposalError> {
         let group = &request.resource.group;
         let kind = &request.kind.kind;
-        let namespace = if (group.as_str(), kind.as_str()) == ("", "Namespace") { "" } else { &*request.namespace };
+        let namespace = if (group.as_str(), kind.as_str()) == ("", "Namespace") {
+            ""
+        } else {
+            &*request.namespace
+        };
         if request.operation == Operation::Delete {
             let object = ObjectRef::new(kind, namespace, &request.name);
             let key = RawKey {
@@ -64,10 +68,18 @@ impl RegisteredResources {
                 namespace: object.namespace.clone(),
                 name: object.name.clone(),
             };
-            let changes =
-                self.matching(request).map(|pinned| (pinned.resource.name.clone(), RawChange::Delete(key.clone())));
-            let proposal = Proposal { object, changes: changes.collect(), lenient: self.lenient(request) };
-            return Ok(Proposed { proposal, other_version: false });
+            let changes = self
+                .matching(request)
+                .map(|pinned| (pinned.resource.name.clone(), RawChange::Delete(key.clone())));
+            let proposal = Proposal {
+                object,
+                changes: changes.collect(),
+                lenient: self.lenient(request),
+            };
+            return Ok(Proposed {
+                proposal,
+                other_version: false,
+            });
         }
         let mut value = request.object.clone().ok_or(ProposalError::NoObject)?;
         if !value.is_object() {
@@ -84,7 +96,14 @@ impl RegisteredResources {
             changes.push((pinned.resource.name.clone(), RawChange::Upsert(object)));
         }
         let object = raw(&value, namespace)?.reference();
-        Ok(Proposed { proposal: Proposal { object, changes, lenient: self.lenient(request) }, other_version })
+        Ok(Proposed {
+            proposal: Proposal {
+                object,
+                changes,
+                lenient: self.lenient(request),
+            },
+            other_version,
+        })
     }
 
     /// Returns the `lenientAdmission` of the request's kind, if every resource that enables admission has one.
@@ -98,19 +117,31 @@ impl RegisteredResources {
 
     fn matching<'a>(&'a self, request: &'a AdmissionRequest) -> impl Iterator<Item = &'a ResolvedResource> {
         let wanted = &request.resource;
-        self.0.iter().filter(|pinned| pinned.resource.matches_resource(&wanted.group, &wanted.resource))
+        self.0
+            .iter()
+            .filter(|pinned| pinned.resource.matches_resource(&wanted.group, &wanted.resource))
     }
 }
 
 fn raw(value: &Value, namespace: &str) -> Result<Arc<RawObject>, ProposalError> {
-    let no_location = SourceLocation { file: "".into(), line: 0, column: 0 };
-    RawObject::new(value, namespace, no_location).map(Arc::new).ok_or(ProposalError::NoIdentity)
+    let no_location = SourceLocation {
+        file: "".into(),
+        line: 0,
+        column: 0,
+    };
+    RawObject::new(value, namespace, no_location)
+        .map(Arc::new)
+        .ok_or(ProposalError::NoIdentity)
 }
 
 /// Returns the `apiVersion` of the submitted object.
 fn requested_version(request: &AdmissionRequest) -> String {
     let kind = &request.kind;
-    if kind.group.is_empty() { kind.version.clone() } else { format!("{}/{}", kind.group, kind.version) }
+    if kind.group.is_empty() {
+        kind.version.clone()
+    } else {
+        format!("{}/{}", kind.group, kind.version)
+    }
 }
 
 /// Gives a unique name to an object that the API server has yet to name. It edits the JSON in place, so that all

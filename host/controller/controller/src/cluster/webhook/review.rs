@@ -117,7 +117,10 @@ impl Review {
     pub(super) fn parse(body: &[u8]) -> Result<AdmissionRequest, Malformed> {
         let review: Self = serde_json::from_slice(body)?;
         if review.api_version != API_VERSION || review.kind != KIND {
-            return Err(Malformed::Version { api_version: review.api_version, kind: review.kind });
+            return Err(Malformed::Version {
+                api_version: review.api_version,
+                kind: review.kind,
+            });
         }
         review.request.ok_or(Malformed::Empty)
     }
@@ -135,34 +138,66 @@ impl AdmissionResponse {
         if warnings.len() > MAX_WARNINGS {
             messages.push(format!("{} more warnings are not shown", warnings.len() - MAX_WARNINGS));
         }
-        Self::new(Response { uid, allowed: true, status: None, warnings: messages })
+        Self::new(Response {
+            uid,
+            allowed: true,
+            status: None,
+            warnings: messages,
+        })
     }
 
     pub(super) fn denied(uid: String, causes: &[Finding]) -> Self {
-        let breaks_only_rules = causes.iter().all(|cause| cause.code == haptic_model::FindingCode::RefusedByValidator);
+        let breaks_only_rules = causes
+            .iter()
+            .all(|cause| cause.code == haptic_model::FindingCode::RefusedByValidator);
         let mut message = String::from(if breaks_only_rules {
             "a validator rejects this change: "
         } else {
             "this change would break the HAProxy configuration: "
         });
-        let messages = causes.iter().take(MAX_CAUSES).map(|cause| elide_middle(&cause.to_string(), CAUSE_LENGTH));
+        let messages = causes
+            .iter()
+            .take(MAX_CAUSES)
+            .map(|cause| elide_middle(&cause.to_string(), CAUSE_LENGTH));
         message.push_str(&haptic_util::join(messages, "; "));
         if causes.len() > MAX_CAUSES {
             message.push_str(&format!("; and {} more", causes.len() - MAX_CAUSES));
         }
-        let status = Some(Status { code: 422, reason: "Invalid", message });
-        Self::new(Response { uid, allowed: false, status, warnings: Vec::new() })
+        let status = Some(Status {
+            code: 422,
+            reason: "Invalid",
+            message,
+        });
+        Self::new(Response {
+            uid,
+            allowed: false,
+            status,
+            warnings: Vec::new(),
+        })
     }
 
     pub(super) fn denied_without_causes(uid: String) -> Self {
         let message = "haptic denies this change, and its log has the reason; the webhook has no token yet, so wait for \
                        the controllers' rollout, or run `haptic doctor --cluster`";
-        let status = Some(Status { code: 422, reason: "Invalid", message: message.to_owned() });
-        Self::new(Response { uid, allowed: false, status, warnings: Vec::new() })
+        let status = Some(Status {
+            code: 422,
+            reason: "Invalid",
+            message: message.to_owned(),
+        });
+        Self::new(Response {
+            uid,
+            allowed: false,
+            status,
+            warnings: Vec::new(),
+        })
     }
 
     fn new(response: Response) -> Self {
-        Self { api_version: API_VERSION, kind: KIND, response }
+        Self {
+            api_version: API_VERSION,
+            kind: KIND,
+            response,
+        }
     }
 }
 

@@ -55,7 +55,12 @@ impl Server {
         let failed = |source| ServeError::Listen { address, source };
         let listener = listen(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, certificate, router })
+        Ok(Self {
+            listener,
+            address,
+            certificate,
+            router,
+        })
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -64,14 +69,21 @@ impl Server {
 
     /// Serves until `shutdown` is cancelled, then lingers and drains.
     pub(super) async fn run(self, shutdown: CancellationToken) {
-        let Self { listener, address, certificate, router } = self;
+        let Self {
+            listener,
+            address,
+            certificate,
+            router,
+        } = self;
         tracing::info!(%address, "admission webhook listening");
         let router = router.layer(map_response_with_state(shutdown.clone(), close_during_shutdown));
         let closed = CancellationToken::new();
         let limit = ConnectionLimit::new(MAX_CONNECTIONS);
         let handle = |stream, _| {
             // Without a certificate, close the connection so that the client fails fast.
-            let admitted = certificate.acceptor().map(|acceptor| (acceptor, limit.admit().map(Arc::new)));
+            let admitted = certificate
+                .acceptor()
+                .map(|acceptor| (acceptor, limit.admit().map(Arc::new)));
             let router = router.clone();
             let closed = closed.clone();
             async move {
@@ -83,7 +95,8 @@ impl Server {
                     );
                     return;
                 };
-                slot.run(serve_connection(stream, acceptor, router, slot.clone(), closed)).await;
+                slot.run(serve_connection(stream, acceptor, router, slot.clone(), closed))
+                    .await;
             }
         };
         let stop = async {
@@ -92,7 +105,10 @@ impl Server {
             closed.cancel();
         };
         let (mut connections, ()) = tokio::join!(accept_until(listener, stop, handle), certificate.watch(&closed));
-        let _ = timeout(DRAIN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
+        let _ = timeout(DRAIN_TIMEOUT, async {
+            while connections.join_next().await.is_some() {}
+        })
+        .await;
     }
 }
 
@@ -100,7 +116,9 @@ impl Server {
 /// until [`LINGER`] ends, and it denies a write whose review it has sent on a closing connection.
 async fn close_during_shutdown(State(shutdown): State<CancellationToken>, mut response: Response) -> Response {
     if shutdown.is_cancelled() {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
 }

@@ -97,11 +97,20 @@ pub fn token_configuration_name(source: &str) -> String {
 impl WebhookCopier {
     /// Creates the task for the ValidatingWebhookConfiguration `source`, which calls the controllers of `config`.
     pub fn new(api: Api, config: ConfigName, source: String) -> Self {
-        Self { api, config, source, state: watch::Sender::default(), requests: Arc::default() }
+        Self {
+            api,
+            config,
+            source,
+            state: watch::Sender::default(),
+            requests: Arc::default(),
+        }
     }
 
     pub(super) fn token_check(&self) -> TokenCheck {
-        TokenCheck { state: self.state.subscribe(), requests: self.requests.clone() }
+        TokenCheck {
+            state: self.state.subscribe(),
+            requests: self.requests.clone(),
+        }
     }
 
     /// Runs until it is dropped.
@@ -129,7 +138,9 @@ impl WebhookCopier {
             state.read_at = Some(started);
             self.state.send_replace(state);
 
-            let lacks_ca = known.iter().any(|webhook| webhook["clientConfig"]["caBundle"].is_null());
+            let lacks_ca = known
+                .iter()
+                .any(|webhook| webhook["clientConfig"]["caBundle"].is_null());
             let interval = if lacks_ca { CA_RESYNC_INTERVAL } else { RESYNC_INTERVAL };
             // Either a call or the interval starts the next read.
             let _ = timeout(interval, self.requests.notified()).await;
@@ -149,8 +160,11 @@ impl WebhookCopier {
 
     async fn update_copy(&self) -> Result<CurrentCopy, CopyError> {
         let name = token_configuration_name(&self.source);
-        let objects =
-            Objects::in_cluster(&self.api, "admissionregistration.k8s.io/v1", "validatingwebhookconfigurations");
+        let objects = Objects::in_cluster(
+            &self.api,
+            "admissionregistration.k8s.io/v1",
+            "validatingwebhookconfigurations",
+        );
         let (source, copy) = tokio::try_join!(objects.get(&self.source), objects.get(&name))?;
         let source = source.unwrap_or_default();
         let copy = copy.unwrap_or_default();
@@ -159,7 +173,10 @@ impl WebhookCopier {
         let token = find_token(stored).map_or_else(generate_token, Ok)?;
         let webhooks = with_token(items(&source["webhooks"]), &token);
         if webhooks == stored {
-            return Ok(CurrentCopy { webhooks, was_written: false });
+            return Ok(CurrentCopy {
+                webhooks,
+                was_written: false,
+            });
         }
         if copy.is_null() {
             return Err(CopyError::Missing);
@@ -169,9 +186,14 @@ impl WebhookCopier {
         }
 
         let metadata = json!({ "resourceVersion": copy["metadata"]["resourceVersion"] });
-        objects.merge(&name, &json!({ "metadata": metadata, "webhooks": webhooks })).await?;
+        objects
+            .merge(&name, &json!({ "metadata": metadata, "webhooks": webhooks }))
+            .await?;
         tracing::info!(copy = %name, "updated the copy of the webhook configuration");
-        Ok(CurrentCopy { webhooks, was_written: true })
+        Ok(CurrentCopy {
+            webhooks,
+            was_written: true,
+        })
     }
 
     /// Fails if a replica would respond to the copy's calls with 404.
@@ -183,7 +205,8 @@ impl WebhookCopier {
                 tokenless = Some(text(&pod["metadata"]["name"]).to_owned());
             }
         };
-        pods.for_each("", "status.phase!=Succeeded,status.phase!=Failed", visit).await?;
+        pods.for_each("", "status.phase!=Succeeded,status.phase!=Failed", visit)
+            .await?;
         tokenless.map_or(Ok(()), |pod| Err(CopyError::TokenlessReplica(pod)))
     }
 }
@@ -194,7 +217,11 @@ impl TokenCheck {
     /// Returns what a caller gets, or `None` if its token is wrong. Waits up to `limit` for a read of the copy.
     pub(super) async fn access(&self, token: Option<&str>, limit: Duration) -> Option<Access> {
         let Some(token) = token else {
-            return Some(self.read(limit).await.map_or(Access::Decision, |state| state.tokenless_access()));
+            return Some(
+                self.read(limit)
+                    .await
+                    .map_or(Access::Decision, |state| state.tokenless_access()),
+            );
         };
         if self.state.borrow().has_token(token) {
             return Some(Access::Findings);
@@ -209,7 +236,10 @@ impl TokenCheck {
         let requested = Some(Instant::now());
         self.requests.notify_one();
         let mut states = self.state.clone();
-        let state = timeout(limit, states.wait_for(|state| state.read_at >= requested)).await.ok()?.ok()?;
+        let state = timeout(limit, states.wait_for(|state| state.read_at >= requested))
+            .await
+            .ok()?
+            .ok()?;
         Some(CopyState::clone(&state))
     }
 }
@@ -236,7 +266,9 @@ impl CopyState {
     }
 
     fn has_token(&self, given: &str) -> bool {
-        self.token.as_ref().is_some_and(|token| token.as_bytes().ct_eq(given.as_bytes()).into())
+        self.token
+            .as_ref()
+            .is_some_and(|token| token.as_bytes().ct_eq(given.as_bytes()).into())
     }
 
     fn tokenless_access(&self) -> Access {
@@ -264,13 +296,19 @@ impl CopyError {
 
 fn generate_token() -> Result<String, CopyError> {
     let mut bytes = [0; TOKEN_BYTES];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| CopyError::NoRandomNumbers)?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| CopyError::NoRandomNumbers)?;
     Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
 /// Returns the JSON pointer to the field that has a webhook's path.
 fn path_pointer(webhook: &Value) -> &'static str {
-    if webhook["clientConfig"]["url"].is_string() { "/clientConfig/url" } else { "/clientConfig/service/path" }
+    if webhook["clientConfig"]["url"].is_string() {
+        "/clientConfig/url"
+    } else {
+        "/clientConfig/service/path"
+    }
 }
 
 fn find_token(webhooks: &[Value]) -> Option<String> {
@@ -299,7 +337,9 @@ fn serves_without_token(pod: &Value, config: &str) -> bool {
 
     items(&pod["spec"]["containers"]).iter().any(|container| {
         let arguments = items(&container["command"]).iter().chain(items(&container["args"]));
-        let words: Vec<&str> = arguments.flat_map(|argument| text(argument).split(['=', ' '])).collect();
+        let words: Vec<&str> = arguments
+            .flat_map(|argument| text(argument).split(['=', ' ']))
+            .collect();
         words.windows(2).any(|pair| pair == ["--config", config])
             && words.contains(&"--webhook-listen")
             && !words.contains(&"--webhook-token-for")

@@ -10,7 +10,11 @@ async fn exceeds_both_stored_and_agent_epoch() {
     assert_eq!(next(directory.path(), 41).await.unwrap(), 42);
     assert_eq!(next(directory.path(), 0).await.unwrap(), 43);
     tokio::fs::write(directory.path().join("epoch"), "4").await.unwrap();
-    assert_eq!(next(directory.path(), 43).await.unwrap(), 44, "a lost counter does not produce a stale epoch");
+    assert_eq!(
+        next(directory.path(), 43).await.unwrap(),
+        44,
+        "a lost counter does not produce a stale epoch"
+    );
 }
 
 #[tokio::test]

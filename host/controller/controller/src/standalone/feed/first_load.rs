@@ -85,17 +85,39 @@ impl FirstLoader<'_> {
         loop {
             let live = ConfigObjects::select(cache.values().cloned());
             let (earlier, inheritance) = self.resume(&live, &cache).await?;
-            let LoadResult { outcome, awaits_modules, .. } =
-                self.load(live.clone(), &cache, earlier.as_ref(), inheritance).await?;
+            let LoadResult {
+                outcome,
+                awaits_modules,
+                ..
+            } = self.load(live.clone(), &cache, earlier.as_ref(), inheritance).await?;
             let (passed, rejection) = match outcome {
                 Ok(accepted) => (Some(PassedConfig::new(accepted)), Vec::new()),
                 Err(errors) => (earlier, errors),
             };
             retry.schedule(&rejection);
-            if let Some(PassedConfig { compiled, quarantine, warnings, source: active }) = passed {
+            if let Some(PassedConfig {
+                compiled,
+                quarantine,
+                warnings,
+                source: active,
+            }) = passed
+            {
                 let active = watch::Sender::new(Arc::new(active));
-                let start = FeedStart { active, source, cache, last_validated: live, awaits_modules, retry };
-                return Ok(Ok(FirstLoad { start, compiled, quarantine, warnings, rejection }));
+                let start = FeedStart {
+                    active,
+                    source,
+                    cache,
+                    last_validated: live,
+                    awaits_modules,
+                    retry,
+                };
+                return Ok(Ok(FirstLoad {
+                    start,
+                    compiled,
+                    quarantine,
+                    warnings,
+                    rejection,
+                }));
             }
             if rejected(&rejection) == OnInvalidConfig::GiveUp {
                 return Ok(Err(rejection));
@@ -121,14 +143,32 @@ impl FirstLoader<'_> {
         live: &ConfigObjects,
         cache: &RawObjects,
     ) -> Result<(Option<PassedConfig>, Inheritance), FeedError> {
-        let Some(retained) = self.retained else { return Ok((None, Inheritance::default())) };
+        let Some(retained) = self.retained else {
+            return Ok((None, Inheritance::default()));
+        };
         let restored = retained.restore(live).await;
         let losses = restored.report_damage();
         let Restored { objects, last_good, .. } = restored;
         let was_active = objects.as_ref().is_some_and(|stored| stored.is_same(live));
-        let mut inheritance = Inheritance { last_good, was_active, losses };
-        let Some(stored) = objects.filter(|_| !was_active) else { return Ok((None, inheritance)) };
-        let result = self.load(stored, cache, None, Inheritance { was_active: true, ..inheritance.clone() }).await?;
+        let mut inheritance = Inheritance {
+            last_good,
+            was_active,
+            losses,
+        };
+        let Some(stored) = objects.filter(|_| !was_active) else {
+            return Ok((None, inheritance));
+        };
+        let result = self
+            .load(
+                stored,
+                cache,
+                None,
+                Inheritance {
+                    was_active: true,
+                    ..inheritance.clone()
+                },
+            )
+            .await?;
         if let Err(errors) = &result.outcome {
             inheritance.losses.push(not_loaded(haptic_util::join(errors, "; ")));
         }
@@ -148,8 +188,17 @@ impl FirstLoader<'_> {
             compiled: earlier.compiled.clone(),
             haproxy: self.gate.haproxy,
         });
-        let loader = ConfigLoader { objects, bus: self.bus.clone(), gate: self.gate.clone(), active, inheritance };
-        loader.run(upserts(cache), CancellationToken::new(), Cancellation::new()).await.map_err(FeedError::Gate)
+        let loader = ConfigLoader {
+            objects,
+            bus: self.bus.clone(),
+            gate: self.gate.clone(),
+            active,
+            inheritance,
+        };
+        loader
+            .run(upserts(cache), CancellationToken::new(), Cancellation::new())
+            .await
+            .map_err(FeedError::Gate)
     }
 }
 
@@ -157,6 +206,11 @@ impl PassedConfig {
     fn new((mut accepted, source): (AcceptedConfig, ConfigSource)) -> Self {
         let quarantine = Quarantine::default();
         accepted.fill_quarantine(&quarantine);
-        Self { compiled: Arc::new(accepted.compiled), quarantine, warnings: accepted.warnings, source }
+        Self {
+            compiled: Arc::new(accepted.compiled),
+            quarantine,
+            warnings: accepted.warnings,
+            source,
+        }
     }
 }

@@ -83,8 +83,14 @@ impl ValidationTask {
 impl FetchRetry {
     /// Schedules or cancels the retry, depending on the errors of the last validation.
     pub(super) fn schedule(&mut self, errors: &[Finding]) {
-        let may_pass_later = errors.iter().any(|error| error.code.is_fetch() || is_about_watched_object(error));
-        self.failures = if may_pass_later { self.failures.saturating_add(1) } else { 0 };
+        let may_pass_later = errors
+            .iter()
+            .any(|error| error.code.is_fetch() || is_about_watched_object(error));
+        self.failures = if may_pass_later {
+            self.failures.saturating_add(1)
+        } else {
+            0
+        };
         self.due = may_pass_later.then(|| Instant::now() + FETCH_BACKOFF.delay(self.failures));
     }
 }
@@ -92,7 +98,10 @@ impl FetchRetry {
 fn is_about_watched_object(error: &Finding) -> bool {
     let is_configuration =
         |kind: &str| ["HAProxyTemplateConfig", "HAProxyTemplateLibrary", "HAProxyPlugin"].contains(&kind);
-    error.object.as_ref().is_some_and(|object| !is_configuration(&object.kind))
+    error
+        .object
+        .as_ref()
+        .is_some_and(|object| !is_configuration(&object.kind))
 }
 
 // === impl ConfigLoader ===
@@ -122,13 +131,32 @@ impl ConfigLoader {
                 store
             };
             let accepted = check_against_objects(&self.gate, config, build_store, self.active, cancelled).await?;
-            Ok(((accepted, ConfigSource { objects: self.objects, modules, data }), awaits_modules))
+            Ok((
+                (
+                    accepted,
+                    ConfigSource {
+                        objects: self.objects,
+                        modules,
+                        data,
+                    },
+                ),
+                awaits_modules,
+            ))
         };
         match load.await {
-            Ok((accepted, awaits_modules)) => Ok(LoadResult { name, outcome: Ok(accepted), awaits_modules }),
-            Err(GateError::Rejected(Rejection { findings, may_pass_later })) => {
-                Ok(LoadResult { name, outcome: Err(findings), awaits_modules: may_pass_later })
-            }
+            Ok((accepted, awaits_modules)) => Ok(LoadResult {
+                name,
+                outcome: Ok(accepted),
+                awaits_modules,
+            }),
+            Err(GateError::Rejected(Rejection {
+                findings,
+                may_pass_later,
+            })) => Ok(LoadResult {
+                name,
+                outcome: Err(findings),
+                awaits_modules: may_pass_later,
+            }),
             Err(GateError::Panicked(error)) => Err(error),
         }
     }

@@ -33,7 +33,11 @@ pub(super) struct DeclaredFiles {
 
 impl DeclaredFiles {
     pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory, written: None, kept: BTreeSet::new() }
+        Self {
+            directory,
+            written: None,
+            kept: BTreeSet::new(),
+        }
     }
 
     /// Updates the files. A failure is logged and retried on the next update.
@@ -60,7 +64,11 @@ impl DeclaredFiles {
         }
         let earlier = self.written.take().unwrap_or_default();
         let mut result = Ok(());
-        for key in progress.statuses_changed_since(&earlier).into_iter().collect::<BTreeSet<_>>() {
+        for key in progress
+            .statuses_changed_since(&earlier)
+            .into_iter()
+            .collect::<BTreeSet<_>>()
+        {
             let path = self.path(STATUSES, &key);
             let Some(declared) = progress.newest.statuses.get(&key) else {
                 stale_statuses.insert(path);
@@ -69,7 +77,10 @@ impl DeclaredFiles {
             stale_statuses.remove(&path);
             let previous = read(&path).as_object().cloned().unwrap_or_default();
             let fields = merged_status(declared, &progress.applying(&key, declared, &previous));
-            result = result.and(replace(&path, Value::Object(with_transition_times(&fields, &previous, now))));
+            result = result.and(replace(
+                &path,
+                Value::Object(with_transition_times(&fields, &previous, now)),
+            ));
         }
         for key in progress.newest.objects_changed_since(&earlier.newest) {
             let path = self.path(RESOURCES, &key);
@@ -90,7 +101,11 @@ impl DeclaredFiles {
     }
 
     fn path(&self, root: &str, key: &ObjectKey) -> PathBuf {
-        let directory = self.directory.join(root).join(segment(&key.resource)).join(segment(&key.namespace));
+        let directory = self
+            .directory
+            .join(root)
+            .join(segment(&key.resource))
+            .join(segment(&key.namespace));
         directory.join(format!("{}.yaml", segment(&key.name)))
     }
 
@@ -120,7 +135,10 @@ fn segment(name: &str) -> String {
         }
     }
     if segment.len() > MAX_SEGMENT_BYTES {
-        segment.replace_range(MAX_SEGMENT_BYTES / 2.., &format!("%{}", Digest::compute(name.as_bytes())));
+        segment.replace_range(
+            MAX_SEGMENT_BYTES / 2..,
+            &format!("%{}", Digest::compute(name.as_bytes())),
+        );
     }
     segment
 }
@@ -143,7 +161,10 @@ fn find_files(directory: &Path, found: &mut BTreeSet<PathBuf>) -> io::Result<()>
 
 /// Reads a file that was written earlier. A missing or damaged one is `null`, and is replaced.
 fn read(path: &Path) -> Value {
-    fs::read(path).ok().and_then(|text| serde_norway::from_slice(&text).ok()).unwrap_or_default()
+    fs::read(path)
+        .ok()
+        .and_then(|text| serde_norway::from_slice(&text).ok())
+        .unwrap_or_default()
 }
 
 fn replace(path: &Path, mut document: Value) -> io::Result<()> {
@@ -154,5 +175,10 @@ fn replace(path: &Path, mut document: Value) -> io::Result<()> {
     let text = haptic_api::yaml::write(&document).map_err(io::Error::other)?;
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     let file = AtomicFile::new(path);
-    if document["kind"] == "Secret" { file.owner_only() } else { file }.write(text.as_bytes())
+    if document["kind"] == "Secret" {
+        file.owner_only()
+    } else {
+        file
+    }
+    .write(text.as_bytes())
 }

@@ -118,7 +118,10 @@ impl ConfigStatus {
             message: "no render has been checked yet".to_owned(),
             since: now,
         };
-        let deployed = Condition { message: NOT_RENDERED.to_owned(), ..validated.clone() };
+        let deployed = Condition {
+            message: NOT_RENDERED.to_owned(),
+            ..validated.clone()
+        };
         Self {
             config,
             accepted,
@@ -142,10 +145,19 @@ impl Condition {
         let message = match warnings {
             [] => "the configuration passed the load gate".to_owned(),
             warnings => {
-                format!("the configuration passed the load gate, with warnings: {}", haptic_util::join(warnings, "; "))
+                format!(
+                    "the configuration passed the load gate, with warnings: {}",
+                    haptic_util::join(warnings, "; ")
+                )
             }
         };
-        Self::new(ConditionStatus::True, ConditionReason::LoadGatePassed, message, previous, now)
+        Self::new(
+            ConditionStatus::True,
+            ConditionReason::LoadGatePassed,
+            message,
+            previous,
+            now,
+        )
     }
 
     pub(super) fn rejected(findings: &[Finding], previous: &Self, now: Timestamp) -> Self {
@@ -153,7 +165,13 @@ impl Condition {
             "the configuration was rejected, and the previous one stays active: {}",
             haptic_util::join(findings, "; ")
         );
-        Self::new(ConditionStatus::False, ConditionReason::LoadGateFailed, message, previous, now)
+        Self::new(
+            ConditionStatus::False,
+            ConditionReason::LoadGateFailed,
+            message,
+            previous,
+            now,
+        )
     }
 
     pub(super) fn from_gate_outcome(
@@ -170,15 +188,26 @@ impl Condition {
                 (ConditionStatus::True, ConditionReason::ValidationSucceeded, message)
             }
             GateVerdict::Rejected { .. } => {
-                let message = format!("HAProxy rejects plan {plan}: {}", haptic_util::join(gate_findings, "; "));
-                (ConditionStatus::False, ConditionReason::HAProxyValidationFailed, message)
+                let message = format!(
+                    "HAProxy rejects plan {plan}: {}",
+                    haptic_util::join(gate_findings, "; ")
+                );
+                (
+                    ConditionStatus::False,
+                    ConditionReason::HAProxyValidationFailed,
+                    message,
+                )
             }
-            GateVerdict::Unfinished { reason } => {
-                (ConditionStatus::Unknown, ConditionReason::CheckUnfinished, reason.to_string())
-            }
-            GateVerdict::Unknown { reason } => {
-                (ConditionStatus::Unknown, ConditionReason::NoCheckerForVersion, reason.to_string())
-            }
+            GateVerdict::Unfinished { reason } => (
+                ConditionStatus::Unknown,
+                ConditionReason::CheckUnfinished,
+                reason.to_string(),
+            ),
+            GateVerdict::Unknown { reason } => (
+                ConditionStatus::Unknown,
+                ConditionReason::NoCheckerForVersion,
+                reason.to_string(),
+            ),
         };
         Self::new(status, reason, message, previous, now)
     }
@@ -212,35 +241,53 @@ impl Condition {
                 now,
             );
         };
-        let behind = pods.values().find(|pod| pod.outcome != PodOutcome::Serving || pod.running_plan != Some(newest));
+        let behind = pods
+            .values()
+            .find(|pod| pod.outcome != PodOutcome::Serving || pod.running_plan != Some(newest));
         let (status, reason, message) = match behind.map(|pod| pod.outcome) {
             // An identity provider's outage is no failure of the deployment.
-            None if pods.values().any(|pod| pod.failed_checks.iter().any(|check| !check.code.is_fetch())) => (
+            None if pods
+                .values()
+                .any(|pod| pod.failed_checks.iter().any(|check| !check.code.is_fetch())) =>
+            {
+                (
+                    ConditionStatus::False,
+                    ConditionReason::DeploymentFailed,
+                    "HAProxy runs the newest render, except for some checks; see objects.yaml",
+                )
+            }
+            None if !pods.is_empty() => (
+                ConditionStatus::True,
+                ConditionReason::AllPodsServe,
+                "HAProxy runs the newest render",
+            ),
+            Some(PodOutcome::Failed) => (
                 ConditionStatus::False,
                 ConditionReason::DeploymentFailed,
-                "HAProxy runs the newest render, except for some checks; see objects.yaml",
+                "the last deployment failed; see pods.yaml",
             ),
-            None if !pods.is_empty() => {
-                (ConditionStatus::True, ConditionReason::AllPodsServe, "HAProxy runs the newest render")
-            }
-            Some(PodOutcome::Failed) => {
-                (ConditionStatus::False, ConditionReason::DeploymentFailed, "the last deployment failed; see pods.yaml")
-            }
             Some(PodOutcome::Scheduled) => (
                 ConditionStatus::False,
                 ConditionReason::ReloadScheduled,
                 "the newest render is waiting for a scheduled reload",
             ),
-            Some(PodOutcome::Serving) | None => {
-                (ConditionStatus::False, ConditionReason::Deploying, "HAProxy does not run the newest render yet")
-            }
+            Some(PodOutcome::Serving) | None => (
+                ConditionStatus::False,
+                ConditionReason::Deploying,
+                "HAProxy does not run the newest render yet",
+            ),
         };
         Self::new(status, reason, message.to_owned(), previous, now)
     }
 
     fn new(status: ConditionStatus, reason: ConditionReason, message: String, previous: &Self, now: Timestamp) -> Self {
         let since = if previous.status == status { previous.since } else { now };
-        Self { status, reason, message, since }
+        Self {
+            status,
+            reason,
+            message,
+            since,
+        }
     }
 }
 
@@ -259,7 +306,13 @@ impl LastReconciliation {
 
     pub(super) fn failed(correlation: Correlation, trigger: &Trigger, phase: Phase, at: Timestamp) -> Self {
         let outcome = format!("failed in phase {phase}");
-        Self { correlation, at, cause: trigger.to_string(), outcome, milliseconds: None }
+        Self {
+            correlation,
+            at,
+            cause: trigger.to_string(),
+            outcome,
+            milliseconds: None,
+        }
     }
 }
 

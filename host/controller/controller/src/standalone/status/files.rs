@@ -14,7 +14,10 @@ pub(super) struct StatusFiles {
 
 impl StatusFiles {
     pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory, written: HashMap::new() }
+        Self {
+            directory,
+            written: HashMap::new(),
+        }
     }
 
     /// Writes one file. A failure is logged and retried on the next update, because a full disk must not stop traffic.
@@ -41,6 +44,8 @@ impl StatusFiles {
 
     async fn replace(&self, name: &str, text: &str) -> std::io::Result<()> {
         tokio::fs::create_dir_all(&self.directory).await?;
-        AtomicFile::new(self.directory.join(name)).write_async(text.into()).await
+        AtomicFile::new(self.directory.join(name))
+            .write_async(text.into())
+            .await
     }
 }

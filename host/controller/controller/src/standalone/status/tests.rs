@@ -37,8 +37,14 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
         .about(Some(ObjectRef::new("Ingress", "shop", "web")))
         .at("shop.yaml", 7, 0)
         .hint("close the bracket");
-    manifests.send_replace(ManifestFindings { manifests: vec![finding], own: Vec::new() });
-    bus.publish(Event::TemplateRendered { correlation, render: render.clone() });
+    manifests.send_replace(ManifestFindings {
+        manifests: vec![finding],
+        own: Vec::new(),
+    });
+    bus.publish(Event::TemplateRendered {
+        correlation,
+        render: render.clone(),
+    });
     let outcome = GateOutcome {
         seq: 1,
         plan: render.plan(),
@@ -48,14 +54,22 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
         duration: Duration::ZERO,
         quarantined: 0,
     };
-    bus.publish(Event::RenderGateCompleted { correlation, outcome: Arc::new(outcome), render: render.clone() });
+    bus.publish(Event::RenderGateCompleted {
+        correlation,
+        outcome: Arc::new(outcome),
+        render: render.clone(),
+    });
     let report = PodReport {
         verdict: Some(Verdict::Reload),
         mode: Some(Mode::Reload),
         error: Some("unknown keyword".to_owned()),
         ..pod_report("local", render.plan(), PodOutcome::Failed)
     };
-    bus.publish(Event::DeploymentCompleted { correlation, render, reports: [report].into() });
+    bus.publish(Event::DeploymentCompleted {
+        correlation,
+        render,
+        reports: [report].into(),
+    });
     bus.close();
     running.await.unwrap();
 
@@ -67,7 +81,12 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
         assert!(objects.contains(expected_text), "{objects}");
     }
     let pods = read(directory.path(), "pods.yaml").await;
-    for expected_text in ["local:", "outcome: failed", "unknown keyword", "firstSeen: 1970-01-01T00:00:00Z"] {
+    for expected_text in [
+        "local:",
+        "outcome: failed",
+        "unknown keyword",
+        "firstSeen: 1970-01-01T00:00:00Z",
+    ] {
         assert!(pods.contains(expected_text), "{pods}");
     }
     assert_eq!(read(directory.path(), "plugins.yaml").await.trim(), "[]");
@@ -77,15 +96,30 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
 async fn deployed_is_true_only_when_pod_runs_newest_render() {
     let old = render(1, "a");
     let newest = render(2, "b");
-    let partial = Arc::new(Render { deferred: vec!["shop".into()], ..Render::clone(&newest) });
+    let partial = Arc::new(Render {
+        deferred: vec!["shop".into()],
+        ..Render::clone(&newest)
+    });
     for (newest, reported, expected) in [
         (&newest, None, ["False", "Deploying"]),
         (&newest, Some((&old, PodOutcome::Serving)), ["False", "Deploying"]),
-        (&newest, Some((&newest, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
-        (&newest, Some((&newest, PodOutcome::Scheduled)), ["False", "ReloadScheduled"]),
+        (
+            &newest,
+            Some((&newest, PodOutcome::Failed)),
+            ["False", "DeploymentFailed"],
+        ),
+        (
+            &newest,
+            Some((&newest, PodOutcome::Scheduled)),
+            ["False", "ReloadScheduled"],
+        ),
         (&newest, Some((&newest, PodOutcome::Serving)), ["True", "AllPodsServe"]),
         (&partial, Some((&partial, PodOutcome::Serving)), ["Unknown", "Pending"]),
-        (&partial, Some((&partial, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
+        (
+            &partial,
+            Some((&partial, PodOutcome::Failed)),
+            ["False", "DeploymentFailed"],
+        ),
     ] {
         let directory = tempfile::tempdir().unwrap();
         let bus = EventBus::new();
@@ -99,10 +133,17 @@ async fn deployed_is_true_only_when_pod_runs_newest_render() {
             directory.path().to_owned(),
         );
         bus.start();
-        bus.publish(Event::TemplateRendered { correlation, render: newest.clone() });
+        bus.publish(Event::TemplateRendered {
+            correlation,
+            render: newest.clone(),
+        });
         if let Some((render, outcome)) = reported {
             let reports = [pod_report("local", render.plan(), outcome)].into();
-            bus.publish(Event::DeploymentCompleted { correlation, render: render.clone(), reports });
+            bus.publish(Event::DeploymentCompleted {
+                correlation,
+                render: render.clone(),
+                reports,
+            });
         }
         bus.close();
         applier.run().await;

@@ -69,14 +69,23 @@ async fn leader_with_a_lagging_watch_prunes_only_what_the_api_server_confirms() 
     let (widgets, term, services) = serve(["gone", "outdated", "unseen", "withdrawn"]).await?;
     term.end().await?;
     widgets.fixture.room.delete(&widgets.path("gone")).await?;
-    let withdrawn = widgets.patch("withdrawn", json!({ "spec": { "served": false } })).await?;
-    let outdated = widgets.patch("outdated", json!({ "spec": { "served": false } })).await?;
+    let withdrawn = widgets
+        .patch("withdrawn", json!({ "spec": { "served": false } }))
+        .await?;
+    let outdated = widgets
+        .patch("outdated", json!({ "spec": { "served": false } }))
+        .await?;
     widgets.patch("outdated", json!({ "spec": { "served": true } })).await?;
 
     let term = widgets.fixture.lead(&[]);
     term.rendered(&widgets.render_only(1, &[outdated, withdrawn]));
     for name in ["outdated", "unseen"] {
-        widgets.event(&format!("current version of Widget {}/{name}", widgets.fixture.room.namespace)).await?;
+        widgets
+            .event(&format!(
+                "current version of Widget {}/{name}",
+                widgets.fixture.room.namespace
+            ))
+            .await?;
     }
     assert_eq!(until_services(&widgets, &["outdated", "unseen"]).await?, services[1..3]);
 
@@ -90,8 +99,12 @@ async fn leader_with_a_lagging_watch_prunes_only_what_the_api_server_confirms() 
 #[ignore = "make test-cluster"]
 async fn kept_object_stays_until_its_source_is_deleted() -> Result<()> {
     let (widgets, term, services) = serve(["kept", "withdrawn"]).await?;
-    widgets.patch("kept", json!({ "spec": { "served": false, "kept": true } })).await?;
-    widgets.patch("withdrawn", json!({ "spec": { "served": false } })).await?;
+    widgets
+        .patch("kept", json!({ "spec": { "served": false, "kept": true } }))
+        .await?;
+    widgets
+        .patch("withdrawn", json!({ "spec": { "served": false } }))
+        .await?;
     term.rendered(&widgets.render(2).await?);
     let expected = [("list", 1), ("get", 4), ("patch", 2), ("delete", 1)];
     widgets.expect_requests("services", &expected).await?;
@@ -111,11 +124,21 @@ async fn objects_that_leave_the_configuration_stay_and_are_reported() -> Result<
     let mut watched = services[0].clone();
     watched["apiVersion"] = json!("v1");
     watched["kind"] = json!("Service");
-    let label = services[0]["metadata"]["labels"]["haptic.rs/owner"].as_str().context("the Service has the label")?;
-    for (spec, text) in [(json!({ "ownedResources": owned("") }), "not watched"), (json!({}), label)] {
+    let label = services[0]["metadata"]["labels"]["haptic.rs/owner"]
+        .as_str()
+        .context("the Service has the label")?;
+    for (spec, text) in [
+        (json!({ "ownedResources": owned("") }), "not watched"),
+        (json!({}), label),
+    ] {
         reconfigure(&mut widgets, spec)?;
         let term = widgets.fixture.lead(&[]);
-        term.rendered(&render_resource(&widgets.fixture.compiled.get(), "services", 1, std::slice::from_ref(&watched)));
+        term.rendered(&render_resource(
+            &widgets.fixture.compiled.get(),
+            "services",
+            1,
+            std::slice::from_ref(&watched),
+        ));
         assert_eq!(widgets.event(text).await?["regarding"]["kind"], "HAProxyTemplateConfig");
         term.end().await?;
     }
@@ -140,7 +163,12 @@ async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() ->
     });
     let path = format!("{}?fieldManager=haptic:{}/shop", service_path(&widgets), room.namespace);
     room.apply(&path, &released).await?;
-    until_service(&widgets, "/metadata/ownerReferences", &released["metadata"]["ownerReferences"]).await?;
+    until_service(
+        &widgets,
+        "/metadata/ownerReferences",
+        &released["metadata"]["ownerReferences"],
+    )
+    .await?;
 
     let term = widgets.fixture.lead(&[]);
     term.rendered(&widgets.render(1).await?);
@@ -148,10 +176,21 @@ async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() ->
     term.end().await?;
 
     // The garbage collector removes the reference to an owner that is gone.
-    room.delete(&format!("{}/shop", room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs"))).await?;
+    room.delete(&format!(
+        "{}/shop",
+        room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs")
+    ))
+    .await?;
     let service = until_service(&widgets, "/metadata/ownerReferences/0/kind", &json!("Lease")).await?;
-    assert_eq!((&service["metadata"]["uid"], &service["spec"]), (&metadata["uid"], &services[0]["spec"]));
-    room.delete(&format!("{}/{LEASE}", room.path("apis/coordination.k8s.io/v1", "leases"))).await?;
+    assert_eq!(
+        (&service["metadata"]["uid"], &service["spec"]),
+        (&metadata["uid"], &services[0]["spec"])
+    );
+    room.delete(&format!(
+        "{}/{LEASE}",
+        room.path("apis/coordination.k8s.io/v1", "leases")
+    ))
+    .await?;
     until_services(&widgets, &[]).await.map(drop)
 }
 
@@ -167,7 +206,10 @@ async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_
     let spec = json!({ "nodeSelector": labels, "containers": [{ "name": "haptic", "image": "haptic" }] });
     let pod = json!({ "metadata": { "name": "haptic-0", "labels": labels }, "spec": spec });
     let pods = room.path("api/v1", "pods");
-    eventually("the pod is created", || async { room.send(Method::POST, &pods, &pod).await.map(Some) }).await?;
+    eventually("the pod is created", || async {
+        room.send(Method::POST, &pods, &pod).await.map(Some)
+    })
+    .await?;
     let template = json!({ "metadata": { "labels": labels }, "spec": spec });
     let workload = json!({
         "metadata": { "name": "haptic" }, "spec": { "selector": { "matchLabels": labels }, "template": template },
@@ -184,12 +226,20 @@ async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_
     term.rendered(&widgets.render(1).await?);
     until_service(&widgets, "/metadata/ownerReferences/1/kind", &json!("ReplicaSet")).await?;
     term.end().await?;
-    room.delete(&format!("{}/shop", room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs"))).await?;
+    room.delete(&format!(
+        "{}/shop",
+        room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs")
+    ))
+    .await?;
     let service = until_service(&widgets, "/metadata/ownerReferences/0/kind", &json!("ReplicaSet")).await?;
     assert_eq!(service["metadata"]["uid"], services[0]["metadata"]["uid"]);
     room.delete(&format!("{workloads}/haptic")).await?;
     until_services(&widgets, &[]).await?;
-    widgets.fixture.object("apis/coordination.k8s.io/v1", "leases", LEASE).await.map(drop)
+    widgets
+        .fixture
+        .object("apis/coordination.k8s.io/v1", "leases", LEASE)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -197,18 +247,28 @@ async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_
 async fn key_that_is_added_to_a_selector_is_removed() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;
     let patch = json!({ "metadata": { "labels": { "theirs": "1" } }, "spec": { "selector": { "extra": "1" } } });
-    widgets.fixture.room.send(Method::PATCH, &service_path(&widgets), &patch).await?;
+    widgets
+        .fixture
+        .room
+        .send(Method::PATCH, &service_path(&widgets), &patch)
+        .await?;
     term.resync();
     let repaired = until_service(&widgets, "/spec", &services[0]["spec"]).await?;
     assert_eq!(repaired["metadata"]["labels"]["theirs"], "1");
-    widgets.expect_requests("services", &[("list", 2), ("get", 1), ("patch", 2)]).await?;
+    widgets
+        .expect_requests("services", &[("list", 2), ("get", 1), ("patch", 2)])
+        .await?;
 
     // An object without drift needs no write.
     term.resync();
-    widgets.expect_requests("services", &[("list", 3), ("get", 1), ("patch", 2)]).await?;
+    widgets
+        .expect_requests("services", &[("list", 3), ("get", 1), ("patch", 2)])
+        .await?;
     widgets.create("b", json!({ "served": true })).await?;
     term.rendered(&widgets.render(2).await?);
-    widgets.expect_requests("services", &[("list", 3), ("get", 2), ("patch", 3)]).await?;
+    widgets
+        .expect_requests("services", &[("list", 3), ("get", 2), ("patch", 3)])
+        .await?;
     term.end().await
 }
 
@@ -227,8 +287,10 @@ async fn object_that_keeps_being_deleted_returns_with_backoff() -> Result<()> {
         widgets.create(&marker, json!({ "served": true })).await?;
         render_resource(&compiled, "services", 0, &services[..1]);
         term.rendered(&widgets.render(seq + 1).await?);
-        eventually("the marker", || async { widgets.fixture.object("api/v1", "services", &marker).await.map(Some) })
-            .await?;
+        eventually("the marker", || async {
+            widgets.fixture.object("api/v1", "services", &marker).await.map(Some)
+        })
+        .await?;
 
         widgets.fixture.room.delete(&service_path(&widgets)).await?;
         let deleted = Instant::now();

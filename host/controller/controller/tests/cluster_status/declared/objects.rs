@@ -42,17 +42,30 @@ async fn objects_are_applied_repaired_kept_and_pruned() -> Result<()> {
     // Without pods, there is no acknowledgement to wait for.
     let term = widgets.fixture.lead(&[]);
     term.rendered(&widgets.render(1).await?);
-    widgets.expect_requests("configmaps", &[("list", 1), ("get", 3), ("patch", 3)]).await?;
+    widgets
+        .expect_requests("configmaps", &[("list", 1), ("get", 3), ("patch", 3)])
+        .await?;
     let failing = config_map(&widgets, "failing", json!({ "a": "1", "b": "2" })).await?;
-    assert_eq!(failing["metadata"]["ownerReferences"][0]["uid"], *widgets.fixture.owner.uid);
+    assert_eq!(
+        failing["metadata"]["ownerReferences"][0]["uid"],
+        *widgets.fixture.owner.uid
+    );
 
-    widgets.patch("changed", json!({ "spec": { "data": { "b": null } } })).await?;
+    widgets
+        .patch("changed", json!({ "spec": { "data": { "b": null } } }))
+        .await?;
     term.rendered(&widgets.render(2).await?);
     config_map(&widgets, "changed", json!({ "a": "1" })).await?;
-    widgets.fixture.room.patch_config_map("changed", &json!({ "data": { "a": "drifted" } })).await?;
+    widgets
+        .fixture
+        .room
+        .patch_config_map("changed", &json!({ "data": { "a": "drifted" } }))
+        .await?;
     term.resync();
     config_map(&widgets, "changed", json!({ "a": "1" })).await?;
-    widgets.expect_requests("configmaps", &[("list", 2), ("get", 4), ("patch", 5)]).await?;
+    widgets
+        .expect_requests("configmaps", &[("list", 2), ("get", 4), ("patch", 5)])
+        .await?;
     term.end().await?;
 
     // The new leader has never seen the failing unit declare its object.
@@ -61,8 +74,13 @@ async fn objects_are_applied_repaired_kept_and_pruned() -> Result<()> {
     let term = widgets.fixture.lead(&["p"]);
     term.deploy(&widgets.render(1).await?, &["p"]);
     config_map(&widgets, "deleted", Value::Null).await?;
-    widgets.expect_requests("configmaps", &[("list", 3), ("get", 4), ("patch", 5), ("delete", 1)]).await?;
-    assert_eq!(widgets.fixture.object("api/v1", "configmaps", "failing").await?["metadata"], failing["metadata"]);
+    widgets
+        .expect_requests("configmaps", &[("list", 3), ("get", 4), ("patch", 5), ("delete", 1)])
+        .await?;
+    assert_eq!(
+        widgets.fixture.object("api/v1", "configmaps", "failing").await?["metadata"],
+        failing["metadata"]
+    );
 
     widgets.fixture.room.delete(&widgets.path("failing")).await?;
     term.deploy(&widgets.render(2).await?, &["p"]);
@@ -75,21 +93,30 @@ async fn objects_are_applied_repaired_kept_and_pruned() -> Result<()> {
 async fn foreign_rejected_and_unserved_objects_are_reported() -> Result<()> {
     let widgets = Widgets::new(UNIT, owned).await?;
     let foreign = widgets.fixture.room.create_config_map("foreign", "theirs").await?;
-    widgets.create("foreign", json!({ "data": { "value": "ours" } })).await?;
-    widgets.create("rejected", json!({ "data": { "not a key": "1" } })).await?;
+    widgets
+        .create("foreign", json!({ "data": { "value": "ours" } }))
+        .await?;
+    widgets
+        .create("rejected", json!({ "data": { "not a key": "1" } }))
+        .await?;
     widgets.create("unserved", json!({ "gizmo": true })).await?;
     widgets.create("valid", json!({ "data": { "a": "1" } })).await?;
     let term = widgets.fixture.lead(&["p"]);
     term.deploy(&widgets.render(1).await?, &["p"]);
     config_map(&widgets, "valid", json!({ "a": "1" })).await?;
-    for (name, expected) in [("foreign", "does not own it"), ("rejected", "not a key"), ("unserved", "does not serve")]
-    {
+    for (name, expected) in [
+        ("foreign", "does not own it"),
+        ("rejected", "not a key"),
+        ("unserved", "does not serve"),
+    ] {
         let note = widgets.write_failure(name).await?;
         assert!(note.contains(expected), "{note}");
     }
     widgets.install("Gizmo").await?;
-    eventually("the Gizmo exists", || async { Ok(widgets.fixture.list(&widgets.api(), "gizmos").await?.pop()) })
-        .await?;
+    eventually("the Gizmo exists", || async {
+        Ok(widgets.fixture.list(&widgets.api(), "gizmos").await?.pop())
+    })
+    .await?;
 
     for name in ["foreign", "valid"] {
         widgets.fixture.room.delete(&widgets.path(name)).await?;
@@ -97,7 +124,10 @@ async fn foreign_rejected_and_unserved_objects_are_reported() -> Result<()> {
     term.deploy(&widgets.render(2).await?, &["p"]);
     config_map(&widgets, "valid", Value::Null).await?;
     term.end().await?;
-    assert_eq!(widgets.fixture.object("api/v1", "configmaps", "foreign").await?, foreign);
+    assert_eq!(
+        widgets.fixture.object("api/v1", "configmaps", "foreign").await?,
+        foreign
+    );
     Ok(())
 }
 
@@ -109,9 +139,13 @@ async fn apply_with_an_unused_resource_version_only_creates() -> Result<()> {
     let object =
         json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "a", "resourceVersion": "1" } });
     let path = format!("{}/a", room.path("api/v1", "configmaps"));
-    room.apply(&format!("{path}?fieldManager=one&force=true"), &object).await?;
+    room.apply(&format!("{path}?fieldManager=one&force=true"), &object)
+        .await?;
     let created = room.send(Method::GET, &path, &Value::Null).await?;
-    let error = room.apply(&format!("{path}?fieldManager=two&force=true"), &object).await.unwrap_err();
+    let error = room
+        .apply(&format!("{path}?fieldManager=two&force=true"), &object)
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("409"), "{error}");
     assert_eq!(room.send(Method::GET, &path, &Value::Null).await?, created);
     Ok(())

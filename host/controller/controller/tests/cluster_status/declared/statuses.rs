@@ -35,14 +35,20 @@ async fn phases_follow_the_pods_and_foreign_entries_survive() -> Result<()> {
     let foreign = json!({ "controllerName": "them", "ref": "a", "conditions": [condition("Accepted")] });
     let own = json!({ "controllerName": "us", "ref": "a", "conditions": [condition("Accepted")] });
     widgets
-        .patch("a/status", json!({ "status": { "parents": [foreign, own], "conditions": [condition("Theirs")] } }))
+        .patch(
+            "a/status",
+            json!({ "status": { "parents": [foreign, own], "conditions": [condition("Theirs")] } }),
+        )
         .await?;
     let term = widgets.fixture.lead(&["p", "q"]);
     let first = widgets.render(1).await?;
     term.deploy(&first, &["p"]);
     let pending = widgets.until("a", "/conditions/1/reason", json!("Pending")).await?;
     let accepted = &pending["status"]["parents"][1]["conditions"][0];
-    assert_eq!((&accepted["observedGeneration"], &accepted["lastTransitionTime"]), (&json!(1), &json!(LONG_AGO)));
+    assert_eq!(
+        (&accepted["observedGeneration"], &accepted["lastTransitionTime"]),
+        (&json!(1), &json!(LONG_AGO))
+    );
     term.report_outcome(&first, &["q"], PodOutcome::Serving);
     let deployed = widgets.until("a", "/conditions/1/reason", json!("Deployed")).await?;
 
@@ -55,41 +61,63 @@ async fn phases_follow_the_pods_and_foreign_entries_survive() -> Result<()> {
 
     widgets.patch("a", json!({ "spec": { "broken": true } })).await?;
     term.rendered(&widgets.render(3).await?);
-    let failed = widgets.until("a", "/conditions/1/message", json!("it is broken")).await?;
+    let failed = widgets
+        .until("a", "/conditions/1/message", json!("it is broken"))
+        .await?;
     assert_eq!(failed["status"]["conditions"][1]["observedGeneration"], 2);
 
     widgets.patch("a", json!({ "spec": { "ours": false } })).await?;
     term.rendered(&widgets.render(4).await?);
     let released = widgets.until("a", "/conditions", json!([condition("Theirs")])).await?;
-    assert_eq!(released["status"], json!({ "parents": [foreign], "conditions": [condition("Theirs")] }));
+    assert_eq!(
+        released["status"],
+        json!({ "parents": [foreign], "conditions": [condition("Theirs")] })
+    );
     term.end().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-cluster"]
 async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> {
-    let count = if std::env::var_os("HAPTIC_LONG_TESTS").is_some_and(|value| value == "1") { 5_000 } else { 40 };
+    let count = if std::env::var_os("HAPTIC_LONG_TESTS").is_some_and(|value| value == "1") {
+        5_000
+    } else {
+        40
+    };
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     let create = |number| {
         let widgets = &widgets;
         async move { widgets.create(&format!("w{number}"), ours(1)).await.map(drop) }
     };
-    stream::iter(0..count).map(create).buffer_unordered(16).try_collect::<()>().await?;
+    stream::iter(0..count)
+        .map(create)
+        .buffer_unordered(16)
+        .try_collect::<()>()
+        .await?;
     // Another controller uses one of the condition types in `ownConditions` on its own object.
     widgets.create("theirs", json!({})).await?;
-    let theirs = widgets.patch("theirs/status", json!({ "status": { "conditions": [condition("Ready")] } })).await?;
+    let theirs = widgets
+        .patch(
+            "theirs/status",
+            json!({ "status": { "conditions": [condition("Ready")] } }),
+        )
+        .await?;
     let pages = (count + 1_usize).div_ceil(500);
     let term = widgets.fixture.lead(&["p"]);
     let first = widgets.render(1).await?;
     term.deploy(&first, &["p"]);
-    widgets.expect_requests("widgets", &[("list", pages), ("patch", count)]).await?;
+    widgets
+        .expect_requests("widgets", &[("list", pages), ("patch", count)])
+        .await?;
 
     // A render without a change costs nothing, and a changed object costs one read and one write.
     term.deploy(&widgets.render(2).await?, &["p"]);
     widgets.patch("w0", json!({ "spec": { "size": 2 } })).await?;
     term.deploy(&widgets.render(3).await?, &["p"]);
     widgets.until("w0", "/size", json!(2)).await?;
-    widgets.expect_requests("widgets", &[("list", pages), ("get", 1), ("patch", count + 1)]).await?;
+    widgets
+        .expect_requests("widgets", &[("list", pages), ("get", 1), ("patch", count + 1)])
+        .await?;
     term.end().await?;
 
     // The new leader has no acknowledgement yet. It writes only to the object that is no longer declared.
@@ -97,13 +125,18 @@ async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> 
     let term = widgets.fixture.lead(&["p"]);
     let render = widgets.render(1).await?;
     term.rendered(&render);
-    assert_eq!(widgets.until("w1", "/parents", json!([])).await?["status"]["conditions"], json!([]));
+    assert_eq!(
+        widgets.until("w1", "/parents", json!([])).await?["status"]["conditions"],
+        json!([])
+    );
     term.report_outcome(&render, &["p"], PodOutcome::Serving);
 
     widgets.patch("w2/status", json!({ "status": { "size": 7 } })).await?;
     term.resync();
     widgets.until("w2", "/size", json!(1)).await?;
-    widgets.expect_requests("widgets", &[("list", 3 * pages), ("get", 1), ("patch", count + 3)]).await?;
+    widgets
+        .expect_requests("widgets", &[("list", 3 * pages), ("get", 1), ("patch", count + 3)])
+        .await?;
     assert_eq!(widgets.get("theirs").await?, theirs);
     term.end().await
 }
@@ -141,14 +174,21 @@ async fn full_shared_list_gets_no_entry_until_it_has_room() -> Result<()> {
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     widgets.create("a", ours(1)).await?;
     let foreign = ["x", "y"].map(|name| json!({ "controllerName": name }));
-    widgets.patch("a/status", json!({ "status": { "parents": foreign } })).await?;
+    widgets
+        .patch("a/status", json!({ "status": { "parents": foreign } }))
+        .await?;
     let term = widgets.fixture.lead(&["p"]);
     term.deploy(&widgets.render(1).await?, &["p"]);
-    assert_eq!(widgets.until("a", "/size", json!(1)).await?["status"]["parents"], json!(foreign));
+    assert_eq!(
+        widgets.until("a", "/size", json!(1)).await?["status"]["parents"],
+        json!(foreign)
+    );
     let note = widgets.write_failure("a").await?;
     assert!(note.contains("status.parents is limited to 2"), "{note}");
 
-    widgets.patch("a/status", json!({ "status": { "parents": [foreign[0]] } })).await?;
+    widgets
+        .patch("a/status", json!({ "status": { "parents": [foreign[0]] } }))
+        .await?;
     widgets.until("a", "/parents/1/controllerName", json!("us")).await?;
     term.end().await
 }
@@ -169,14 +209,26 @@ async fn statuses_of_unseen_objects_and_of_other_installations_stay() -> Result<
     widgets.create("peers", json!({})).await?;
     let entry = json!({ "controllerName": "us", "conditions": [{ "type": "Accepted", "observedGeneration": 1 }] });
     let path = format!("{}/status?fieldManager=haptic:other/shop", widgets.path("peers"));
-    let peers = widgets.fixture.room.send(Method::PATCH, &path, &json!({ "status": { "parents": [entry] } })).await?;
+    let peers = widgets
+        .fixture
+        .room
+        .send(Method::PATCH, &path, &json!({ "status": { "parents": [entry] } }))
+        .await?;
     let withdrawn = widgets.patch("withdrawn", json!({ "spec": { "ours": false } })).await?;
     let term = widgets.fixture.lead(&["p"]);
     term.deploy(&widgets.render_only(1, &[peers.clone(), withdrawn]), &["p"]);
-    widgets.until("withdrawn", "", json!({ "conditions": [], "parents": [] })).await?;
+    widgets
+        .until("withdrawn", "", json!({ "conditions": [], "parents": [] }))
+        .await?;
     term.resync();
-    eventually("the next list", || async { Ok((widgets.requests("widgets")?["list"] == 3).then_some(())) }).await?;
+    eventually("the next list", || async {
+        Ok((widgets.requests("widgets")?["list"] == 3).then_some(()))
+    })
+    .await?;
     term.end().await?;
-    assert_eq!((widgets.get("unseen").await?, widgets.get("peers").await?), (unseen, peers));
+    assert_eq!(
+        (widgets.get("unseen").await?, widgets.get("peers").await?),
+        (unseen, peers)
+    );
     Ok(())
 }

@@ -3,7 +3,12 @@
 use super::*;
 
 fn select(server: &str, proxy_url: Option<&str>, variables: &[(&str, &str)]) -> Result<Option<String>, ConnectError> {
-    let variable = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+    let variable = |name: &str| {
+        variables
+            .iter()
+            .find(|(key, _)| *key == name)
+            .map(|(_, value)| (*value).to_owned())
+    };
     let proxy = Proxy::select(&server.parse().unwrap(), proxy_url.map(str::to_owned), variable)?;
     Ok(proxy.map(|proxy| proxy.intercept.uri().host().unwrap().to_owned()))
 }
@@ -26,21 +31,44 @@ fn no_proxy_and_loopback_exclude_a_server() {
         ("https://[::1]:6443", "", false),
         ("http://api.example.com", "", false),
     ] {
-        let proxy = select(server, None, &[("HTTPS_PROXY", ""), ("https_proxy", "proxy:3128"), ("no_proxy", no_proxy)]);
-        assert_eq!(proxy.unwrap().as_deref(), proxied.then_some("proxy"), "{server} with `{no_proxy}`");
+        let proxy = select(
+            server,
+            None,
+            &[
+                ("HTTPS_PROXY", ""),
+                ("https_proxy", "proxy:3128"),
+                ("no_proxy", no_proxy),
+            ],
+        );
+        assert_eq!(
+            proxy.unwrap().as_deref(),
+            proxied.then_some("proxy"),
+            "{server} with `{no_proxy}`"
+        );
     }
 }
 
 #[test]
 fn proxy_url_takes_precedence_over_the_environment() {
     let variables = [("HTTPS_PROXY", "http://other"), ("NO_PROXY", "*")];
-    assert_eq!(select("https://localhost", Some("http://own"), &variables).unwrap().as_deref(), Some("own"));
+    assert_eq!(
+        select("https://localhost", Some("http://own"), &variables)
+            .unwrap()
+            .as_deref(),
+        Some("own")
+    );
 }
 
 #[test]
 fn unsupported_proxy_is_an_error_without_its_password() {
-    for url in ["https://user:hunter2@proxy", "ftp://user:hunter2@proxy", "socks5://user:hunter2@proxy"] {
-        let error = select("https://api.example.com", None, &[("HTTPS_PROXY", url)]).unwrap_err().to_string();
+    for url in [
+        "https://user:hunter2@proxy",
+        "ftp://user:hunter2@proxy",
+        "socks5://user:hunter2@proxy",
+    ] {
+        let error = select("https://api.example.com", None, &[("HTTPS_PROXY", url)])
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("HTTPS_PROXY") && !error.contains("hunter2"), "{error}");
     }
 }

@@ -13,7 +13,12 @@ fn at(second: i64) -> MicroTime {
 }
 
 fn annotation(lease: &Lease) -> Option<&str> {
-    lease.metadata.annotations.as_ref()?.get(FENCING_EPOCH).map(String::as_str)
+    lease
+        .metadata
+        .annotations
+        .as_ref()?
+        .get(FENCING_EPOCH)
+        .map(String::as_str)
 }
 
 #[test]
@@ -21,9 +26,15 @@ fn first_term_creates_lease_with_epoch() {
     let Claim { lease, epoch } = Claim::new(None, &settings("a"), at(100), 0);
     let spec = lease.spec.as_ref().unwrap();
     assert_eq!((epoch, annotation(&lease)), (1, Some("1")));
-    assert_eq!((lease.holder(), spec.lease_duration_seconds, spec.lease_transitions), (Some("a"), Some(12), Some(0)));
+    assert_eq!(
+        (lease.holder(), spec.lease_duration_seconds, spec.lease_transitions),
+        (Some("a"), Some(12), Some(0))
+    );
     assert_eq!((lease.acquired(), &spec.renew_time), (Some(&at(100)), &Some(at(100))));
-    assert_eq!(lease.metadata.resource_version, None, "a concurrent create must conflict");
+    assert_eq!(
+        lease.metadata.resource_version, None,
+        "a concurrent create must conflict"
+    );
 }
 
 #[test]
@@ -33,14 +44,21 @@ fn epoch_exceeds_all_recorded_and_seen_epochs() {
         lease.metadata.annotations = annotation.map(|text| [(FENCING_EPOCH.to_owned(), text.to_owned())].into());
         lease.spec.as_mut().unwrap().lease_transitions = transitions;
         let claim = Claim::new(Some(&lease), &settings("b"), at(2), agent_epoch);
-        assert_eq!(super::tests::annotation(&claim.lease), Some(claim.epoch.to_string().as_str()));
+        assert_eq!(
+            super::tests::annotation(&claim.lease),
+            Some(claim.epoch.to_string().as_str())
+        );
         claim.epoch
     };
     assert_eq!(epoch_for(Some("7"), Some(3), 2), 8);
     assert_eq!(epoch_for(Some("7"), Some(9), 2), 10);
     assert_eq!(epoch_for(Some("7"), Some(3), 40), 41);
     assert_eq!(epoch_for(None, None, 0), 1);
-    assert_eq!(epoch_for(Some("seven"), Some(-3), 0), 1, "an unparsable epoch is ignored");
+    assert_eq!(
+        epoch_for(Some("seven"), Some(-3), 0),
+        1,
+        "an unparsable epoch is ignored"
+    );
     assert_eq!(epoch_for(Some("18446744073709551614"), Some(0), 0), u64::MAX);
 }
 
@@ -51,9 +69,20 @@ fn counts_transitions_only_when_the_identity_changes() {
     let other = Claim::new(Some(&lease), &settings("b"), at(200), 0).lease;
     assert_eq!(other.spec.as_ref().unwrap().lease_transitions, Some(1));
     let same = Claim::new(Some(&lease), &settings("a"), at(200), 0);
-    assert_eq!((same.lease.spec.as_ref().unwrap().lease_transitions, same.epoch), (Some(0), 2));
-    assert_eq!(same.lease.metadata.resource_version.as_deref(), Some("5"), "the write is optimistic");
-    assert_ne!(same.lease.acquired(), lease.acquired(), "the successor starts a new term");
+    assert_eq!(
+        (same.lease.spec.as_ref().unwrap().lease_transitions, same.epoch),
+        (Some(0), 2)
+    );
+    assert_eq!(
+        same.lease.metadata.resource_version.as_deref(),
+        Some("5"),
+        "the write is optimistic"
+    );
+    assert_ne!(
+        same.lease.acquired(),
+        lease.acquired(),
+        "the successor starts a new term"
+    );
 }
 
 #[test]
@@ -83,8 +112,19 @@ fn recreated_lease_keeps_term_and_drops_server_metadata() {
     let mut lease = Claim::new(None, &settings("a"), at(100), 6).lease;
     lease.metadata.resource_version = Some("5".to_owned());
     lease.metadata.uid = Some("u".to_owned());
-    let recreated = Claim::renewed(&lease, &settings("a"), at(105), 7).for_recreation().lease;
-    assert_eq!((recreated.metadata.resource_version.as_ref(), recreated.metadata.uid.as_ref()), (None, None));
-    assert_eq!((recreated.metadata.name.as_deref(), annotation(&recreated)), (Some("haptic"), Some("7")));
+    let recreated = Claim::renewed(&lease, &settings("a"), at(105), 7)
+        .for_recreation()
+        .lease;
+    assert_eq!(
+        (
+            recreated.metadata.resource_version.as_ref(),
+            recreated.metadata.uid.as_ref()
+        ),
+        (None, None)
+    );
+    assert_eq!(
+        (recreated.metadata.name.as_deref(), annotation(&recreated)),
+        (Some("haptic"), Some("7"))
+    );
     assert_eq!(recreated.acquired(), lease.acquired());
 }

@@ -23,7 +23,9 @@ fn missing(round: i64, wanted: &ModuleRequest) -> PluginState {
 #[tokio::test]
 async fn module_refresh_does_not_overwrite_newer_states() {
     let gate = passing_gate();
-    let source = Source::File { path: "/nonexistent/m.wasm".into() };
+    let source = Source::File {
+        path: "/nonexistent/m.wasm".into(),
+    };
     let wanted = ModuleRequest {
         name: "guard".to_owned(),
         source,

@@ -72,7 +72,10 @@ fn load_with(
     let request = json!({ "timeout": "5s", "bodyBytes": 1024, "grants": grants });
     let module = json!({ "builtin": { "name": "webhook-signature" } });
     let plugin = json!({ "module": module, "limits": { "timeout": "5s" }, "request": request });
-    let manifests = [object("HAProxyTemplateConfig", "test", config), object("HAProxyPlugin", "signed", plugin)];
+    let manifests = [
+        object("HAProxyTemplateConfig", "test", config),
+        object("HAProxyPlugin", "signed", plugin),
+    ];
     let candidate = ConfigObjects::select(manifests).candidate().unwrap();
 
     let plugins = LOADER.load(&candidate).set?;
@@ -80,14 +83,26 @@ fn load_with(
     let renderer = Arc::new(Renderer::compile(candidate.templates.clone(), plugins.clone()).unwrap());
     let mut store = Store::new(resources.clone());
     store.sync(objects);
-    let gate = LoadContext { haproxy: HAPROXY, ..passing_gate() };
+    let gate = LoadContext {
+        haproxy: HAPROXY,
+        ..passing_gate()
+    };
     let request = ConfigValidationRequest::new(&gate, candidate, plugins.clone(), Cancellation::default());
-    let validated = ValidatedConfig { renderer, resources, plugins, inheritance: Inheritance::default() };
+    let validated = ValidatedConfig {
+        renderer,
+        resources,
+        plugins,
+        inheritance: Inheritance::default(),
+    };
     validated.validate_with_objects(&request, store, active)
 }
 
 fn activate(accepted: AcceptedConfig) -> ActiveState {
-    ActiveState { quarantined: Quarantined::default(), compiled: Arc::new(accepted.compiled), haproxy: HAPROXY }
+    ActiveState {
+        quarantined: Quarantined::default(),
+        compiled: Arc::new(accepted.compiled),
+        haproxy: HAPROXY,
+    }
 }
 
 fn is_about(finding: &Finding, name: &str, cause: &str) -> bool {
@@ -98,11 +113,18 @@ fn is_about(finding: &Finding, name: &str, cause: &str) -> bool {
 fn missing_secret_or_grant_is_a_finding_on_the_routes_owner() {
     for (grants, key, cause) in [
         (all_grants(), "gitlab", "the key `gitlab` of the Secret `webhooks`"),
-        (all_grants_but("secrets"), "github", "no grant for the Secret `webhooks`"),
+        (
+            all_grants_but("secrets"),
+            "github",
+            "no grant for the Secret `webhooks`",
+        ),
         (all_grants_but("state"), "github", "`state`"),
     ] {
         let warnings = load(&grants, key, None).unwrap().warnings;
-        assert!(warnings.iter().any(|finding| is_about(finding, "hooks", cause)), "{cause}: {warnings:?}");
+        assert!(
+            warnings.iter().any(|finding| is_about(finding, "hooks", cause)),
+            "{cause}: {warnings:?}"
+        );
     }
 }
 
@@ -132,7 +154,9 @@ fn one_of_several_tenants_does_not_hold_up_a_new_version() {
 
     let warnings = load_with(&all_grants(), &objects, Some(&active)).unwrap().warnings;
     assert!(
-        warnings.iter().any(|finding| is_about(finding, "hooks", "no grant for the Secret `other`")),
+        warnings
+            .iter()
+            .any(|finding| is_about(finding, "hooks", "no grant for the Secret `other`")),
         "{warnings:?}"
     );
     assert!(load_with(&all_grants_but("secrets"), &objects, Some(&active)).is_err());

@@ -28,8 +28,14 @@ struct Controller {
 impl Controller {
     /// Starts with one open Ingress and one that needs the library `annotations`.
     fn new(spec: Value) -> Self {
-        let mut controller =
-            Self { gate: LoadContext { loader: LOADER.clone(), ..passing_gate() }, objects: Vec::new(), active: None };
+        let mut controller = Self {
+            gate: LoadContext {
+                loader: LOADER.clone(),
+                ..passing_gate()
+            },
+            objects: Vec::new(),
+            active: None,
+        };
         controller.add(&json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
             "metadata": { "name": "haptic" }, "spec": { "controller": "haptic.rs/ingress" },
@@ -61,9 +67,22 @@ impl Controller {
         store.sync(&self.objects);
 
         let request = ConfigValidationRequest::new(&self.gate, candidate, plugins.clone(), Cancellation::default());
-        let validated = ValidatedConfig { renderer, resources, plugins, inheritance: Inheritance::default() };
-        let compiled = Arc::new(validated.validate_with_objects(&request, store, self.active.as_ref())?.compiled);
-        self.active = Some(ActiveState { quarantined: Quarantined::default(), compiled, haproxy: self.gate.haproxy });
+        let validated = ValidatedConfig {
+            renderer,
+            resources,
+            plugins,
+            inheritance: Inheritance::default(),
+        };
+        let compiled = Arc::new(
+            validated
+                .validate_with_objects(&request, store, self.active.as_ref())?
+                .compiled,
+        );
+        self.active = Some(ActiveState {
+            quarantined: Quarantined::default(),
+            compiled,
+            haproxy: self.gate.haproxy,
+        });
         Ok(())
     }
 
@@ -71,9 +90,16 @@ impl Controller {
         let ActiveState { compiled, haproxy, .. } = self.active.as_ref().unwrap();
         let snapshot = compiled.store.lock().snapshot();
         let now = self.gate.clock.now();
-        let output =
-            compiled.pipeline.execute(&snapshot, *haproxy, Exclusions::default(), &mut compiled.memo.lock(), now);
-        self.gate.last_served.record(&snapshot, &output.unwrap(), Evidence::Acknowledged);
+        let output = compiled.pipeline.execute(
+            &snapshot,
+            *haproxy,
+            Exclusions::default(),
+            &mut compiled.memo.lock(),
+            now,
+        );
+        self.gate
+            .last_served
+            .record(&snapshot, &output.unwrap(), Evidence::Acknowledged);
     }
 }
 
@@ -110,8 +136,14 @@ fn checking_services(name: &str, check: &str, in_units: bool) -> Value {
 
 fn blamed(result: Result<(), Vec<Finding>>) -> Vec<String> {
     let findings = result.unwrap_err();
-    assert!(findings.iter().all(|finding| finding.severity == Severity::Error), "{findings:?}");
-    let mut names: Vec<_> = findings.iter().map(|finding| finding.object.as_ref().unwrap().name.to_string()).collect();
+    assert!(
+        findings.iter().all(|finding| finding.severity == Severity::Error),
+        "{findings:?}"
+    );
+    let mut names: Vec<_> = findings
+        .iter()
+        .map(|finding| finding.object.as_ref().unwrap().name.to_string())
+        .collect();
     names.dedup();
     names
 }
@@ -134,7 +166,10 @@ fn a_default_that_cannot_be_enforced_is_rejected_but_one_that_denies_everybody_i
         blamed(controller.load(with_default("haptic.rs/basic-auth-secret", "shop/missing"))),
         ["office", "open"]
     );
-    assert_eq!(controller.load(with_default("haptic.rs/deny-list", "0.0.0.0/0, ::/0")), Ok(()));
+    assert_eq!(
+        controller.load(with_default("haptic.rs/deny-list", "0.0.0.0/0, ::/0")),
+        Ok(())
+    );
 }
 
 #[test]
@@ -147,7 +182,10 @@ fn a_route_that_lacks_its_access_control_may_be_closed() {
 #[test]
 fn a_route_that_is_closed_already_blocks_no_change() {
     let mut controller = Controller::new(library("ingress"));
-    controller.add(&ingress("not-yet-deployed", json!({ "haptic.rs/allow-list": "192.0.2.0/24" })));
+    controller.add(&ingress(
+        "not-yet-deployed",
+        json!({ "haptic.rs/allow-list": "192.0.2.0/24" }),
+    ));
     assert_eq!(controller.load(checking_services("ingress", "", true)), Ok(()));
 }
 
@@ -167,13 +205,25 @@ fn a_repair_may_skip_only_the_object_that_breaks_the_active_configuration() {
     let mut controller = Controller::new(checking_services("annotations", FAILS_FOR_ODD, false));
     controller.add(&service("odd"));
 
-    assert_eq!(blamed(controller.load(checking_services("ingress", FAILS_FOR_ODD, true))), ["office"]);
-    assert_eq!(blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))), ["web"]);
-    assert_eq!(controller.load(checking_services("annotations", FAILS_FOR_ODD, true)), Ok(()));
+    assert_eq!(
+        blamed(controller.load(checking_services("ingress", FAILS_FOR_ODD, true))),
+        ["office"]
+    );
+    assert_eq!(
+        blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))),
+        ["web"]
+    );
+    assert_eq!(
+        controller.load(checking_services("annotations", FAILS_FOR_ODD, true)),
+        Ok(())
+    );
 }
 
 #[test]
 fn a_warning_does_not_end_the_protection_of_an_object() {
     let mut controller = Controller::new(checking_services("annotations", "{{ warn('look') }}", true));
-    assert_eq!(blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))), ["web"]);
+    assert_eq!(
+        blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))),
+        ["web"]
+    );
 }

@@ -10,8 +10,14 @@ fn an_owner_has_its_age_its_namespace_and_its_lost_claims() {
         object
     };
     installation.apply([
-        labelled(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }), "trusted"),
-        created(ingress("old", "/", &[("example.com/ticket", "7"), ("example.org/other", "")]), "2026-01-01T00:00:00Z"),
+        labelled(
+            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
+            "trusted",
+        ),
+        created(
+            ingress("old", "/", &[("example.com/ticket", "7"), ("example.org/other", "")]),
+            "2026-01-01T00:00:00Z",
+        ),
         created(labelled(ingress("new", "/", &[]), "team"), "2026-01-02T00:00:00Z"),
     ]);
     let options = RouteListOptions {
@@ -39,18 +45,32 @@ fn a_certificate_is_pending_own_or_for_another_host() {
     let mut foreign = with_tls(ingress("foreign", "/", &[]));
     foreign["spec"]["rules"][0]["host"] = "other.test".into();
     foreign["spec"]["tls"][0]["hosts"][0] = "other.test".into();
-    installation.apply([with_tls(ingress("own", "/own", &[])), ingress("plain", "/plain", &[]), foreign]);
+    installation.apply([
+        with_tls(ingress("own", "/own", &[])),
+        ingress("plain", "/plain", &[]),
+        foreign,
+    ]);
     let tls = |name: &str| installation.listed_routes(name).remove(0)["tls"].clone();
-    assert_eq!([&tls("own")["pending"], &tls("plain")["pending"]], [&json!(true), &Value::Null]);
+    assert_eq!(
+        [&tls("own")["pending"], &tls("plain")["pending"]],
+        [&json!(true), &Value::Null]
+    );
     installation.apply([tls_secret()]);
-    assert_eq!([&tls("own")["certificate"], &tls("own")["pending"]], [&json!("own"), &Value::Null]);
+    assert_eq!(
+        [&tls("own")["certificate"], &tls("own")["pending"]],
+        [&json!("own"), &Value::Null]
+    );
     assert_eq!(tls("foreign")["certificate"], "other");
 }
 
 #[test]
 fn a_route_has_its_class_and_its_rewrites() {
     let installation = Installation::new(Rule::LOGIN);
-    let rewriting = ingress("rewriting", "/a", &[("nginx.ingress.kubernetes.io/rewrite-target", "/")]);
+    let rewriting = ingress(
+        "rewriting",
+        "/a",
+        &[("nginx.ingress.kubernetes.io/rewrite-target", "/")],
+    );
     installation.apply([rewriting, gateway(8000), http_route("plain", "GET", None)]);
     assert_eq!(installation.listed_routes("rewriting")[0]["rewrites"], json!(["path"]));
     let mut challenge = http_route("challenge", "PUT", None);
@@ -59,7 +79,10 @@ fn a_route_has_its_class_and_its_rewrites() {
     challenge["spec"]["rules"][0]["matches"][0]["path"] = json!({ "value": "/.well-known/acme-challenge" });
     challenge["spec"]["rules"][0]["filters"] = json!([{ "type": "URLRewrite", "urlRewrite": rewrite }]);
     installation.apply([challenge]);
-    assert_eq!(installation.listed_routes("challenge")[0]["rewrites"], json!(["path", "host"]));
+    assert_eq!(
+        installation.listed_routes("challenge")[0]["rewrites"],
+        json!(["path", "host"])
+    );
     let plain = installation.listed_routes("plain").remove(0);
     assert_eq!([&plain["class"], &plain["rewrites"]], [&json!("haptic"), &Value::Null]);
 }
@@ -67,12 +90,19 @@ fn a_route_has_its_class_and_its_rewrites() {
 #[test]
 fn peers_that_can_name_any_client_are_among_the_networks() {
     for setting in ["trusted_proxies", "proxy_protocol_sources"] {
-        for (peers, expected) in [("192.0.2.0/24", json!(["10.0.0.0/8", "192.0.2.0/24"])), ("0.0.0.0/0", Value::Null)] {
+        for (peers, expected) in [
+            ("192.0.2.0/24", json!(["10.0.0.0/8", "192.0.2.0/24"])),
+            ("0.0.0.0/0", Value::Null),
+        ] {
             let libraries = ["ssl", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
             let fixture = Fixture(json!({ "libraryRefs": libraries, "extraContext": { setting: [peers] } }));
             let installation = Installation::with_rule(&fixture, Rule::LOGIN);
             installation.apply([ingress("office", "/", &[("haptic.rs/allow-list", "10.0.0.0/8")])]);
-            assert_eq!(installation.listed_routes("office")[0]["access"]["networks"], expected, "{setting}: {peers}");
+            assert_eq!(
+                installation.listed_routes("office")[0]["access"]["networks"],
+                expected,
+                "{setting}: {peers}"
+            );
         }
     }
 }

@@ -16,7 +16,11 @@ struct HostRule {
 
 impl HostRule {
     fn new(reads_changes: bool) -> Self {
-        Self { reads_changes, max_bytes: u64::MAX, lines_read: Arc::default() }
+        Self {
+            reads_changes,
+            max_bytes: u64::MAX,
+            lines_read: Arc::default(),
+        }
     }
 }
 
@@ -35,15 +39,29 @@ impl OutputValidators for HostRule {
             None => (1..).zip(text(ROUTES_PATH).unwrap().lines()).collect(),
         };
         self.lines_read.fetch_add(lines.len(), Ordering::Relaxed);
-        let mut reports = Rule { path: CONFIG_PATH, find: |_| Vec::new() }.validate_output(files, now);
+        let mut reports = Rule {
+            path: CONFIG_PATH,
+            find: |_| Vec::new(),
+        }
+        .validate_output(files, now);
         let mut counts = BTreeMap::<String, usize>::new();
         for (line, text) in lines {
-            let count = counts.entry(serde_json::from_str::<Value>(text).unwrap()["host"].to_string()).or_default();
+            let count = counts
+                .entry(serde_json::from_str::<Value>(text).unwrap()["host"].to_string())
+                .or_default();
             *count += 1;
-            let diagnostic =
-                |message: &str| Diagnostic { path: ROUTES_PATH.into(), line, column: 1, message: message.into() };
-            reports[0].errors.extend((Rule::LOGIN.find)(text).first().map(|_| diagnostic("no login")));
-            reports[0].warnings.extend((*count > 2).then(|| diagnostic("too many routes")));
+            let diagnostic = |message: &str| Diagnostic {
+                path: ROUTES_PATH.into(),
+                line,
+                column: 1,
+                message: message.into(),
+            };
+            reports[0]
+                .errors
+                .extend((Rule::LOGIN.find)(text).first().map(|_| diagnostic("no login")));
+            reports[0]
+                .warnings
+                .extend((*count > 2).then(|| diagnostic("too many routes")));
         }
         reports
     }
@@ -53,7 +71,10 @@ impl OutputValidators for HostRule {
     }
 
     fn route_options(&self) -> RouteListOptions {
-        RouteListOptions { max_bytes: self.max_bytes, ..RouteListOptions::default() }
+        RouteListOptions {
+            max_bytes: self.max_bytes,
+            ..RouteListOptions::default()
+        }
     }
 }
 
@@ -86,9 +107,14 @@ fn reading_only_the_changes_gives_the_result_of_a_new_run_that_reads_everything(
             let new = Pipeline::new(renderer, Arc::new(HostRule::new(false)), compiled.settings.check_budget);
             let snapshot = compiled.store.lock().snapshot();
             let mut memo = compiled.memo.lock().clone();
-            let expected = new.execute(&snapshot, HAPROXY, Exclusions::default(), &mut memo, Now(0)).unwrap();
+            let expected = new
+                .execute(&snapshot, HAPROXY, Exclusions::default(), &mut memo, Now(0))
+                .unwrap();
             assert_eq!(output.findings, expected.findings, "seed {seed}, step {step}");
-            assert_eq!(output.rendered.plan.id, expected.rendered.plan.id, "seed {seed}, step {step}");
+            assert_eq!(
+                output.rendered.plan.id, expected.rendered.plan.id,
+                "seed {seed}, step {step}"
+            );
             steps_with_rejections += usize::from(!output.rejected.is_empty());
         }
         assert!(steps_with_rejections > 10);
@@ -111,7 +137,10 @@ fn a_change_beside_a_rejected_route_reads_and_renders_only_what_it_touches() {
     rule.lines_read.store(0, Ordering::Relaxed);
     installation.apply([labelled(on_host("new"), "public")]);
     let output = installation.execute();
-    assert_eq!(objects_with_errors(&output.findings), ["HTTPRoute shop/open", "Ingress shop/open"]);
+    assert_eq!(
+        objects_with_errors(&output.findings),
+        ["HTTPRoute shop/open", "Ingress shop/open"]
+    );
     // The new route and the two rejected ones, and in both calls the response for the other paths of `shop.test`.
     assert_eq!(rule.lines_read.load(Ordering::Relaxed), 5);
     let visited = installation.0.memo.lock().visited_units();
@@ -127,7 +156,10 @@ fn a_rejected_match_costs_neither_its_siblings_nor_its_other_hosts() {
     let find =
         |line: &str| Vec::from_iter((line.contains(r#""host":"bad.test""#) && line.contains("/health")).then_some(0));
     for policy in [None, Some("login")] {
-        let installation = Installation::new(Rule { path: ROUTES_PATH, find });
+        let installation = Installation::new(Rule {
+            path: ROUTES_PATH,
+            find,
+        });
         let mut route = http_route("admin", "GET", policy);
         route["spec"]["hostnames"] = json!(["bad.test", "edge.test"]);
         route["spec"]["rules"][0]["matches"] =
@@ -135,14 +167,25 @@ fn a_rejected_match_costs_neither_its_siblings_nor_its_other_hosts() {
         installation.apply([gateway(8000), route, http_route("sibling", "GET", None)]);
         let output = installation.execute();
 
-        let keys: Vec<_> = text(&output.rendered, "maps/routes.map").lines().map(str::to_owned).collect();
+        let keys: Vec<_> = text(&output.rendered, "maps/routes.map")
+            .lines()
+            .map(str::to_owned)
+            .collect();
         let has_route = |end: &str| keys.iter().any(|line| line.split(' ').next().unwrap().contains(end));
-        assert!(["bad.test|/admin", "edge.test|/admin", "edge.test|/health"].into_iter().all(has_route), "{keys:?}");
+        assert!(
+            ["bad.test|/admin", "edge.test|/admin", "edge.test|/health"]
+                .into_iter()
+                .all(has_route),
+            "{keys:?}"
+        );
         assert!(!has_route("bad.test|/health"), "{keys:?}");
         let closed = text(&output.rendered, "maps/closed-paths.map");
         assert_eq!(closed.trim(), policy.map_or("", |_| "shop|bad.test/health true"));
         let findings = findings_about(&output, "admin");
-        assert!(matches!(&findings[..], [finding] if finding.location.is_none()), "{findings:?}");
+        assert!(
+            matches!(&findings[..], [finding] if finding.location.is_none()),
+            "{findings:?}"
+        );
         assert!(findings_about(&output, "sibling").is_empty());
     }
 }
@@ -156,21 +199,33 @@ fn a_rejected_ingress_with_a_login_has_one_finding_although_its_replacement_is_r
     installation.apply([ingress("admin", "/admin", &[PASSWORD])]);
     let output = installation.execute();
     let findings = findings_about(&output, "admin");
-    assert!(matches!(&findings[..], [finding] if finding.location.is_none()), "{findings:?}");
+    assert!(
+        matches!(&findings[..], [finding] if finding.location.is_none()),
+        "{findings:?}"
+    );
     assert_eq!(output.findings_with_rejections(), output.findings);
 }
 
 #[test]
 fn objects_that_would_overflow_the_list_cost_only_themselves() {
-    let installation = Installation::new(HostRule { max_bytes: 256 << 10, ..HostRule::new(true) });
+    let installation = Installation::new(HostRule {
+        max_bytes: 256 << 10,
+        ..HostRule::new(true)
+    });
     let with_label_bytes = |name: &str, bytes: usize| {
         let mut object = on_host(name);
         object["metadata"]["labels"] = json!({ "public": "x".repeat(bytes) });
         object
     };
     installation.apply([with_label_bytes("small", 1), with_label_bytes("huge", 40_000)]);
-    assert_eq!(objects_with_errors(&installation.execute().findings), ["Ingress shop/huge"]);
-    assert_eq!(installation.review("ingresses", &with_label_bytes("new", 40_000)), ["Ingress shop/new"]);
+    assert_eq!(
+        objects_with_errors(&installation.execute().findings),
+        ["Ingress shop/huge"]
+    );
+    assert_eq!(
+        installation.review("ingresses", &with_label_bytes("new", 40_000)),
+        ["Ingress shop/new"]
+    );
     assert_eq!(installation.review("ingresses", &with_label_bytes("new", 1)), [""; 0]);
 
     installation.apply((0..10).map(|number| with_label_bytes(&format!("large-{number}"), 30_000)));

@@ -76,11 +76,15 @@ struct CrtListLines {
 
 pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     let claimants = units.iter().filter(|unit| !unit.claims.crt_list_entries.is_empty());
-    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, ClaimantRank::from_unit(Some(unit)))).collect();
+    let mut claimants: Vec<_> = claimants
+        .map(|unit| (&**unit, ClaimantRank::from_unit(Some(unit))))
+        .collect();
     // The first claim wins, so the configuration itself comes first and then the objects by age.
     claimants.sort_by(|a, b| a.0.precedence.cmp(&b.0.precedence));
     let outside = ClaimantRank::default();
-    let claimants = claimants.iter().map(|(unit, rank)| (&unit.claims.crt_list_entries, rank));
+    let claimants = claimants
+        .iter()
+        .map(|(unit, rank)| (&unit.claims.crt_list_entries, rank));
     let mut resolution = ClaimResolution::default();
     for (claims, rank) in std::iter::once((&top_level.crt_list_entries, &outside)).chain(claimants) {
         merged.crt_list_claims.insert(claims, rank);
@@ -88,13 +92,25 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
             resolution.add(claim, rank);
         }
     }
-    let ClaimResolution { mut lists, host_owners, contested, findings } = resolution;
-    for list in top_level.crt_lists.iter().chain(units.iter().flat_map(|unit| &unit.claims.crt_lists)) {
+    let ClaimResolution {
+        mut lists,
+        host_owners,
+        contested,
+        findings,
+    } = resolution;
+    for list in top_level
+        .crt_lists
+        .iter()
+        .chain(units.iter().flat_map(|unit| &unit.claims.crt_lists))
+    {
         lists.entry(list).or_default();
     }
     let index = &mut merged.crt_list_claims;
     for ((list, name), host_owner) in host_owners {
-        index.host_owners.insert((list.clone(), Arc::clone(name)), host_owner.settings.certificate.clone());
+        index.host_owners.insert(
+            (list.clone(), Arc::clone(name)),
+            host_owner.settings.certificate.clone(),
+        );
     }
     index.contested = contested;
     merged.findings.extend(findings);
@@ -111,9 +127,17 @@ impl SharedFiles {
     /// Rewrites the lines of one certificate. Returns `None` if a full merge is needed, because another certificate
     /// claims one of its host names, or because the list may be created or removed.
     pub(super) fn patch_crt_list(&mut self, list: &FilePath, certificate: &FilePath) -> Option<()> {
-        let Entries::CrtList(mut entries) = self.records.get(list)?.entries.clone() else { return None };
+        let Entries::CrtList(mut entries) = self.records.get(list)?.entries.clone() else {
+            return None;
+        };
         let position = |is_before: fn(&FilePath, &FilePath) -> bool| {
-            let order = |entry: &CrtListEntry| if is_before(&entry.certificate, certificate) { Less } else { Greater };
+            let order = |entry: &CrtListEntry| {
+                if is_before(&entry.certificate, certificate) {
+                    Less
+                } else {
+                    Greater
+                }
+            };
             entries.binary_search_by(order).unwrap_or_else(|position| position)
         };
         let start = position(FilePath::lt);
@@ -125,7 +149,10 @@ impl SharedFiles {
         let sorted = SortedLines::new(old);
         let path = certificate.as_str().as_bytes();
         let range = sorted.offset(|first| first < path)..sorted.offset(|first| first <= path);
-        let text = old.spliced(&[Splice { range, text: lines.text.into() }])?;
+        let text = old.spliced(&[Splice {
+            range,
+            text: lines.text.into(),
+        }])?;
         let mut origins = self.sources.get(list)?.origins.clone();
         for _ in start..end {
             entries.remove(start);
@@ -150,8 +177,12 @@ impl SharedFiles {
         origins: SharedList<Arc<Origin>>,
     ) {
         let first_lines = (1..).take(entries.len()).collect();
-        self.sources.insert(list.clone(), Arc::new(SourceSpans { first_lines, origins }));
-        self.add(File::from_content(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries));
+        self.sources
+            .insert(list.clone(), Arc::new(SourceSpans { first_lines, origins }));
+        self.add(
+            File::from_content(list.clone(), FileKind::CrtList, text),
+            Entries::CrtList(entries),
+        );
     }
 }
 
@@ -167,7 +198,8 @@ impl CrtListClaims {
 
     pub(super) fn remove(&mut self, claims: &[CrtListClaim], rank: &ClaimantRank) {
         for (index, claim) in claims.iter().enumerate() {
-            self.claims.remove(&(claim.list.clone(), claim.certificate.clone(), rank.clone(), index));
+            self.claims
+                .remove(&(claim.list.clone(), claim.certificate.clone(), rank.clone(), index));
         }
     }
 
@@ -180,22 +212,34 @@ impl CrtListClaims {
         before: &HashSet<&Arc<str>>,
     ) -> Option<CrtListLines> {
         let mut resolution = ClaimResolution::default();
-        let claims = self.claims.range((list.clone(), certificate.clone(), ClaimantRank::default(), 0)..);
+        let claims = self
+            .claims
+            .range((list.clone(), certificate.clone(), ClaimantRank::default(), 0)..);
         for ((_, _, rank, _), claim) in claims.take_while(|(key, _)| key.0 == *list && key.1 == *certificate) {
             resolution.add(claim, rank);
         }
         if self.contested.contains(certificate) || !resolution.contested.is_empty() {
             return None;
         }
-        for name in before.iter().filter(|name| !resolution.host_owners.contains_key(&(list, **name))) {
+        for name in before
+            .iter()
+            .filter(|name| !resolution.host_owners.contains_key(&(list, **name)))
+        {
             self.host_owners.remove(&(list.clone(), Arc::clone(name)));
         }
         for (_, name) in resolution.host_owners.keys().filter(|(_, name)| !before.contains(name)) {
-            if self.host_owners.insert((list.clone(), Arc::clone(name)), certificate.clone()).is_some() {
+            if self
+                .host_owners
+                .insert((list.clone(), Arc::clone(name)), certificate.clone())
+                .is_some()
+            {
                 return None;
             }
         }
-        Some(CrtListLines::new(list, resolution.lists.remove(list).unwrap_or_default()))
+        Some(CrtListLines::new(
+            list,
+            resolution.lists.remove(list).unwrap_or_default(),
+        ))
     }
 }
 
@@ -204,15 +248,32 @@ impl CrtListClaims {
 impl<'a> ClaimResolution<'a> {
     /// Adds a claim. Host names that an earlier claim owns are skipped, unless this is the owner's second certificate.
     fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a ClaimantRank) {
-        let settings =
-            LineSettings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
-        let new_group = HostGroup { names: Vec::new(), unnamed: false, oldest: claimant };
-        let group = self.lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
+        let settings = LineSettings {
+            certificate: &claim.certificate,
+            options: &claim.options,
+            exclusions: &claim.exclusions,
+        };
+        let new_group = HostGroup {
+            names: Vec::new(),
+            unnamed: false,
+            oldest: claimant,
+        };
+        let group = self
+            .lists
+            .entry(&claim.list)
+            .or_default()
+            .entry(settings)
+            .or_insert(new_group);
         group.oldest = group.oldest.min(claimant);
         group.unnamed |= claim.sni.is_empty();
         for name in &claim.sni {
             let Some(host_owner) = self.host_owners.get_mut(&(&claim.list, name)) else {
-                let host_owner = HostOwner { settings, algorithm: claim.algorithm, claimant, companion: None };
+                let host_owner = HostOwner {
+                    settings,
+                    algorithm: claim.algorithm,
+                    claimant,
+                    companion: None,
+                };
                 self.host_owners.insert((&claim.list, name), host_owner);
                 group.names.push(Arc::clone(name));
                 continue;
@@ -220,7 +281,8 @@ impl<'a> ClaimResolution<'a> {
             if host_owner.settings == settings || host_owner.companion == Some(settings) {
                 continue;
             }
-            self.contested.extend([host_owner.settings.certificate.clone(), claim.certificate.clone()]);
+            self.contested
+                .extend([host_owner.settings.certificate.clone(), claim.certificate.clone()]);
             if host_owner.accepts_companion(claim, claimant) {
                 host_owner.companion = Some(settings);
                 group.names.push(Arc::clone(name));
@@ -247,7 +309,12 @@ impl CrtListLines {
         let mut lines = Self::default();
         for (settings, mut group) in groups {
             group.names.sort();
-            for names in group.unnamed.then_some(&[][..]).into_iter().chain(sink::crt_list_lines(&group.names)) {
+            for names in group
+                .unnamed
+                .then_some(&[][..])
+                .into_iter()
+                .chain(sink::crt_list_lines(&group.names))
+            {
                 let entry = CrtListEntry {
                     certificate: settings.certificate.clone(),
                     options: Arc::clone(settings.options),
@@ -283,6 +350,9 @@ impl HostOwner<'_> {
         self.companion.is_none()
             && self.claimant == claimant
             && *self.settings.options == claim.options
-            && self.algorithm.zip(claim.algorithm).is_some_and(|(own, other)| own != other)
+            && self
+                .algorithm
+                .zip(claim.algorithm)
+                .is_some_and(|(own, other)| own != other)
     }
 }

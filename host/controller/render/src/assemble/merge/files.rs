@@ -26,12 +26,21 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
     for unit in units {
         for file in &unit.claims.files {
             let rank = ClaimantRank::from_unit(Some(unit));
-            merged.file_claims.insert((file.path.clone(), rank.clone()), file.clone());
+            merged
+                .file_claims
+                .insert((file.path.clone(), rank.clone()), file.clone());
             let owner = owners.get(&file.path).copied();
-            if merged.files.get(&file.path).is_some_and(|existing| existing.digest != file.digest) {
+            if merged
+                .files
+                .get(&file.path)
+                .is_some_and(|existing| existing.digest != file.digest)
+            {
                 let newcomer_wins = wins(Some(unit), owner);
                 let loser = if newcomer_wins { owner } else { Some(unit) };
-                let message = format!("`{}` is also declared by another object, with different content", file.path);
+                let message = format!(
+                    "`{}` is also declared by another object, with different content",
+                    file.path
+                );
                 merged.findings.push(conflict(loser, message));
                 if !newcomer_wins {
                     continue;
@@ -50,7 +59,9 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
 
 fn file_claims<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<Item = (&'a ClaimantRank, &'a File)> {
     let claims = claims.range((path.clone(), ClaimantRank::default())..);
-    claims.take_while(move |((claimed, _), _)| claimed == path).map(|((_, rank), file)| (rank, file))
+    claims
+        .take_while(move |((claimed, _), _)| claimed == path)
+        .map(|((_, rank), file)| (rank, file))
 }
 
 /// Returns whether the declarations of a path agree. Sensitive files never count as agreeing, because they also affect
@@ -67,8 +78,11 @@ impl SharedFiles {
     /// Updates the file at `path` after its declarations changed. Returns `None` if a full merge is needed.
     pub(super) fn patch_file(&mut self, path: &FilePath, earlier: &Self) -> Option<()> {
         let top_level = &self.top_level;
-        let mut outside =
-            top_level.texts.iter().map(|(path, _)| path).chain(top_level.files.iter().map(|file| &file.path));
+        let mut outside = top_level
+            .texts
+            .iter()
+            .map(|(path, _)| path)
+            .chain(top_level.files.iter().map(|file| &file.path));
         let is_generated = self.records.get(path).is_some_and(|record| !record.entries.is_opaque());
         if is_generated
             || outside.any(|other| other == path)
@@ -77,7 +91,9 @@ impl SharedFiles {
         {
             return None;
         }
-        let oldest = file_claims(&self.file_claims, path).next().map(|(rank, file)| (rank.clone(), file.clone()));
+        let oldest = file_claims(&self.file_claims, path)
+            .next()
+            .map(|(rank, file)| (rank.clone(), file.clone()));
         match oldest {
             Some((rank, file)) => self.add_claimed(&file, &rank),
             None => self.remove(path),

@@ -35,7 +35,11 @@ impl JoinedLine {
         let key = claims.first().map_or("", |first| &first.claim.key);
         let separator = separator.to_string();
         let join = |claims: &[Arc<KeyClaim>]| {
-            claims.iter().map(|accepted| &*accepted.claim.value).collect::<Vec<_>>().join(&separator)
+            claims
+                .iter()
+                .map(|accepted| &*accepted.claim.value)
+                .collect::<Vec<_>>()
+                .join(&separator)
         };
         let fitting = |claims: &[Arc<KeyClaim>], key_bytes: usize| {
             let mut length = key_bytes + 1;
@@ -46,7 +50,11 @@ impl JoinedLine {
             claims.iter().take_while(fits).count()
         };
         let Some(Overflow { prefix, skipped }) = overflow.filter(|_| fitting(claims, key.len()) < claims.len()) else {
-            return Self { value: join(claims).into(), fragments: Vec::new(), count: claims.len() };
+            return Self {
+                value: join(claims).into(),
+                fragments: Vec::new(),
+                count: claims.len(),
+            };
         };
         let max_references =
             limit.saturating_sub(key.len() + 1 + skipped.len()) / (prefix.len() + KEY_BYTES + separator.len());
@@ -60,11 +68,21 @@ impl JoinedLine {
             // The digest includes the line's key, so two lines never share a fragment.
             let digest = Digest::compute(format!("{key} {} {value}", fragments.len()).as_bytes()).to_string();
             let key = format!("@{}", &digest[..MapEntry::FRAGMENT_DIGITS]).into();
-            fragments.push(Fragment { key, value: value.into(), origin: Arc::clone(&first.origin) });
+            fragments.push(Fragment {
+                key,
+                value: value.into(),
+                origin: Arc::clone(&first.origin),
+            });
             count += taken.len();
         }
         let references = fragments.iter().map(|fragment| format!("{prefix}{}", fragment.key));
-        let parts: Vec<_> = references.chain((count < claims.len()).then(|| skipped.clone())).collect();
-        Self { value: parts.join(&separator).into(), fragments, count }
+        let parts: Vec<_> = references
+            .chain((count < claims.len()).then(|| skipped.clone()))
+            .collect();
+        Self {
+            value: parts.join(&separator).into(),
+            fragments,
+            count,
+        }
     }
 }

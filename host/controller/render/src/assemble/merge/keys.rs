@@ -59,9 +59,16 @@ pub(super) fn is_simple(claim: &MapClaim, top_level: &TopLevel) -> bool {
 
 /// Returns the lines of an ordered map.
 pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -> Vec<MapLine<'a>> {
-    let mut lines: Vec<_> = keys.values().filter_map(|key| key.accepted.first().zip(key.line())).collect();
+    let mut lines: Vec<_> = keys
+        .values()
+        .filter_map(|key| key.accepted.first().zip(key.line()))
+        .collect();
     lines.sort_by(|(a, _), (b, _)| a.claim.order.cmp(&b.claim.order).then_with(|| units.compare(a, b)));
-    lines.into_iter().map(|(_, line)| line).chain(keys.values().flat_map(|key| key.fragments())).collect()
+    lines
+        .into_iter()
+        .map(|(_, line)| line)
+        .chain(keys.values().flat_map(|key| key.fragments()))
+        .collect()
 }
 
 /// Sorts claims by their `order`. The input is sorted by age, which breaks ties.
@@ -81,7 +88,9 @@ impl ResolvedKey {
         let overflow = claims.iter().find_map(|candidate| candidate.claim.overflow.clone());
         let having = |yields: bool| claims.iter().filter(move |candidate| candidate.claim.yields == yields);
         for next in having(false).chain(having(true)) {
-            let MapClaim { value, join, yields, .. } = &next.claim;
+            let MapClaim {
+                value, join, yields, ..
+            } = &next.claim;
             if *yields && !key.accepted.is_empty() {
                 break;
             }
@@ -102,13 +111,18 @@ impl ResolvedKey {
     }
 
     fn reject(&mut self, claim: &Arc<KeyClaim>, finding: Finding) {
-        self.rejected.push((Arc::clone(claim), finding.about(claim.origin.object.clone())));
+        self.rejected
+            .push((Arc::clone(claim), finding.about(claim.origin.object.clone())));
     }
 
     /// Builds the line from the accepted claims, which are still sorted by age.
     fn build_line(&mut self, overflow: Option<&Overflow>, top_level: &TopLevel) {
-        let Some(oldest) = self.accepted.first().cloned() else { return };
-        let MapClaim { map, key, value, join, .. } = &oldest.claim;
+        let Some(oldest) = self.accepted.first().cloned() else {
+            return;
+        };
+        let MapClaim {
+            map, key, value, join, ..
+        } = &oldest.claim;
         if let Some(separator) = *join {
             let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
             self.line = JoinedLine::new(&in_line_order(&self.accepted), separator, overflow, limit);
@@ -120,8 +134,10 @@ impl ResolvedKey {
                     .find_map(|(key, value)| top_level.quarantined.entry(map, key, value))
             });
         }
-        let backends =
-            self.accepted.iter().flat_map(|accepted| accepted.claim.backends.iter().flat_map(|names| names.iter()));
+        let backends = self
+            .accepted
+            .iter()
+            .flat_map(|accepted| accepted.claim.backends.iter().flat_map(|names| names.iter()));
         self.backends = backend_names(backends.cloned());
         self.guard = self.accepted.iter().any(|accepted| accepted.claim.guard);
         if join.is_none() {
@@ -130,9 +146,15 @@ impl ResolvedKey {
         }
         self.accepted = in_line_order(&self.accepted);
         for skipped in self.accepted.split_off(self.line.count) {
-            let message = format!("its part of {} is skipped: the parts before it fill the line", skipped.entry_name());
+            let message = format!(
+                "its part of {} is skipped: the parts before it fill the line",
+                skipped.entry_name()
+            );
             let finding = Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
-            self.reject(&skipped, finding.hint("reduce the number of objects that share this key"));
+            self.reject(
+                &skipped,
+                finding.hint("reduce the number of objects that share this key"),
+            );
         }
         self.report_shadowed();
         self.report_repeated();
@@ -142,7 +164,9 @@ impl ResolvedKey {
     fn report_repeated(&mut self) {
         let mut first_claims = HashMap::new();
         for next in &self.accepted {
-            let Some(condition) = &next.claim.condition else { continue };
+            let Some(condition) = &next.claim.condition else {
+                continue;
+            };
             let first_claim = *first_claims.entry(condition).or_insert(next);
             if first_claim.claim.value != next.claim.value {
                 let message = format!(
@@ -162,7 +186,9 @@ impl ResolvedKey {
     /// Warns about each claim that sets `shadowed_by_guards` and sorts before a guard, which is a claim with access
     /// control.
     fn report_shadowed(&mut self) {
-        let Some(guard) = self.accepted.iter().rfind(|accepted| accepted.claim.guard) else { return };
+        let Some(guard) = self.accepted.iter().rfind(|accepted| accepted.claim.guard) else {
+            return;
+        };
         for next in self
             .accepted
             .iter()
@@ -193,20 +219,36 @@ impl ResolvedKey {
                 others.remove(index);
                 join(&others)
             };
-            let index = (0..=youngest).rev().find(|index| rejection(&without(*index)).is_none()).unwrap_or(youngest);
+            let index = (0..=youngest)
+                .rev()
+                .find(|index| rejection(&without(*index)).is_none())
+                .unwrap_or(youngest);
             let skipped = self.accepted.remove(index);
             self.line = join(&self.accepted);
             let message = format!("its part of {} is skipped: {}", skipped.entry_name(), finding.message);
             let hint = Some("fix the value that this object adds to the line".to_owned());
-            self.reject(&skipped, Finding { message, hint, ..finding.clone() });
+            self.reject(
+                &skipped,
+                Finding {
+                    message,
+                    hint,
+                    ..finding.clone()
+                },
+            );
         }
     }
 
     /// Returns the line, unless every claim was rejected. A joined line belongs to the first unit in it.
     pub(super) fn line(&self) -> Option<MapLine<'_>> {
         // If no claim fits, the line still contains the overflow's `skipped` value.
-        let first = self.accepted.first().or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
-        let owner = self.accepted.iter().find(|accepted| first.claim.join.is_some() && accepted.origin.unit.is_some());
+        let first = self
+            .accepted
+            .first()
+            .or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
+        let owner = self
+            .accepted
+            .iter()
+            .find(|accepted| first.claim.join.is_some() && accepted.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
         Some(MapLine {
             key: &first.claim.key,
@@ -239,7 +281,12 @@ impl ResolvedKey {
 impl KeyClaim {
     pub(super) fn new(claim: MapClaim, claimant: Option<&UnitOutput>, index: usize) -> Self {
         let origin = claimant.map_or_else(|| super::top_level_origin(&claim.map), |unit| Arc::clone(&unit.origin));
-        Self { claim, origin, precedence: claimant.map(|unit| unit.precedence.clone()), index }
+        Self {
+            claim,
+            origin,
+            precedence: claimant.map(|unit| unit.precedence.clone()),
+            index,
+        }
     }
 
     /// Returns the reason to reject this claim. `first_claim` is the oldest accepted claim. `joined_length` is the
@@ -250,7 +297,9 @@ impl KeyClaim {
         joined_length: Option<usize>,
         top_level: &TopLevel,
     ) -> Option<Finding> {
-        let MapClaim { map, key, value, join, .. } = &self.claim;
+        let MapClaim {
+            map, key, value, join, ..
+        } = &self.claim;
         let too_long = |message| Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
         if let Err(message) = sink::map_line(key, value, top_level.map_line_limit)
             && (join.is_none() || joined_length.is_some())
@@ -276,8 +325,10 @@ impl KeyClaim {
                 Some(crate::assemble::conflict(None, message).referring_to(first_claim.origin.object.clone()))
             }
             _ if join.is_some() && joined_length.is_some_and(|length| length > limit) => {
-                let message =
-                    format!("its part of {} is skipped: the line would exceed {limit} bytes", self.entry_name());
+                let message = format!(
+                    "its part of {} is skipped: the line would exceed {limit} bytes",
+                    self.entry_name()
+                );
                 Some(too_long(message).hint("shorten the value, or reduce the number of objects that share this key"))
             }
             _ => None,
@@ -289,7 +340,10 @@ impl KeyClaim {
     }
 
     fn claimant(&self) -> String {
-        self.origin.object.as_ref().map_or_else(|| crate::assemble::describe_owner(None), ToString::to_string)
+        self.origin
+            .object
+            .as_ref()
+            .map_or_else(|| crate::assemble::describe_owner(None), ToString::to_string)
     }
 }
 
@@ -297,7 +351,10 @@ impl KeyClaim {
 
 impl<'a> UnitOrder<'a> {
     pub(super) fn new(units: &'a SharedList<Arc<UnitOutput>>) -> Self {
-        Self { units, positions: OnceCell::new() }
+        Self {
+            units,
+            positions: OnceCell::new(),
+        }
     }
 
     /// Orders claims by precedence, and then as they were declared.
@@ -314,11 +371,21 @@ impl<'a> UnitOrder<'a> {
     /// Returns the unit of an origin, or `None` for the templates outside of units.
     pub(super) fn unit(&self, origin: &Origin) -> Option<&'a UnitOutput> {
         origin.unit.as_ref()?;
-        self.units.iter().map(Arc::as_ref).find(|unit| unit.origin.unit == origin.unit)
+        self.units
+            .iter()
+            .map(Arc::as_ref)
+            .find(|unit| unit.origin.unit == origin.unit)
     }
 
     fn position(&self, origin: &Origin) -> Option<usize> {
-        let keys = || self.units.iter().map(|unit| unit.origin.unit.as_deref().unwrap_or_default());
-        self.positions.get_or_init(|| keys().zip(0..).collect()).get(origin.unit.as_deref()?).copied()
+        let keys = || {
+            self.units
+                .iter()
+                .map(|unit| unit.origin.unit.as_deref().unwrap_or_default())
+        };
+        self.positions
+            .get_or_init(|| keys().zip(0..).collect())
+            .get(origin.unit.as_deref()?)
+            .copied()
     }
 }

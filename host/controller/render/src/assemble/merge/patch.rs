@@ -53,7 +53,12 @@ impl SharedFiles {
         let mut changes = BTreeMap::new();
         for step in steps {
             let (before, now) = step.indexes();
-            collect(before.map(|index| &*old[index]), now.map(|index| &*new[index]), top_level, &mut changes)?;
+            collect(
+                before.map(|index| &*old[index]),
+                now.map(|index| &*new[index]),
+                top_level,
+                &mut changes,
+            )?;
         }
         let mut patched = self.clone();
         patched.patch_whole_files(old, new, steps, self)?;
@@ -101,7 +106,9 @@ impl SharedFiles {
             }
         }
         files.iter().try_for_each(|path| self.patch_file(path, earlier))?;
-        certificates.iter().try_for_each(|(list, certificate)| self.patch_crt_list(list, certificate))
+        certificates
+            .iter()
+            .try_for_each(|(list, certificate)| self.patch_crt_list(list, certificate))
     }
 
     fn edit_map(&mut self, path: &FilePath, changes: Changes<'_>, units: &UnitOrder<'_>, earlier: &Self) -> Option<()> {
@@ -114,7 +121,11 @@ impl SharedFiles {
         };
         let mut resolved = Vec::new();
         for (key, added) in changes.keys {
-            let position = if ordered { Err(0) } else { entries.binary_search_by(|entry| entry.key.cmp(key)) };
+            let position = if ordered {
+                Err(0)
+            } else {
+                entries.binary_search_by(|entry| entry.key.cmp(key))
+            };
             let remains =
                 |unit: &Option<Arc<str>>| unit.as_deref().is_none_or(|unit| !changes.withdrawn.contains(unit));
             let mut claims = Vec::new();
@@ -125,13 +136,25 @@ impl SharedFiles {
                 // The only claim of a simple key is not stored, because it can be reconstructed from its line.
                 let origin = self.sources.get(path)?.origins.get(position)?;
                 if remains(&origin.unit) {
-                    let MapEntry { key, value, backends, guard } = entries[position].clone();
-                    let claim = MapClaim { backends, guard, ..MapClaim::plain(path.clone(), key, value) };
+                    let MapEntry {
+                        key,
+                        value,
+                        backends,
+                        guard,
+                    } = entries[position].clone();
+                    let claim = MapClaim {
+                        backends,
+                        guard,
+                        ..MapClaim::plain(path.clone(), key, value)
+                    };
                     claims.push(Arc::new(KeyClaim::new(claim, units.unit(origin), 0)));
                 }
             }
             for claim in added {
-                claims.insert(claims.partition_point(|other| units.compare(other, &claim).is_lt()), claim);
+                claims.insert(
+                    claims.partition_point(|other| units.compare(other, &claim).is_lt()),
+                    claim,
+                );
             }
             let remember = match claims.as_slice() {
                 [] => false,
@@ -149,14 +172,23 @@ impl SharedFiles {
         }
         let mut lines = BTreeMap::new();
         for (key, known, now) in &resolved {
-            lines.extend(known.iter().flat_map(|known| known.fragments()).map(|line| (line.key, None)));
+            lines.extend(
+                known
+                    .iter()
+                    .flat_map(|known| known.fragments())
+                    .map(|line| (line.key, None)),
+            );
             lines.extend(now.fragments().map(|line| (line.key, Some(line))));
             lines.insert(key, now.line());
         }
         let edits = lines.into_iter().map(|(key, now)| {
             let position = entries.binary_search_by(|entry| entry.key.cmp(key));
             let (Ok(index) | Err(index)) = position;
-            MapEdit { position: index, existed: position.is_ok(), now }
+            MapEdit {
+                position: index,
+                existed: position.is_ok(),
+                now,
+            }
         });
         let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
         self.apply(path, &mut entries, &edits)?;
@@ -174,9 +206,17 @@ impl SharedFiles {
         let text = if file.is_some() && edits.iter().all(is_unchanged) {
             None
         } else {
-            Some(edited(&file.map(|file| file.content.clone()).unwrap_or_default(), entries, edits)?)
+            Some(edited(
+                &file.map(|file| file.content.clone()).unwrap_or_default(),
+                entries,
+                edits,
+            )?)
         };
-        let mut origins = self.sources.get(path).map(|spans| spans.origins.clone()).unwrap_or_default();
+        let mut origins = self
+            .sources
+            .get(path)
+            .map(|spans| spans.origins.clone())
+            .unwrap_or_default();
         // Iterate in reverse, so that earlier indexes stay valid.
         for edit in edits.iter().rev() {
             match (edit.now, edit.existed) {
@@ -196,9 +236,13 @@ impl SharedFiles {
         }
         // Each line is its own span.
         let first_lines = (1..).take(entries.len()).collect();
-        self.sources.insert(path.clone(), Arc::new(SourceSpans { first_lines, origins }));
+        self.sources
+            .insert(path.clone(), Arc::new(SourceSpans { first_lines, origins }));
         if let Some(text) = text {
-            let entries = Entries::Map { ordered: false, entries: entries.clone() };
+            let entries = Entries::Map {
+                ordered: false,
+                entries: entries.clone(),
+            };
             self.add(File::from_content(path.clone(), FileKind::Map, text), entries);
         }
         Some(())
@@ -239,12 +283,18 @@ fn collect<'a>(
             continue;
         }
         let changes = changes.entry(path).or_default();
-        changes.withdrawn.extend(old.and_then(|unit| unit.origin.unit.as_deref()));
+        changes
+            .withdrawn
+            .extend(old.and_then(|unit| unit.origin.unit.as_deref()));
         for claim in before {
             changes.keys.entry(&claim.key).or_default();
         }
         for (index, claim) in now.into_iter().enumerate() {
-            changes.keys.entry(&claim.key).or_default().push(Arc::new(KeyClaim::new(claim.clone(), new, index)));
+            changes
+                .keys
+                .entry(&claim.key)
+                .or_default()
+                .push(Arc::new(KeyClaim::new(claim.clone(), new, index)));
         }
     }
     Some(())
@@ -254,14 +304,19 @@ fn collect<'a>(
 fn edited(text: &Content, entries: &SharedList<MapEntry>, edits: &[MapEdit<'_>]) -> Option<Content> {
     let lines = SortedLines::new(text);
     let offset = |position: usize| {
-        entries.get(position).map_or(text.len(), |entry| lines.offset(|key| key < entry.key.as_bytes()))
+        entries
+            .get(position)
+            .map_or(text.len(), |entry| lines.offset(|key| key < entry.key.as_bytes()))
     };
     let splice = |edit: &MapEdit<'_>| {
         let mut line = String::new();
         if let Some(now) = edit.now {
             now.write(&mut line);
         }
-        Splice { range: offset(edit.position)..offset(edit.position + usize::from(edit.existed)), text: line.into() }
+        Splice {
+            range: offset(edit.position)..offset(edit.position + usize::from(edit.existed)),
+            text: line.into(),
+        }
     };
     text.spliced(&edits.iter().map(splice).collect::<Vec<_>>())
 }

@@ -21,7 +21,10 @@ const SITE: &str =
 fn fixture() -> Fixture {
     Fixture::new(
         "global\n{{ hook('units') }}",
-        &[("units/10", "{{ render_each('site', resources.things.list()) }}"), ("site", SITE)],
+        &[
+            ("units/10", "{{ render_each('site', resources.things.list()) }}"),
+            ("site", SITE),
+        ],
     )
 }
 
@@ -36,7 +39,11 @@ fn site(number: usize, file: usize, version: usize, hosts: &[usize], options: &s
 }
 
 fn inputs(store: &Store) -> Inputs {
-    Inputs { snapshot: store.snapshot(), quarantined: Quarantined::default(), haproxy: MinorVersion::new(3, 4) }
+    Inputs {
+        snapshot: store.snapshot(),
+        quarantined: Quarantined::default(),
+        haproxy: MinorVersion::new(3, 4),
+    }
 }
 
 proptest! {
@@ -65,8 +72,19 @@ proptest! {
 
 /// Returns the number of file records that a render did not take over from the previous one.
 fn rebuilt(before: &Rendered, after: &Rendered) -> usize {
-    let is_shared = |path, record| before.plan.files.get(path).is_some_and(|earlier| Arc::ptr_eq(earlier, record));
-    after.plan.files.iter().filter(|(path, record)| !is_shared(*path, *record)).count()
+    let is_shared = |path, record| {
+        before
+            .plan
+            .files
+            .get(path)
+            .is_some_and(|earlier| Arc::ptr_eq(earlier, record))
+    };
+    after
+        .plan
+        .files
+        .iter()
+        .filter(|(path, record)| !is_shared(*path, *record))
+        .count()
 }
 
 #[test]
@@ -79,15 +97,26 @@ fn a_change_rebuilds_the_same_files_at_any_size() {
         let mut sites: Vec<_> = (0..size).map(|number| site(number, number, 0, &[number], "")).collect();
         let mut render = |sites: &[Value]| {
             put(&mut store, "things", sites);
-            (renderer.render(&inputs(&store), &mut memo).unwrap(), memo.hits_and_misses().1)
+            (
+                renderer.render(&inputs(&store), &mut memo).unwrap(),
+                memo.hits_and_misses().1,
+            )
         };
         let (first, _) = render(&sites);
         sites.push(site(size, size, 0, &[size], ""));
         let (added, units) = render(&sites);
-        assert_eq!((rebuilt(&first, &added), units), (2, 1), "the certificate and the list, among {size}");
+        assert_eq!(
+            (rebuilt(&first, &added), units),
+            (2, 1),
+            "the certificate and the list, among {size}"
+        );
         sites[3] = site(3, 3, 1, &[3], "");
         let (renewed, units) = render(&sites);
-        assert_eq!((rebuilt(&added, &renewed), units), (1, 1), "the certificate, among {size}");
+        assert_eq!(
+            (rebuilt(&added, &renewed), units),
+            (1, 1),
+            "the certificate, among {size}"
+        );
         sites.remove(5);
         let (removed, units) = render(&sites);
         assert_eq!((rebuilt(&renewed, &removed), units), (1, 0), "the list, among {size}");
@@ -119,8 +148,9 @@ fn a_change_to_large_files_matches_a_cold_render_and_hashes_little_of_them() {
     const UNIT: &str = "{% set name = item.metadata.name %}{% for number in range(100) %}\
         {{ map_entry('m.map', key=name ~ '-' ~ number, value='v' * 200) }}{% endfor %}\
         {% call backend(name) %}{{ server('s', '10.0.0.1', (item.options | length) + 1) }}{% endcall %}";
-    let core: String =
-        (0..20_000).map(|number| format!("# comment number {number} of a long configuration\n")).collect();
+    let core: String = (0..20_000)
+        .map(|number| format!("# comment number {number} of a long configuration\n"))
+        .collect();
     let main = format!("global\n{core}{{{{ render_each('site', resources.things.list()) }}}}");
     let fixture = Fixture::new(&main, &[("site", UNIT)]);
     let renderer = fixture.renderer();
@@ -147,8 +177,15 @@ fn units_cannot_take_a_file_from_the_configuration() {
     );
     let mut store = Store::new(fixture.resources.clone());
     // The second site is the older one.
-    put(&mut store, "things", &[site(0, 0, 0, &[], "own"), site(1, 0, 0, &[], "theirs")]);
-    let rendered = fixture.renderer().render(&inputs(&store), &mut Memo::default()).unwrap();
+    put(
+        &mut store,
+        "things",
+        &[site(0, 0, 0, &[], "own"), site(1, 0, 0, &[], "theirs")],
+    );
+    let rendered = fixture
+        .renderer()
+        .render(&inputs(&store), &mut Memo::default())
+        .unwrap();
     assert_eq!(rendered.files["general/page"].content, "own");
     assert_eq!(rendered.findings.len(), 1, "{:?}", rendered.findings);
 }

@@ -21,10 +21,19 @@ fn render_all(states: &[Things]) -> Vec<(String, u64)> {
     let snippets = [
         ("units/1", "{{ render_each('claim', resources.things.list()) }}"),
         ("units/2", "{{ render_each('compare', contested('names')) }}"),
-        ("claim", "{% for key in item.claims %}{{ emit('names', key=key, value=item) }}{% endfor %}"),
-        ("compare", "{{ map_entry('found.map', key=item.metadata.name, value=item.claims | length) }}"),
+        (
+            "claim",
+            "{% for key in item.claims %}{{ emit('names', key=key, value=item) }}{% endfor %}",
+        ),
+        (
+            "compare",
+            "{{ map_entry('found.map', key=item.metadata.name, value=item.claims | length) }}",
+        ),
     ];
-    let fixture = Fixture::new("global\n{{ map_file('found.map') and '' }}{{ hook('units') }}", &snippets);
+    let fixture = Fixture::new(
+        "global\n{{ map_file('found.map') and '' }}{{ hook('units') }}",
+        &snippets,
+    );
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
     let mut memo = Memo::default();
@@ -39,18 +48,27 @@ fn render_all(states: &[Things]) -> Vec<(String, u64)> {
             quarantined: Quarantined::default(),
             haproxy: MinorVersion::new(3, 4),
         };
-        (text(&both(&renderer, &inputs, &mut memo), "maps/found.map"), memo.visited_units())
+        (
+            text(&both(&renderer, &inputs, &mut memo), "maps/found.map"),
+            memo.visited_units(),
+        )
     };
     states.iter().map(render).collect()
 }
 
 fn by_definition(things: &Things) -> String {
-    let claims = || things.iter().flat_map(|((namespace, _), keys)| keys.iter().map(move |key| (namespace, key)));
+    let claims = || {
+        things
+            .iter()
+            .flat_map(|((namespace, _), keys)| keys.iter().map(move |key| (namespace, key)))
+    };
     let is_contested = |own: &usize, key: &Vec<usize>| {
         let mut outer = claims().filter(|(_, outer)| key.starts_with(outer));
         outer.any(|(_, outer)| claims().any(|(namespace, other)| namespace != own && other.starts_with(outer)))
     };
-    let found = things.iter().filter(|((namespace, _), keys)| keys.iter().any(|key| is_contested(namespace, key)));
+    let found = things
+        .iter()
+        .filter(|((namespace, _), keys)| keys.iter().any(|key| is_contested(namespace, key)));
     found
         .map(|((namespace, name), keys)| format!("{namespace}-{name:03} {}\n", keys.len()))
         .collect::<Vec<_>>()
@@ -87,11 +105,19 @@ fn a_change_below_a_contested_key_visits_the_same_few_units_at_any_size() {
         let mut things: Things = (0..size).map(|name| ((1, name), vec![vec![0, name]])).collect();
         things.insert((0, 0), vec![vec![0]]);
         let mut states = vec![things.clone()];
-        for (name, keys) in [((2, 0), vec![vec![0, 1]]), ((1, 3), vec![vec![1]]), ((0, 0), vec![vec![0], vec![2]])] {
+        for (name, keys) in [
+            ((2, 0), vec![vec![0, 1]]),
+            ((1, 3), vec![vec![1]]),
+            ((0, 0), vec![vec![0], vec![2]]),
+        ] {
             things.insert(name, keys);
             states.push(things.clone());
         }
-        render_all(&states).into_iter().skip(1).map(|(_, visited)| visited).collect::<Vec<_>>()
+        render_all(&states)
+            .into_iter()
+            .skip(1)
+            .map(|(_, visited)| visited)
+            .collect::<Vec<_>>()
     };
     assert_eq!(visits(10), visits(200));
 }

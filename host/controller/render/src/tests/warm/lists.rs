@@ -30,7 +30,10 @@ const UNITS: [(&str, &str); 4] = [
         "note",
         "{{ map_entry('notes.map', key=item.metadata.name, value=collected('targets', 1, item.target) | length) }}",
     ),
-    ("copy", "{% if item.mode > 2 %}# copy {{ item.metadata.name }}\n{% endif %}"),
+    (
+        "copy",
+        "{% if item.mode > 2 %}# copy {{ item.metadata.name }}\n{% endif %}",
+    ),
     (
         "target",
         "{{ map_entry('targets.map', key=item | join('-'), value=collected('targets', *item) | join(',')) }}\
@@ -47,16 +50,29 @@ struct Cluster {
 
 impl Cluster {
     fn new(calls: &[&str], in_hook: bool) -> Self {
-        let hooked = ["units/1", "units/2", "units/3", "units/4"].into_iter().zip(calls.iter().copied());
-        let main = if in_hook { "{{ hook('units') }}".to_owned() } else { calls.concat() };
+        let hooked = ["units/1", "units/2", "units/3", "units/4"]
+            .into_iter()
+            .zip(calls.iter().copied());
+        let main = if in_hook {
+            "{{ hook('units') }}".to_owned()
+        } else {
+            calls.concat()
+        };
         let fixture = Fixture::new(&format!("global\n{main}"), &hooked.chain(UNITS).collect::<Vec<_>>());
         let store = Store::new(fixture.resources.clone());
-        Self { renderer: fixture.renderer(), store, memo: Memo::default(), things: BTreeMap::new() }
+        Self {
+            renderer: fixture.renderer(),
+            store,
+            memo: Memo::default(),
+            things: BTreeMap::new(),
+        }
     }
 
     /// Sets the mode and the target of an object, or deletes it.
     fn set(&mut self, name: usize, fields: Option<(usize, usize)>) {
-        let Some((mode, target)) = fields else { return drop(self.things.remove(&name)) };
+        let Some((mode, target)) = fields else {
+            return drop(self.things.remove(&name));
+        };
         let metadata = json!({ "namespace": "n", "name": format!("t{name:03}") });
         let target = format!("t{target:03}");
         let thing =
@@ -72,10 +88,22 @@ impl Cluster {
 
     /// Returns a warm render, after comparing it with a cold one.
     fn rendered(&mut self) -> Rendered {
-        put(&mut self.store, "things", &self.things.values().cloned().collect::<Vec<_>>());
+        put(
+            &mut self.store,
+            "things",
+            &self.things.values().cloned().collect::<Vec<_>>(),
+        );
         let snapshot = self.store.snapshot();
         let haproxy = MinorVersion::new(3, 4);
-        both(&self.renderer, &Inputs { snapshot, quarantined: Quarantined::default(), haproxy }, &mut self.memo)
+        both(
+            &self.renderer,
+            &Inputs {
+                snapshot,
+                quarantined: Quarantined::default(),
+                haproxy,
+            },
+            &mut self.memo,
+        )
     }
 }
 

@@ -77,13 +77,26 @@ fn library(layout: usize) -> Fixture {
                 {% set flag = resources.things.get_single('flag', 'x1') %}{{ fail('broken') if flag and flag.mode < 4 else '' }}";
     let all = [GATEWAYS, ROUTES, BACKENDS, STATUSES];
     let (middle, names) = match layout {
-        0 => ("{{ hook('units') }}".to_owned(), ["units/1", "units/2", "units/3", "units/4"]),
-        1 => ("{{ hook('outer') }}".to_owned(), ["units/1", "units/2", "units/3", "units/4"]),
-        2 => ("{{ hook('a') }}{% include 'b' %}{{ hook('outer') }}".to_owned(), ["a/1", "b", "units/3", "units/4"]),
+        0 => (
+            "{{ hook('units') }}".to_owned(),
+            ["units/1", "units/2", "units/3", "units/4"],
+        ),
+        1 => (
+            "{{ hook('outer') }}".to_owned(),
+            ["units/1", "units/2", "units/3", "units/4"],
+        ),
+        2 => (
+            "{{ hook('a') }}{% include 'b' %}{{ hook('outer') }}".to_owned(),
+            ["a/1", "b", "units/3", "units/4"],
+        ),
         _ => (all.concat(), ["unused1", "unused2", "unused3", "unused4"]),
     };
-    let snippets: Vec<_> =
-        names.into_iter().zip(all).chain(UNITS).chain([("outer/1", "{{ hook('units') }}")]).collect();
+    let snippets: Vec<_> = names
+        .into_iter()
+        .zip(all)
+        .chain(UNITS)
+        .chain([("outer/1", "{{ hook('units') }}")])
+        .collect();
     Fixture::new(&format!("{head}{middle}{tail}"), &snippets)
 }
 
@@ -141,7 +154,8 @@ fn both(renderer: &Renderer, inputs: &Inputs, memo: &mut Memo) -> Option<Rendere
             let cold = cold.err().map(|error| error.to_string());
             assert_eq!(warm, cold);
             assert!(
-                warm.as_ref().is_some_and(|message| message.contains("collection `") || message.contains("broken")),
+                warm.as_ref()
+                    .is_some_and(|message| message.contains("collection `") || message.contains("broken")),
                 "{warm:?}"
             );
             None
@@ -150,12 +164,23 @@ fn both(renderer: &Renderer, inputs: &Inputs, memo: &mut Memo) -> Option<Rendere
 }
 
 fn upsert(object: &Value) -> (Arc<str>, RawChange) {
-    let location = SourceLocation { file: "".into(), line: 0, column: 0 };
-    ("things".into(), RawChange::Upsert(Arc::new(RawObject::new(object, "", location).unwrap())))
+    let location = SourceLocation {
+        file: "".into(),
+        line: 0,
+        column: 0,
+    };
+    (
+        "things".into(),
+        RawChange::Upsert(Arc::new(RawObject::new(object, "", location).unwrap())),
+    )
 }
 
 fn inputs(store: &Store, quarantined: &Quarantined) -> Inputs {
-    Inputs { snapshot: store.snapshot(), quarantined: quarantined.clone(), haproxy: MinorVersion::new(3, 4) }
+    Inputs {
+        snapshot: store.snapshot(),
+        quarantined: quarantined.clone(),
+        haproxy: MinorVersion::new(3, 4),
+    }
 }
 
 fn check_history(layout: usize, on_failure: UnitFailure, steps: &[Vec<Step>]) {
@@ -188,9 +213,18 @@ fn check_history(layout: usize, on_failure: UnitFailure, steps: &[Vec<Step>]) {
                 Step::Propose(references, mode) => {
                     let current = inputs(&store, &quarantined);
                     let mut clone = memo.clone();
-                    let snapshot =
-                        store.overlay(&[upsert(&thing("route", "x1", references, mode, 1))]).unwrap().snapshot;
-                    both(&renderer, &Inputs { snapshot, ..current.clone() }, &mut clone);
+                    let snapshot = store
+                        .overlay(&[upsert(&thing("route", "x1", references, mode, 1))])
+                        .unwrap()
+                        .snapshot;
+                    both(
+                        &renderer,
+                        &Inputs {
+                            snapshot,
+                            ..current.clone()
+                        },
+                        &mut clone,
+                    );
                     both(&renderer, &current, &mut clone);
                 }
             }
@@ -221,8 +255,9 @@ fn rendered_units(layout: usize, routes: usize) -> Vec<(&'static str, u64)> {
     let route = |name: usize, target: usize, mode: usize| thing("route", &format!("r{name}"), (0, target), mode, 1);
     let service = |name: usize, mode: usize| thing("service", &format!("x{name}"), (0, 0), mode, 1);
     let gateway = |mode: usize| thing("gateway", "x0", (0, 0), mode, 1);
-    let mut things: BTreeMap<String, Value> =
-        (0..routes).map(|index| (format!("r{index}"), route(index, index, 6))).collect();
+    let mut things: BTreeMap<String, Value> = (0..routes)
+        .map(|index| (format!("r{index}"), route(index, index, 6)))
+        .collect();
     things.extend((0..=routes).map(|index| (format!("s{index}"), service(index, 1))));
     things.insert("g".to_owned(), gateway(8));
     let mut memo = Memo::default();
@@ -244,10 +279,16 @@ fn rendered_units(layout: usize, routes: usize) -> Vec<(&'static str, u64)> {
         };
         put(&mut store, "things", &things.values().cloned().collect::<Vec<_>>());
         let rendered = both(&renderer, &inputs(&store, &Quarantined::default()), &mut memo).unwrap();
-        let attached = things.values().filter(|thing| thing["metadata"]["namespace"] == "route").count();
+        let attached = things
+            .values()
+            .filter(|thing| thing["metadata"]["namespace"] == "route")
+            .count();
         assert!(text(&rendered, "maps/status.map").starts_with(&format!("x0 {attached}:")));
         let spans = &rendered.sources.files["maps/hosts.map"];
-        assert!(Arc::ptr_eq(untouched.get_or_insert(Arc::clone(spans)), spans), "{description}: all maps were merged");
+        assert!(
+            Arc::ptr_eq(untouched.get_or_insert(Arc::clone(spans)), spans),
+            "{description}: all maps were merged"
+        );
         (description, memo.hits_and_misses().1)
     };
     changes.into_iter().map(render).skip(1).collect()

@@ -10,11 +10,23 @@ fn between(old: &[u8], new: &[u8]) -> Option<Patch> {
 }
 
 fn patched(old: &[u8], patch: &Patch) -> Vec<u8> {
-    let FilePatch { offset, replaced, length, .. } = patch.first;
+    let FilePatch {
+        offset,
+        replaced,
+        length,
+        ..
+    } = patch.first;
     let mut new = Vec::new();
     let mut position = 0;
     let mut part = &patch.part[..];
-    for range in [PatchRange { offset, replaced, length }].iter().chain(&patch.further_ranges) {
+    for range in [PatchRange {
+        offset,
+        replaced,
+        length,
+    }]
+    .iter()
+    .chain(&patch.further_ranges)
+    {
         let start = usize::try_from(range.offset).unwrap();
         new.extend_from_slice(&old[position..start]);
         new.extend_from_slice(part.split_off(..usize::try_from(range.length).unwrap()).unwrap());
@@ -27,7 +39,9 @@ fn patched(old: &[u8], patch: &Patch) -> Vec<u8> {
 #[test]
 fn sends_only_the_changed_bytes() {
     let text = |port: u32| {
-        (0..5000).map(|n| format!("  server s{n} 10.0.0.1:{}\n", if n == 2500 { port } else { 80 })).collect::<String>()
+        (0..5000)
+            .map(|n| format!("  server s{n} 10.0.0.1:{}\n", if n == 2500 { port } else { 80 }))
+            .collect::<String>()
     };
     let old = text(8080);
     let new = text(8081);
@@ -46,7 +60,9 @@ fn sends_whole_file_when_most_of_it_differs() {
 fn distant_changes_are_separate_ranges() {
     let text = |port: &'static str| {
         let port = |number| if [9_000, 15_000].contains(&number) { port } else { "" };
-        (0..20_000).map(|n| format!("  server s{n} 10.0.0.1:80{}\n", port(n))).collect::<String>()
+        (0..20_000)
+            .map(|n| format!("  server s{n} 10.0.0.1:80{}\n", port(n)))
+            .collect::<String>()
     };
     let old = text("");
     let new = text("81");

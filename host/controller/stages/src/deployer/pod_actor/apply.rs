@@ -47,11 +47,18 @@ impl PodActor {
                 decision.reasons = self.drift.reasons(ReasonCode::NoBaseline);
             }
             report.diff = started.elapsed();
-            report.timing = Some(ApplyTiming { diff_started: started, apply_started: None, agent: Timing::default() });
+            report.timing = Some(ApplyTiming {
+                diff_started: started,
+                apply_started: None,
+                agent: Timing::default(),
+            });
             report.verdict = Some(decision.verdict);
             report.error = baseline.rejection(&render.output.rendered.files);
             if report.error.is_some() {
-                return Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient });
+                return Err(DeployError::Failed {
+                    report: Box::new(report),
+                    failure: Failure::Transient,
+                });
             }
             report.reasons.clone_from(&decision.reasons);
             report.reasons.extend(decision.notes.iter().cloned());
@@ -98,8 +105,13 @@ impl PodActor {
                 ApplyResponse::Conflict(conflict) => missing = self.conflict(*conflict)?.into_iter().collect(),
             }
         }
-        report.error = Some(format!("the agent's state changed {MAX_ATTEMPTS} times during this deployment"));
-        Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient })
+        report.error = Some(format!(
+            "the agent's state changed {MAX_ATTEMPTS} times during this deployment"
+        ));
+        Err(DeployError::Failed {
+            report: Box::new(report),
+            failure: Failure::Transient,
+        })
     }
 
     fn handle_result(
@@ -125,7 +137,10 @@ impl PodActor {
         if !result.ok {
             report.unbound = bind_records(plan, &result.unbound);
             report.error = Some(result.error.unwrap_or_else(|| "the agent gave no reason".to_owned()));
-            return Err(DeployError::Failed { report: Box::new(report), failure: Failure::RejectedByHaproxy });
+            return Err(DeployError::Failed {
+                report: Box::new(report),
+                failure: Failure::RejectedByHaproxy,
+            });
         }
         let baseline = self.baseline.as_mut().expect("an apply requires a baseline");
         baseline.acknowledge(plan, &result, tracked);
@@ -134,7 +149,11 @@ impl PodActor {
         // If this apply started HAProxy, the agent can now report its version.
         let started = (baseline.haproxy == UNKNOWN_VERSION).then_some(Duration::ZERO);
         let poll = started.or(baseline.has_pending_work().then_some(POLL_INTERVAL));
-        report.outcome = if baseline.reload_pending { PodOutcome::Scheduled } else { PodOutcome::Serving };
+        report.outcome = if baseline.reload_pending {
+            PodOutcome::Scheduled
+        } else {
+            PodOutcome::Serving
+        };
         self.record(PodEvent::PollAfter(poll));
         self.update_plan_cache();
         self.upload.enqueue(plan);
@@ -157,7 +176,9 @@ impl PodActor {
     fn conflict(&mut self, conflict: Conflict) -> Result<Vec<haptic_model::FilePath>, DeployError> {
         tracing::debug!(pod = %self.pod.name, reason = ?conflict.reason, message = %conflict.message, "the agent reported a conflict");
         match conflict.reason {
-            ConflictReason::StaleEpoch => Err(DeployError::Fenced { message: conflict.message }),
+            ConflictReason::StaleEpoch => Err(DeployError::Fenced {
+                message: conflict.message,
+            }),
             ConflictReason::Missing | ConflictReason::Loading => Ok(conflict.missing),
             ConflictReason::PrevMismatch | ConflictReason::UnknownBaseline | ConflictReason::WorkerMismatch => {
                 self.invalidate_baseline();
@@ -172,7 +193,11 @@ impl PodActor {
         if self.baseline.as_ref().is_some_and(is_complete) && !self.needs_verification {
             return Ok(());
         }
-        let query = if self.needs_verification { StateQuery::Verified } else { StateQuery::Recorded };
+        let query = if self.needs_verification {
+            StateQuery::Verified
+        } else {
+            StateQuery::Recorded
+        };
         let mut state = self.agent.state(query).await?;
         self.needs_verification = false;
         let audit = state.audit.take().zip(state.applied_plan);
@@ -193,6 +218,12 @@ impl PodActor {
 }
 
 fn failed(report: &PodReport, error: &AgentError) -> DeployError {
-    let report = PodReport { error: Some(error.to_string()), ..report.clone() };
-    DeployError::Failed { report: Box::new(report), failure: Failure::Transient }
+    let report = PodReport {
+        error: Some(error.to_string()),
+        ..report.clone()
+    };
+    DeployError::Failed {
+        report: Box::new(report),
+        failure: Failure::Transient,
+    }
 }

@@ -31,8 +31,12 @@ impl PodActor {
     /// Sends the promotion in a no-op apply, for when no other apply is queued to carry it.
     pub(super) async fn send_promotion(&mut self) {
         let Some(plan) = self.due_promotion() else { return };
-        let (Some(baseline), Some(last)) = (&mut self.baseline, self.state.last()) else { return };
-        let Some(document) = baseline.plans().find(|document| Some(document.id) == baseline.applied) else { return };
+        let (Some(baseline), Some(last)) = (&mut self.baseline, self.state.last()) else {
+            return;
+        };
+        let Some(document) = baseline.plans().find(|document| Some(document.id) == baseline.applied) else {
+            return;
+        };
         let manifest = request::unchanged(document, baseline, last.token, Some(plan));
         let is_delta = manifest.delta.is_some();
         self.sent_promotion = Some(plan);

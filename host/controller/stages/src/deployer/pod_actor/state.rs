@@ -95,7 +95,12 @@ impl PodState {
             PodEvent::Validated(validated) => self.validated = Some(validated),
             PodEvent::Assigned(assignment) => return Some(self.assign(assignment)),
             PodEvent::Superseded => self.retry = None,
-            PodEvent::Throttled(assignment) => self.retry = Some(Retry { due: now + BACKOFF.initial, assignment }),
+            PodEvent::Throttled(assignment) => {
+                self.retry = Some(Retry {
+                    due: now + BACKOFF.initial,
+                    assignment,
+                })
+            }
             PodEvent::Deployed(assignment) => {
                 self.failures = 0;
                 self.last = Some(assignment);
@@ -119,12 +124,22 @@ impl PodState {
 
     /// Returns the time at which [`PodEvent::Tick`] next requires an action.
     pub(super) fn due(&self) -> Option<Instant> {
-        [self.retry.as_ref().map(|retry| retry.due), self.poll, self.promote, self.verify].into_iter().flatten().min()
+        [
+            self.retry.as_ref().map(|retry| retry.due),
+            self.poll,
+            self.promote,
+            self.verify,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Returns whether the pod ran the newest validated render before a later one replaced it.
     pub(super) fn ran_validated(&self) -> bool {
-        let Some((last, validated)) = self.last.as_ref().zip(self.validated.as_ref()) else { return false };
+        let Some((last, validated)) = self.last.as_ref().zip(self.validated.as_ref()) else {
+            return false;
+        };
         (self.loaded..last.render.seq).contains(&validated.render.seq)
     }
 
@@ -150,8 +165,10 @@ impl PodState {
 
     fn assign(&mut self, mut assignment: Assignment) -> PodAction {
         // The Deployer may choose a fallback before it has received the report on a newer render.
-        if let Some(newer) =
-            self.acknowledged.as_ref().filter(|acknowledged| acknowledged.render.seq > assignment.render.seq)
+        if let Some(newer) = self
+            .acknowledged
+            .as_ref()
+            .filter(|acknowledged| acknowledged.render.seq > assignment.render.seq)
         {
             assignment.render = newer.render.clone();
         }
@@ -179,7 +196,10 @@ impl PodState {
             Failure::Transient => BACKOFF,
             Failure::RejectedByHaproxy => REJECTION_BACKOFF,
         };
-        self.retry = Some(Retry { due: now + backoff.delay(self.failures), assignment });
+        self.retry = Some(Retry {
+            due: now + backoff.delay(self.failures),
+            assignment,
+        });
         self.failures += 1;
     }
 }

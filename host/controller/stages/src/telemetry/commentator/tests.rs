@@ -14,7 +14,11 @@ use crate::{
 #[tokio::test]
 async fn summarizes_change_and_timing_in_one_line() {
     let change = change("services", "web");
-    let mut render = test_render(1, "a", Trigger::new(Cause::Resource(change), tokio::time::Instant::now()));
+    let mut render = test_render(
+        1,
+        "a",
+        Trigger::new(Cause::Resource(change), tokio::time::Instant::now()),
+    );
     render.output.timing.render = Duration::from_micros(1_200);
     let report = report(&render, Mode::Runtime, 2);
     let text = line(Duration::from_micros(6_100), &render, &[report]);
@@ -28,13 +32,21 @@ async fn summarizes_change_and_timing_in_one_line() {
 async fn summary_includes_reload_reason_and_pod_error() {
     let render = test_render(1, "a", crate::testing::trigger());
     let mut reload = report(&render, Mode::Reload, 0);
-    reload.reasons.push(Reason::new(ReasonCode::ProfileAdded, "profile `p1` is new"));
+    reload
+        .reasons
+        .push(Reason::new(ReasonCode::ProfileAdded, "profile `p1` is new"));
     let text = line(Duration::from_millis(40), &render, &[reload.clone()]);
-    assert!(text.contains("→ reload because profile `p1` is new in 40.0 ms"), "{text}");
+    assert!(
+        text.contains("→ reload because profile `p1` is new in 40.0 ms"),
+        "{text}"
+    );
     reload.outcome = PodOutcome::Failed;
     reload.error = Some("connection refused".to_owned());
     let text = line(Duration::from_millis(40), &render, &[reload]);
-    assert!(text.contains("→ failed") && text.ends_with("pod local: connection refused"), "{text}");
+    assert!(
+        text.contains("→ failed") && text.ends_with("pod local: connection refused"),
+        "{text}"
+    );
 }
 
 fn report(render: &crate::events::Render, mode: Mode, ops_run: usize) -> PodReport {

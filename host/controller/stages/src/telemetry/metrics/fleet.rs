@@ -25,14 +25,22 @@ struct PodState {
 impl FleetState {
     /// Updates the set of pods and returns those that are gone. A pod recreated under the same name is reset.
     pub(super) fn discovered(&mut self, pods: &[Pod]) -> Vec<Arc<str>> {
-        let gone: Vec<_> = self.pods.keys().filter(|name| pods.iter().all(|pod| pod.name != **name)).cloned().collect();
+        let gone: Vec<_> = self
+            .pods
+            .keys()
+            .filter(|name| pods.iter().all(|pod| pod.name != **name))
+            .cloned()
+            .collect();
         for name in &gone {
             self.pods.remove(name);
         }
         for pod in pods {
             let state = self.pods.entry(pod.name.clone()).or_default();
             if state.uid != pod.uid {
-                *state = PodState { uid: pod.uid.clone(), ..PodState::default() };
+                *state = PodState {
+                    uid: pod.uid.clone(),
+                    ..PodState::default()
+                };
             }
         }
         gone
@@ -44,7 +52,9 @@ impl FleetState {
 
     /// Records a report. One that arrives before its pod is discovered is ignored, and the next one counts.
     pub(super) fn reported(&mut self, report: &PodReport) {
-        let Some(state) = self.pods.get_mut(&report.pod) else { return };
+        let Some(state) = self.pods.get_mut(&report.pod) else {
+            return;
+        };
         if report.outcome == PodOutcome::Failed {
             state.failures += 1;
         } else {
@@ -60,7 +70,10 @@ impl FleetState {
     }
 
     pub(super) fn converged(&self) -> usize {
-        self.pods.values().filter(|pod| pod.running_plan.is_some() && pod.running_plan == self.newest).count()
+        self.pods
+            .values()
+            .filter(|pod| pod.running_plan.is_some() && pod.running_plan == self.newest)
+            .count()
     }
 
     pub(super) fn max_failures(&self) -> u64 {

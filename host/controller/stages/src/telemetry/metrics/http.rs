@@ -26,15 +26,25 @@ impl HttpMetrics {
             "Background fetches of the URLs that templates read, by result",
             self.fetches.clone(),
         );
-        registry.register("haptic_http_urls", "URLs that templates read, by state", self.urls.clone());
+        registry.register(
+            "haptic_http_urls",
+            "URLs that templates read, by state",
+            self.urls.clone(),
+        );
         for outcome in FetchOutcome::ALL {
-            drop(self.fetches.get_or_create(&ResultLabel { result: outcome.label() }));
+            drop(self.fetches.get_or_create(&ResultLabel {
+                result: outcome.label(),
+            }));
         }
         self.set_urls(&HttpContents::default());
     }
 
     pub(crate) fn count(&self, outcome: FetchOutcome) {
-        self.fetches.get_or_create(&ResultLabel { result: outcome.label() }).inc();
+        self.fetches
+            .get_or_create(&ResultLabel {
+                result: outcome.label(),
+            })
+            .inc();
     }
 
     pub(crate) fn set_urls(&self, contents: &HttpContents) {

@@ -89,7 +89,9 @@ impl MetricsObserver {
             Event::TemplateRendered { render, .. } => {
                 metrics.in_flight.set(0);
                 metrics.count_render(render);
-                metrics.output_bytes.set(self.output.update(&render.output.rendered.plan.files));
+                metrics
+                    .output_bytes
+                    .set(self.output.update(&render.output.rendered.plan.files));
                 self.fleet.rendered(render.plan());
                 self.update_converged();
             }
@@ -99,7 +101,12 @@ impl MetricsObserver {
             }
             Event::ReconciliationFailed { error, .. } => {
                 metrics.in_flight.set(0);
-                metrics.reconciliation_errors.get_or_create(&PhaseLabel { phase: error.phase.label() }).inc();
+                metrics
+                    .reconciliation_errors
+                    .get_or_create(&PhaseLabel {
+                        phase: error.phase.label(),
+                    })
+                    .inc();
             }
             Event::HAProxyPodsDiscovered { pods, .. } => {
                 for gone in self.fleet.discovered(pods) {
@@ -110,7 +117,12 @@ impl MetricsObserver {
             }
             Event::DeploymentCompleted { reports, .. } => self.deployed(reports),
             Event::RenderGateCompleted { outcome, .. } => {
-                metrics.checks.get_or_create(&VerdictLabel { verdict: outcome.verdict.label() }).inc();
+                metrics
+                    .checks
+                    .get_or_create(&VerdictLabel {
+                        verdict: outcome.verdict.label(),
+                    })
+                    .inc();
                 metrics.check_seconds.observe(outcome.duration.as_secs_f64());
             }
             Event::ConfigValidated { .. } => {
@@ -131,7 +143,11 @@ impl MetricsObserver {
             metrics.count_apply(report);
             self.fleet.reported(report);
         }
-        let duration = reports.iter().map(|report| report.diff + report.apply).max().unwrap_or(Duration::ZERO);
+        let duration = reports
+            .iter()
+            .map(|report| report.diff + report.apply)
+            .max()
+            .unwrap_or(Duration::ZERO);
         metrics.deployments.inc();
         metrics.deployment_seconds.observe(duration.as_secs_f64());
         if metrics.is_leader.load(Relaxed) {
@@ -139,7 +155,9 @@ impl MetricsObserver {
         }
         self.update_converged();
         if self.fleet.size() > 0 && self.fleet.converged() == self.fleet.size() {
-            metrics.last_full_sync.set(i64::try_from(self.clock.now().0).unwrap_or(i64::MAX));
+            metrics
+                .last_full_sync
+                .set(i64::try_from(self.clock.now().0).unwrap_or(i64::MAX));
         }
     }
 
@@ -158,7 +176,10 @@ impl OutputSize {
         for item in self.files.diff(files) {
             match item {
                 DiffItem::Add(_, file) => self.bytes += file.size,
-                DiffItem::Update { old: (_, old), new: (_, new) } => self.bytes = self.bytes - old.size + new.size,
+                DiffItem::Update {
+                    old: (_, old),
+                    new: (_, new),
+                } => self.bytes = self.bytes - old.size + new.size,
                 DiffItem::Remove(_, file) => self.bytes -= file.size,
             }
         }
@@ -173,9 +194,14 @@ impl Metrics {
     fn count_render(&self, render: &Render) {
         let output = &render.output;
         let timing = &render.output.timing;
-        self.queue_wait_seconds.observe((render.started - render.trigger.since).as_secs_f64());
+        self.queue_wait_seconds
+            .observe((render.started - render.trigger.since).as_secs_f64());
         self.render_seconds.observe(timing.render.as_secs_f64());
-        self.renders.get_or_create(&CacheLabel { cache_state: timing.cache_state().label() }).inc();
+        self.renders
+            .get_or_create(&CacheLabel {
+                cache_state: timing.cache_state().label(),
+            })
+            .inc();
         for (state, units) in [("kept", timing.units_kept), ("rendered", timing.units_rendered)] {
             self.units.get_or_create(&StateLabel { state }).inc_by(units);
         }
@@ -188,7 +214,9 @@ impl Metrics {
     fn update_findings(&self, findings: &[Finding]) {
         for code in FindingCode::ALL {
             let count = findings.iter().filter(|finding| finding.code == code).count();
-            self.findings.get_or_create(&CodeLabel { code: code.label() }).set(count as u64);
+            self.findings
+                .get_or_create(&CodeLabel { code: code.label() })
+                .set(count as u64);
         }
         let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
         let objects: BTreeSet<_> = errors.filter_map(|finding| finding.object.as_ref()).collect();
@@ -198,14 +226,25 @@ impl Metrics {
     fn count_apply(&self, report: &PodReport) {
         let pod = report.pod.to_string();
         if report.outcome == PodOutcome::Failed {
-            self.deployment_errors.get_or_create(&PodLabel { pod: pod.clone() }).inc();
+            self.deployment_errors
+                .get_or_create(&PodLabel { pod: pod.clone() })
+                .inc();
         }
         let Some(mode) = report.mode else { return };
         if mode == Mode::Reload {
-            let cause = report.reasons.iter().map(|reason| reason.code).find(|code| *code != ReasonCode::Note);
+            let cause = report
+                .reasons
+                .iter()
+                .map(|reason| reason.code)
+                .find(|code| *code != ReasonCode::Note);
             let reason = cause.unwrap_or(ReasonCode::Note).label();
             self.reloads.get_or_create(&ReasonLabel { reason }).inc();
         }
-        self.applies.get_or_create(&ApplyLabels { pod, mode: mode.to_string() }).inc();
+        self.applies
+            .get_or_create(&ApplyLabels {
+                pod,
+                mode: mode.to_string(),
+            })
+            .inc();
     }
 }

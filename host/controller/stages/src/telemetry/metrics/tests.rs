@@ -30,7 +30,11 @@ impl Fixture {
         metrics.set_leader(true);
         let totals = BusTotals::default();
         registry.register_collector(Box::new(totals.clone()));
-        Self { bus: EventBus::with_totals(&totals), registry, metrics }
+        Self {
+            bus: EventBus::with_totals(&totals),
+            registry,
+            metrics,
+        }
     }
 
     /// Publishes these events and returns the encoded metrics.
@@ -58,14 +62,20 @@ fn pods(names: &[&str]) -> Event {
         haproxy: Some(MinorVersion::new(3, 4)),
     };
     let correlation = crate::events::Correlation(1);
-    Event::HAProxyPodsDiscovered { correlation, pods: names.iter().map(pod).collect() }
+    Event::HAProxyPodsDiscovered {
+        correlation,
+        pods: names.iter().map(pod).collect(),
+    }
 }
 
 fn report(render: &Render, pod: &str, outcome: PodOutcome, mode: Mode) -> PodReport {
     PodReport {
         verdict: Some(Verdict::Reload),
         mode: Some(mode),
-        reasons: vec![Reason::new(ReasonCode::Note, "seen"), Reason::new(ReasonCode::ProfileAdded, "new")],
+        reasons: vec![
+            Reason::new(ReasonCode::Note, "seen"),
+            Reason::new(ReasonCode::ProfileAdded, "new"),
+        ],
         diff: Duration::from_millis(1),
         apply: Duration::from_millis(20),
         ..pod_report(pod, render.plan(), outcome)
@@ -73,11 +83,18 @@ fn report(render: &Render, pod: &str, outcome: PodOutcome, mode: Mode) -> PodRep
 }
 
 fn deployed(render: &Arc<Render>, reports: Vec<PodReport>) -> Event {
-    Event::DeploymentCompleted { correlation: render.correlation, render: render.clone(), reports: reports.into() }
+    Event::DeploymentCompleted {
+        correlation: render.correlation,
+        render: render.clone(),
+        reports: reports.into(),
+    }
 }
 
 fn rendered(render: &Arc<Render>) -> Event {
-    Event::TemplateRendered { correlation: render.correlation, render: render.clone() }
+    Event::TemplateRendered {
+        correlation: render.correlation,
+        render: render.clone(),
+    }
 }
 
 fn assert_line(text: &str, line: &str) {
@@ -93,8 +110,17 @@ async fn fleet_converges_when_all_pods_run_latest_render() {
         .after([
             pods(&["one", "two"]),
             rendered(&render),
-            deployed(&render, vec![serving("one"), report(&render, "two", PodOutcome::Failed, Mode::Rejected)]),
-            deployed(&render, vec![report(&render, "two", PodOutcome::Failed, Mode::Rejected)]),
+            deployed(
+                &render,
+                vec![
+                    serving("one"),
+                    report(&render, "two", PodOutcome::Failed, Mode::Rejected),
+                ],
+            ),
+            deployed(
+                &render,
+                vec![report(&render, "two", PodOutcome::Failed, Mode::Rejected)],
+            ),
         ])
         .await;
     assert_line(&text, "haptic_haproxy_fleet_size 2");
@@ -105,7 +131,13 @@ async fn fleet_converges_when_all_pods_run_latest_render() {
     assert_line(&text, "haptic_deployment_total 2");
 
     let fixture = Fixture::new();
-    let text = fixture.after([pods(&["one"]), rendered(&render), deployed(&render, vec![serving("one")])]).await;
+    let text = fixture
+        .after([
+            pods(&["one"]),
+            rendered(&render),
+            deployed(&render, vec![serving("one")]),
+        ])
+        .await;
     assert_line(&text, "haptic_haproxy_fleet_converged 1");
     assert_line(&text, "haptic_last_full_sync_timestamp_seconds 1800000000");
     // A follower does not report the state of the fleet.
@@ -119,7 +151,12 @@ async fn removes_series_of_deleted_pods() {
     let render = Arc::new(test_render(1, "a", trigger()));
     let failed = report(&render, "two", PodOutcome::Failed, Mode::Rejected);
     let text = fixture
-        .after([pods(&["one", "two"]), rendered(&render), deployed(&render, vec![failed]), pods(&["one"])])
+        .after([
+            pods(&["one", "two"]),
+            rendered(&render),
+            deployed(&render, vec![failed]),
+            pods(&["one"]),
+        ])
         .await;
     assert!(!text.contains("pod=\"two\""), "{text}");
     assert_line(&text, "haptic_haproxy_fleet_size 1");
@@ -130,7 +167,10 @@ async fn counts_reload_by_cause_and_ignores_notes() {
     let fixture = Fixture::new();
     let render = Arc::new(test_render(1, "a", trigger()));
     let text = fixture
-        .after([pods(&["one"]), deployed(&render, vec![report(&render, "one", PodOutcome::Serving, Mode::Reload)])])
+        .after([
+            pods(&["one"]),
+            deployed(&render, vec![report(&render, "one", PodOutcome::Serving, Mode::Reload)]),
+        ])
         .await;
     assert_line(&text, "haptic_haproxy_reloads_total{reason=\"profile_added\"} 1");
     assert_line(&text, "haptic_haproxy_reloads_total{reason=\"note\"} 0");
@@ -141,9 +181,17 @@ async fn counts_reload_by_cause_and_ignores_notes() {
 async fn counts_object_with_two_errors_once() {
     let fixture = Fixture::new();
     let mut render = test_render(1, "a", trigger());
-    let object = ObjectRef { kind: "Ingress".into(), namespace: "shop".into(), name: "web".into() };
+    let object = ObjectRef {
+        kind: "Ingress".into(),
+        namespace: "shop".into(),
+        name: "web".into(),
+    };
     let error = |message: &str| Finding::error(FindingCode::InvalidValue, message).about(Some(object.clone()));
-    render.output.findings = vec![error("one"), error("two"), Finding::warning(FindingCode::RouteConflict, "three")];
+    render.output.findings = vec![
+        error("one"),
+        error("two"),
+        Finding::warning(FindingCode::RouteConflict, "three"),
+    ];
     let text = fixture.after([rendered(&Arc::new(render))]).await;
     assert_line(&text, "haptic_rejected_watched_inputs 1");
     assert_line(&text, "haptic_findings{code=\"InvalidValue\"} 2");
@@ -156,18 +204,32 @@ async fn counts_failures_by_phase_and_condition_reason() {
     let fixture = Fixture::new();
     let correlation = fixture.bus.correlate();
     let findings = vec![Finding::error(FindingCode::TemplateFailed, "no")];
-    let error = PipelineError { phase: Phase::Auxiliary, findings: findings.clone() };
+    let error = PipelineError {
+        phase: Phase::Auxiliary,
+        findings: findings.clone(),
+    };
     let text = fixture
         .after([
             Event::ReconciliationStarted { correlation },
-            Event::ReconciliationFailed { correlation, error: Arc::new(error), trigger: trigger() },
-            Event::ConfigInvalid { correlation, name: "shop".into(), findings: findings.into() },
+            Event::ReconciliationFailed {
+                correlation,
+                error: Arc::new(error),
+                trigger: trigger(),
+            },
+            Event::ConfigInvalid {
+                correlation,
+                name: "shop".into(),
+                findings: findings.into(),
+            },
         ])
         .await;
     assert_line(&text, "haptic_reconciliation_errors_total{phase=\"auxiliary\"} 1");
     assert_line(&text, "haptic_config_rejected_total{reason=\"TemplateInvalid\"} 1");
     assert_line(&text, "haptic_config_validation_total{result=\"rejected\"} 1");
-    assert_line(&text, "haptic_events_published_total{event=\"ReconciliationFailedEvent\"} 1");
+    assert_line(
+        &text,
+        "haptic_events_published_total{event=\"ReconciliationFailedEvent\"} 1",
+    );
     assert_line(&text, "haptic_events_dropped_critical_total 0");
 }
 

@@ -63,7 +63,14 @@ impl TraceObserver {
             EventKind::ReconciliationCompleted,
             EventKind::RenderGateCompleted,
         ];
-        Self { events: bus.observe("Traces", &kinds), traces, iteration, clock, open: BTreeMap::new(), attempts: 0 }
+        Self {
+            events: bus.observe("Traces", &kinds),
+            traces,
+            iteration,
+            clock,
+            open: BTreeMap::new(),
+            attempts: 0,
+        }
     }
 
     /// Runs until the bus is closed.
@@ -74,7 +81,10 @@ impl TraceObserver {
     }
 
     fn handle(&mut self, event: Event) {
-        let now = ClockReading { instant: Instant::now(), nanos: unix_nanos(&self.clock) };
+        let now = ClockReading {
+            instant: Instant::now(),
+            nanos: unix_nanos(&self.clock),
+        };
         let trace = trace_id(&self.traces.process, self.iteration, event.correlation());
         match event {
             Event::TemplateRendered { correlation, render } => {
@@ -83,24 +93,42 @@ impl TraceObserver {
                 {
                     self.close(oldest, open, "superseded", now.instant);
                 }
-                self.open.insert(correlation, start_trace(trace, correlation, &render, now));
+                self.open
+                    .insert(correlation, start_trace(trace, correlation, &render, now));
             }
-            Event::ReconciliationFailed { correlation, error, trigger } => {
-                self.traces.send(vec![failure_span(trace, correlation, &error, &trigger, now)]);
+            Event::ReconciliationFailed {
+                correlation,
+                error,
+                trigger,
+            } => {
+                self.traces
+                    .send(vec![failure_span(trace, correlation, &error, &trigger, now)]);
             }
-            Event::DeploymentCompleted { correlation, reports, .. } => {
+            Event::DeploymentCompleted {
+                correlation, reports, ..
+            } => {
                 self.attempts += 1;
                 let reference = self.open.get(&correlation).map_or(now, |open| open.reference);
-                let spans = reports.iter().flat_map(|report| deployment_spans(trace, report, self.attempts, reference));
+                let spans = reports
+                    .iter()
+                    .flat_map(|report| deployment_spans(trace, report, self.attempts, reference));
                 match self.open.get_mut(&correlation) {
                     Some(open) => open.spans.extend(spans),
                     // This is a retry or the completion of a scheduled reload.
                     None => self.traces.send(spans.collect()),
                 }
             }
-            Event::ReconciliationCompleted { correlation, duration, render } => {
-                let superseded: Vec<_> =
-                    self.open.iter().filter(|(_, open)| open.seq < render.seq).map(|(key, _)| *key).collect();
+            Event::ReconciliationCompleted {
+                correlation,
+                duration,
+                render,
+            } => {
+                let superseded: Vec<_> = self
+                    .open
+                    .iter()
+                    .filter(|(_, open)| open.seq < render.seq)
+                    .map(|(key, _)| *key)
+                    .collect();
                 for key in superseded {
                     if let Some(open) = self.open.remove(&key) {
                         self.close(key, open, "superseded", now.instant);
@@ -138,7 +166,9 @@ impl ClockReading {
     fn at(self, instant: Instant) -> u64 {
         let ago = self.instant.saturating_duration_since(instant);
         let later = instant.saturating_duration_since(self.instant);
-        self.nanos.saturating_sub(whole_nanos(ago)).saturating_add(whole_nanos(later))
+        self.nanos
+            .saturating_sub(whole_nanos(ago))
+            .saturating_add(whole_nanos(later))
     }
 }
 
@@ -156,14 +186,18 @@ fn start_trace(trace: TraceId, correlation: Correlation, render: &Render, now: C
             vec![
                 ("haptic.cache_state", Attribute::text(timing.cache_state().label())),
                 ("haptic.units_rendered", Attribute::Number(timing.units_rendered)),
-                ("haptic.findings", Attribute::Number(render.output.findings.len() as u64)),
+                (
+                    "haptic.findings",
+                    Attribute::Number(render.output.findings.len() as u64),
+                ),
             ],
         ),
     ];
     let mut end = started + whole_nanos(timing.render);
-    for (name, duration) in
-        [("validate auxiliary files", timing.auxiliary), ("validate rendered output", timing.external)]
-    {
+    for (name, duration) in [
+        ("validate auxiliary files", timing.auxiliary),
+        ("validate rendered output", timing.external),
+    ] {
         if !duration.is_zero() {
             let start = end;
             end += whole_nanos(duration);
@@ -173,7 +207,13 @@ fn start_trace(trace: TraceId, correlation: Correlation, render: &Render, now: C
     let mut root = common_attributes(correlation, &render.trigger);
     root.push(("haptic.plan", Attribute::text(render.plan().0.short())));
     root.push(("haptic.render_seq", Attribute::Number(render.seq)));
-    OpenTrace { since: render.trigger.since, seq: render.seq, reference: now, root, spans }
+    OpenTrace {
+        since: render.trigger.since,
+        seq: render.seq,
+        reference: now,
+        root,
+        spans,
+    }
 }
 
 fn failure_span(
@@ -197,7 +237,12 @@ fn failure_span(
 /// Builds the deploy, diff and apply spans of one pod.
 fn deployment_spans(trace: TraceId, report: &PodReport, attempt: u64, now: ClockReading) -> Vec<Span> {
     let pod = || ("haptic.pod", Attribute::text(&report.pod));
-    let Some(ApplyTiming { diff_started: diffed, apply_started: sent, agent }) = report.timing else {
+    let Some(ApplyTiming {
+        diff_started: diffed,
+        apply_started: sent,
+        agent,
+    }) = report.timing
+    else {
         return Vec::new();
     };
     let start = now.at(diffed);
@@ -238,7 +283,11 @@ fn deployment_spans(trace: TraceId, report: &PodReport, attempt: u64, now: Clock
         attributes.push(("haptic.reason", Attribute::text(reason.code.label())));
     }
     let error = (report.outcome == PodOutcome::Failed).then(|| report.error.clone().unwrap_or_default());
-    spans.push(Span { id, error, ..span(trace, "deploy", start, end, attributes) });
+    spans.push(Span {
+        id,
+        error,
+        ..span(trace, "deploy", start, end, attributes)
+    });
     spans
 }
 
@@ -258,7 +307,10 @@ fn check_span(trace: TraceId, outcome: &GateOutcome, now: ClockReading) -> Span 
 }
 
 fn common_attributes(correlation: Correlation, trigger: &Trigger) -> Vec<(&'static str, Attribute)> {
-    vec![("haptic.correlation", Attribute::text(correlation)), ("haptic.cause", Attribute::text(trigger))]
+    vec![
+        ("haptic.correlation", Attribute::text(correlation)),
+        ("haptic.cause", Attribute::text(trigger)),
+    ]
 }
 
 /// Builds a child of the change's root span.

@@ -28,7 +28,13 @@ use crate::{
 
 fn receiver(registry: &mut Registry) -> (Traces, mpsc::Receiver<Vec<Span>>) {
     let (queue, receiver) = SpanQueue::new(QUEUE_CAPACITY, register(registry));
-    (Traces { queue: Some(queue), process: "test".into() }, receiver)
+    (
+        Traces {
+            queue: Some(queue),
+            process: "test".into(),
+        },
+        receiver,
+    )
 }
 
 /// Publishes these events and returns the resulting spans.
@@ -49,7 +55,10 @@ async fn collect_spans(events: impl IntoIterator<Item = Event>) -> Vec<Span> {
 }
 
 fn named<'a>(spans: &'a [Span], name: &str) -> &'a Span {
-    spans.iter().find(|span| span.name == name).unwrap_or_else(|| panic!("no span `{name}` in {spans:#?}"))
+    spans
+        .iter()
+        .find(|span| span.name == name)
+        .unwrap_or_else(|| panic!("no span `{name}` in {spans:#?}"))
 }
 
 fn attribute(span: &Span, key: &str) -> String {
@@ -84,10 +93,17 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
     render.output.timing.external = Duration::from_millis(3);
     advance(Duration::from_millis(5)).await;
     let diff_started = Instant::now();
-    let agent = Timing { ops_us: 900, ..Timing::default() };
+    let agent = Timing {
+        ops_us: 900,
+        ..Timing::default()
+    };
     let reports = vec![report(
         &render,
-        ApplyTiming { diff_started, apply_started: Some(diff_started + Duration::from_millis(1)), agent },
+        ApplyTiming {
+            diff_started,
+            apply_started: Some(diff_started + Duration::from_millis(1)),
+            agent,
+        },
     )];
     advance(Duration::from_millis(5)).await;
     let render = Arc::new(render);
@@ -102,10 +118,25 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
         quarantined: 0,
     };
     let spans = collect_spans([
-        Event::TemplateRendered { correlation, render: render.clone() },
-        Event::RenderGateCompleted { correlation, outcome: Arc::new(outcome), render: render.clone() },
-        Event::DeploymentCompleted { correlation, render: render.clone(), reports: reports.into() },
-        Event::ReconciliationCompleted { correlation, duration: since.elapsed(), render },
+        Event::TemplateRendered {
+            correlation,
+            render: render.clone(),
+        },
+        Event::RenderGateCompleted {
+            correlation,
+            outcome: Arc::new(outcome),
+            render: render.clone(),
+        },
+        Event::DeploymentCompleted {
+            correlation,
+            render: render.clone(),
+            reports: reports.into(),
+        },
+        Event::ReconciliationCompleted {
+            correlation,
+            duration: since.elapsed(),
+            render,
+        },
     ])
     .await;
 
@@ -145,14 +176,33 @@ async fn traces_superseded_and_failed_changes() {
         findings: vec![Finding::error(FindingCode::RefusedByValidator, "no TLS 1.0")],
     };
     let [first, second, failing] = [1, 2, 3].map(crate::events::Correlation);
-    let correlated = |seq, correlation| Arc::new(Render { correlation, ..test_render(seq, "a", trigger()) });
+    let correlated = |seq, correlation| {
+        Arc::new(Render {
+            correlation,
+            ..test_render(seq, "a", trigger())
+        })
+    };
     let older = correlated(1, first);
     let newer = correlated(2, second);
     let spans = collect_spans([
-        Event::TemplateRendered { correlation: first, render: older },
-        Event::TemplateRendered { correlation: second, render: newer.clone() },
-        Event::ReconciliationCompleted { correlation: second, duration: Duration::ZERO, render: newer },
-        Event::ReconciliationFailed { correlation: failing, error: Arc::new(error), trigger: trigger() },
+        Event::TemplateRendered {
+            correlation: first,
+            render: older,
+        },
+        Event::TemplateRendered {
+            correlation: second,
+            render: newer.clone(),
+        },
+        Event::ReconciliationCompleted {
+            correlation: second,
+            duration: Duration::ZERO,
+            render: newer,
+        },
+        Event::ReconciliationFailed {
+            correlation: failing,
+            error: Arc::new(error),
+            trigger: trigger(),
+        },
     ])
     .await;
     let outcomes: Vec<_> = spans
@@ -179,13 +229,23 @@ async fn full_queue_drops_and_counts_spans() {
     let observer = traces.observe(&bus, 1, WallClock::new(|| UNIX_EPOCH)).unwrap();
     bus.start();
     let correlation = render.correlation;
-    bus.publish(Event::TemplateRendered { correlation, render: render.clone() });
-    bus.publish(Event::ReconciliationCompleted { correlation, duration: Duration::ZERO, render });
+    bus.publish(Event::TemplateRendered {
+        correlation,
+        render: render.clone(),
+    });
+    bus.publish(Event::ReconciliationCompleted {
+        correlation,
+        duration: Duration::ZERO,
+        render,
+    });
     bus.close();
     observer.run().await;
     let mut encoded = String::new();
     text::encode(&mut encoded, &registry).unwrap();
-    assert!(encoded.contains("haptic_trace_spans_total{result=\"dropped\"} 3"), "{encoded}");
+    assert!(
+        encoded.contains("haptic_trace_spans_total{result=\"dropped\"} 3"),
+        "{encoded}"
+    );
 }
 
 #[test]

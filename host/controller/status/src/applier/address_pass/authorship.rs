@@ -34,7 +34,10 @@ pub(super) fn written_addresses(
     let Some(foreign) = writers(metadata, path).find_map(|name| foreign_positions(name, manager)) else {
         return Vec::new();
     };
-    with_bits(entries).filter(|(_, bit)| foreign & bit == 0).filter_map(|(entry, _)| entry.address()).collect()
+    with_bits(entries)
+        .filter(|(_, bit)| foreign & bit == 0)
+        .filter_map(|(entry, _)| entry.address())
+        .collect()
 }
 
 /// Returns whether the list was last written by this configuration, or by the generic field manager of older releases.
@@ -47,7 +50,12 @@ fn writers<'a>(metadata: &'a ObjectMeta, path: &[String]) -> impl Iterator<Item 
     let entries = metadata.managed_fields.iter().flatten();
     // `fieldsV1` is a free-form tree of field names.
     entries
-        .filter(move |entry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer(&pointer).is_some()))
+        .filter(move |entry| {
+            entry
+                .fields_v1
+                .as_ref()
+                .is_some_and(|fields| fields.0.pointer(&pointer).is_some())
+        })
         .filter_map(|entry| entry.manager.as_deref())
 }
 

@@ -43,13 +43,20 @@ fn does_not_duplicate_an_address_that_is_already_listed() {
     assert_eq!(next(&entries, &set(&[]), &set(&["lb.example.com"])), None);
     assert_eq!(
         next(&[], &set(&[]), &set(&["lb.example.com", "192.0.2.1"])),
-        Some(vec![entry(json!({ "ip": "192.0.2.1" })), entry(json!({ "hostname": "lb.example.com" }))])
+        Some(vec![
+            entry(json!({ "ip": "192.0.2.1" })),
+            entry(json!({ "hostname": "lb.example.com" }))
+        ])
     );
 }
 
 #[test]
 fn keeps_a_shared_address_that_another_controller_wrote() {
-    let owner = |name: &str| ConfigOwner { namespace: "shop".into(), name: name.into(), uid: "".into() };
+    let owner = |name: &str| ConfigOwner {
+        namespace: "shop".into(),
+        name: name.into(),
+        uid: "".into(),
+    };
     let ours = field_manager(&owner("main"));
     let own = set(&["192.0.2.1"]);
     let written_by = |manager: &str| {
@@ -77,7 +84,11 @@ fn keeps_a_shared_address_that_another_controller_wrote() {
     };
     let removed = Some(Vec::new());
     let unserved = task(set(&[]), false);
-    for theirs in ["traefik", &field_manager(&owner("next")), &field_manager(&owner("main-2"))] {
+    for theirs in [
+        "traefik",
+        &field_manager(&owner("next")),
+        &field_manager(&owner("main-2")),
+    ] {
         assert_eq!(unserved.entries(&written_by(theirs), &own, &ours), None, "{theirs}");
     }
     let beside_another = list_manager(&ours, &[entry(json!({ "ip": "198.51.100.1" }))], &own);
@@ -85,7 +96,10 @@ fn keeps_a_shared_address_that_another_controller_wrote() {
         assert_eq!(unserved.entries(&written_by(known), &own, &ours), removed, "{known}");
     }
     // Another controller has added its own entry since.
-    assert_eq!(task(set(&[]), true).entries(&written_by("traefik"), &own, &ours), removed);
+    assert_eq!(
+        task(set(&[]), true).entries(&written_by("traefik"), &own, &ours),
+        removed
+    );
     let long = field_manager(&owner(&"a".repeat(253)));
     let foreign = vec![entry(json!({ "ip": "198.51.100.1" })); 100];
     assert_eq!([long.len(), list_manager(&long, &foreign, &own).len()], [128, 128]);
@@ -114,17 +128,36 @@ fn compiled() -> CompiledConfig {
 fn settled(compiled: &CompiledConfig, ingresses: &[Value]) -> StatusInputs {
     let snapshot = {
         let mut store = compiled.store.lock();
-        store.replace_all("ingresses", &ingresses.iter().map(raw).collect::<Vec<_>>()).unwrap();
+        store
+            .replace_all("ingresses", &ingresses.iter().map(raw).collect::<Vec<_>>())
+            .unwrap();
         store.snapshot()
     };
     let output = compiled
         .pipeline
-        .execute(&snapshot, MinorVersion::new(3, 2), Exclusions::default(), &mut compiled.memo.lock(), Now(0))
+        .execute(
+            &snapshot,
+            MinorVersion::new(3, 2),
+            Exclusions::default(),
+            &mut compiled.memo.lock(),
+            Now(0),
+        )
         .unwrap();
-    let owner = ConfigOwner { namespace: "shop".into(), name: "main".into(), uid: "uid-1".into() };
+    let owner = ConfigOwner {
+        namespace: "shop".into(),
+        name: "main".into(),
+        uid: "uid-1".into(),
+    };
     let mut inputs = StatusInputs::default();
-    inputs.config_state = Arc::new(ConfigState { owner: Some(owner), ..ConfigState::default() });
-    inputs.settled = Some(Arc::new(Render { output, snapshot, ..test_render(1, "", trigger()) }));
+    inputs.config_state = Arc::new(ConfigState {
+        owner: Some(owner),
+        ..ConfigState::default()
+    });
+    inputs.settled = Some(Arc::new(Render {
+        output,
+        snapshot,
+        ..test_render(1, "", trigger())
+    }));
     inputs
 }
 
@@ -144,18 +177,31 @@ async fn skips_a_rejected_ingress_and_keeps_only_the_old_addresses_it_still_list
         server.put(&path(name), &object);
         object
     };
-    let ingresses = [ingress("good", json!([])), ingress("refused", json!([{ "ip": "192.0.2.9" }]))];
+    let ingresses = [
+        ingress("good", json!([])),
+        ingress("refused", json!([{ "ip": "192.0.2.9" }])),
+    ];
     server.reject_writes("/refused/status", StatusCode::FORBIDDEN, "a policy forbids it");
     let compiled = compiled();
     let mut inputs = settled(&compiled, &ingresses);
-    let mut pass = AddressPass::new(server.api.clone(), ActiveConfig::new(Arc::new(compiled)), OwnWrites::default());
+    let mut pass = AddressPass::new(
+        server.api.clone(),
+        ActiveConfig::new(Arc::new(compiled)),
+        OwnWrites::default(),
+    );
     for _ in 0..MAX_ATTEMPTS {
         assert!(pass.write(&inputs).await.is_err());
     }
     pass.write(&inputs).await.unwrap();
     assert_eq!(server.writes("/refused/status"), 3);
-    assert_eq!(server.get(&path("good"))["status"]["loadBalancer"]["ingress"], json!([{ "ip": "192.0.2.1" }]));
-    assert_eq!(server.get(config)["status"]["ingressAddresses"], json!(["192.0.2.1", "192.0.2.9"]));
+    assert_eq!(
+        server.get(&path("good"))["status"]["loadBalancer"]["ingress"],
+        json!([{ "ip": "192.0.2.1" }])
+    );
+    assert_eq!(
+        server.get(config)["status"]["ingressAddresses"],
+        json!(["192.0.2.1", "192.0.2.9"])
+    );
 
     inputs.resync_count += 1;
     assert!(pass.write(&inputs).await.is_err(), "a resync retries the Ingress");
@@ -181,9 +227,15 @@ async fn visits_only_the_changed_ingresses_and_still_notices_unchanged_ones_that
     let listed = |name: &str| server.get(&path(name))["status"]["loadBalancer"]["ingress"].clone();
     let ours = json!([{ "ip": "192.0.2.1" }]);
     let empty = json!([]);
-    let mut ingresses: Vec<_> = (0..600).map(|number| ingress(&format!("app-{number}"), &ours)).collect();
+    let mut ingresses: Vec<_> = (0..600)
+        .map(|number| ingress(&format!("app-{number}"), &ours))
+        .collect();
     let compiled = Arc::new(compiled());
-    let mut pass = AddressPass::new(server.api.clone(), ActiveConfig::new(compiled.clone()), OwnWrites::default());
+    let mut pass = AddressPass::new(
+        server.api.clone(),
+        ActiveConfig::new(compiled.clone()),
+        OwnWrites::default(),
+    );
     let first = settled(&compiled, &ingresses);
     pass.write(&first).await.unwrap();
 

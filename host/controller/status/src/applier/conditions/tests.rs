@@ -21,7 +21,10 @@ fn status_and_reason(draft: &ConditionDraft) -> (ConditionStatus, &str) {
 }
 
 fn serving(generation: i64) -> ActiveGeneration {
-    ActiveGeneration { generation, ..ActiveGeneration::default() }
+    ActiveGeneration {
+        generation,
+        ..ActiveGeneration::default()
+    }
 }
 
 #[test]
@@ -34,21 +37,43 @@ fn rejection_names_the_active_generation_the_validator_and_the_fix() {
         inputs: crate::config_inputs::ConfigInputs::default(),
         findings: Arc::new([finding]),
     });
-    let draft = accepted(&ConfigState { active: Some(serving(3)), rejected, ..ConfigState::default() });
+    let draft = accepted(&ConfigState {
+        active: Some(serving(3)),
+        rejected,
+        ..ConfigState::default()
+    });
     assert_eq!(status_and_reason(&draft), (False, "ValidatorRefused"));
     assert_eq!(draft.generation, Some(4));
-    for expected in
-        ["generation 4 was rejected", "generation 3 stays active", "ssl.yaml:7", "`policy`", "raise the minimum"]
-    {
+    for expected in [
+        "generation 4 was rejected",
+        "generation 3 stays active",
+        "ssl.yaml:7",
+        "`policy`",
+        "raise the minimum",
+    ] {
         assert!(draft.message.contains(expected), "{}", draft.message);
     }
-    let draft = accepted(&ConfigState { active: Some(serving(4)), ..ConfigState::default() });
-    assert_eq!((status_and_reason(&draft), draft.generation), ((True, "Accepted"), Some(4)));
+    let draft = accepted(&ConfigState {
+        active: Some(serving(4)),
+        ..ConfigState::default()
+    });
+    assert_eq!(
+        (status_and_reason(&draft), draft.generation),
+        ((True, "Accepted"), Some(4))
+    );
     let warnings: Arc<[Finding]> = Arc::new([Finding::warning(FindingCode::TemplateWarning, "old field")]);
-    let config_state =
-        ConfigState { active: Some(ActiveGeneration { warnings, ..serving(4) }), ..ConfigState::default() };
-    assert_eq!(status_and_reason(&accepted(&config_state)), (True, "AcceptedWithWarnings"));
-    assert_eq!(status_and_reason(&accepted(&ConfigState::default())), (ConditionStatus::Unknown, "Pending"));
+    let config_state = ConfigState {
+        active: Some(ActiveGeneration { warnings, ..serving(4) }),
+        ..ConfigState::default()
+    };
+    assert_eq!(
+        status_and_reason(&accepted(&config_state)),
+        (True, "AcceptedWithWarnings")
+    );
+    assert_eq!(
+        status_and_reason(&accepted(&ConfigState::default())),
+        (ConditionStatus::Unknown, "Pending")
+    );
 }
 
 #[test]
@@ -77,7 +102,11 @@ fn outcome(seq: u64, verdict: GateVerdict) -> Event {
         duration: Duration::ZERO,
         quarantined: 0,
     };
-    Event::RenderGateCompleted { correlation: Correlation(seq), outcome: Arc::new(outcome), render: render(seq, "a") }
+    Event::RenderGateCompleted {
+        correlation: Correlation(seq),
+        outcome: Arc::new(outcome),
+        render: render(seq, "a"),
+    }
 }
 
 #[tokio::test]
@@ -88,15 +117,33 @@ async fn next_pass_clears_a_haproxy_rejection_and_late_verdicts_are_ignored() {
         status_and_reason(&validated(&inputs, Gate::On, Some(1))).0
     };
     assert_eq!(after(outcome(2, rejected_verdict())), False);
-    assert_eq!(after(outcome(1, GateVerdict::Passed)), False, "an older verdict is ignored");
+    assert_eq!(
+        after(outcome(1, GateVerdict::Passed)),
+        False,
+        "an older verdict is ignored"
+    );
     assert_eq!(after(outcome(3, GateVerdict::Passed)), True);
-    let error =
-        PipelineError { phase: Phase::Render, findings: vec![Finding::error(FindingCode::TemplateFailed, "no")] };
-    let failed =
-        Event::ReconciliationFailed { correlation: Correlation(4), error: Arc::new(error), trigger: trigger() };
+    let error = PipelineError {
+        phase: Phase::Render,
+        findings: vec![Finding::error(FindingCode::TemplateFailed, "no")],
+    };
+    let failed = Event::ReconciliationFailed {
+        correlation: Correlation(4),
+        error: Arc::new(error),
+        trigger: trigger(),
+    };
     assert_eq!(after(failed), False);
-    assert_eq!(after(Event::TemplateRendered { correlation: Correlation(5), render: render(5, "a") }), True);
-    assert_eq!(status_and_reason(&validated(&inputs, Gate::Off, None)), (ConditionStatus::Unknown, "CheckDisabled"));
+    assert_eq!(
+        after(Event::TemplateRendered {
+            correlation: Correlation(5),
+            render: render(5, "a")
+        }),
+        True
+    );
+    assert_eq!(
+        status_and_reason(&validated(&inputs, Gate::Off, None)),
+        (ConditionStatus::Unknown, "CheckDisabled")
+    );
 }
 
 #[tokio::test]
@@ -109,7 +156,11 @@ async fn rejection_message_is_stable_when_the_rendered_line_moves() {
         validated(&inputs, Gate::On, Some(1))
     };
     let first = after(1, 1234);
-    assert!(first.message.contains("ssl.yaml:7: HAProxy: unknown keyword"), "{}", first.message);
+    assert!(
+        first.message.contains("ssl.yaml:7: HAProxy: unknown keyword"),
+        "{}",
+        first.message
+    );
     assert_eq!(first, after(2, 1240));
 }
 
@@ -117,13 +168,25 @@ async fn rejection_message_is_stable_when_the_rendered_line_moves() {
 async fn deployed_condition_names_the_out_of_sync_pod() {
     let mut inputs = StatusInputs::default();
     assert_eq!(deployed(&inputs, None).status, ConditionStatus::Unknown);
-    inputs.apply_event(Event::TemplateRendered { correlation: Correlation(1), render: render(1, "a") }, Timestamp(0));
-    let found = |pods| Event::HAProxyPodsDiscovered { correlation: Correlation(1), pods };
+    inputs.apply_event(
+        Event::TemplateRendered {
+            correlation: Correlation(1),
+            render: render(1, "a"),
+        },
+        Timestamp(0),
+    );
+    let found = |pods| Event::HAProxyPodsDiscovered {
+        correlation: Correlation(1),
+        pods,
+    };
     inputs.apply_event(found([].into()), Timestamp(0));
     assert_eq!(status_and_reason(&deployed(&inputs, None)), (False, "NoPods"));
     inputs.apply_event(found([pod("a")].into()), Timestamp(0));
     let draft = deployed(&inputs, Some(3));
-    assert_eq!((status_and_reason(&draft), draft.generation), ((False, "Deploying"), Some(3)));
+    assert_eq!(
+        (status_and_reason(&draft), draft.generation),
+        ((False, "Deploying"), Some(3))
+    );
     assert!(draft.message.contains("pod a"), "{}", draft.message);
     assert_eq!(status_and_reason(&degraded(&inputs, None)), (False, "AllPodsAnswer"));
 }
@@ -133,14 +196,36 @@ async fn rejected_pod_is_reported_regardless_of_the_other_pods() {
     let mut inputs = StatusInputs::default();
     let newest = render(1, "a");
     let correlation = Correlation(1);
-    inputs.apply_event(Event::TemplateRendered { correlation, render: newest.clone() }, Timestamp(0));
+    inputs.apply_event(
+        Event::TemplateRendered {
+            correlation,
+            render: newest.clone(),
+        },
+        Timestamp(0),
+    );
     let reason = "its agent uses API version 0; run the same release of agent and controller";
-    inputs.reject([RejectedPod { name: "old".into(), reason: reason.into() }].into());
+    inputs.reject(
+        [RejectedPod {
+            name: "old".into(),
+            reason: reason.into(),
+        }]
+        .into(),
+    );
     for pods in [vec![], vec![pod("a")]] {
-        inputs.apply_event(Event::HAProxyPodsDiscovered { correlation, pods: pods.into() }, Timestamp(0));
+        inputs.apply_event(
+            Event::HAProxyPodsDiscovered {
+                correlation,
+                pods: pods.into(),
+            },
+            Timestamp(0),
+        );
         let draft = deployed(&inputs, None);
         assert_eq!(status_and_reason(&draft), (False, "PodRejected"));
-        assert!(draft.message.contains("pod old") && draft.message.contains(reason), "{}", draft.message);
+        assert!(
+            draft.message.contains("pod old") && draft.message.contains(reason),
+            "{}",
+            draft.message
+        );
     }
 }
 

@@ -20,7 +20,12 @@ pub(in crate::applier) async fn report_abandoned(
     mut inputs: watch::Receiver<StatusInputs>,
     report: impl Fn(Arc<[Finding]>),
 ) -> Infallible {
-    let is_owned = |watch: &WatchedResource| access.owned.iter().any(|kind| kind.resource.resources == watch.resources);
+    let is_owned = |watch: &WatchedResource| {
+        access
+            .owned
+            .iter()
+            .any(|kind| kind.resource.resources == watch.resources)
+    };
     let mut searched = None;
     let mut reported = Vec::new();
     loop {
@@ -52,7 +57,9 @@ fn search(snapshot: &Snapshot, watch: &WatchedResource, owner: &ConfigOwner) -> 
     let resources = &watch.resources;
     let label = label(&watch.resources, owner);
     let mut abandoned = snapshot.objects_by_resource(&watch.name).filter(|object| {
-        object.at(&["metadata", "labels", OWNER_LABEL]).is_some_and(|value| value.as_str() == Some(&label))
+        object
+            .at(&["metadata", "labels", OWNER_LABEL])
+            .is_some_and(|value| value.as_str() == Some(&label))
     });
     let first = abandoned.next()?.reference();
     let others = match abandoned.count() {
@@ -63,5 +70,9 @@ fn search(snapshot: &Snapshot, watch: &WatchedResource, owner: &ConfigOwner) -> 
         format!("cannot update or delete {first}{others}, because ownedResources no longer has `{resources}`");
     let hint =
         format!("if they are unused, run `kubectl delete {resources} --all-namespaces -l {OWNER_LABEL}={label}`");
-    Some(Finding::warning(FindingCode::WriteFailed, message).about(Some(config_reference(owner))).hint(hint))
+    Some(
+        Finding::warning(FindingCode::WriteFailed, message)
+            .about(Some(config_reference(owner)))
+            .hint(hint),
+    )
 }

@@ -21,7 +21,11 @@ pub(in crate::applier) struct Installation {
 
 impl Installation {
     pub(in crate::applier) fn new(pod: Arc<str>, lease: &str) -> Self {
-        Self { pod, lease: lease.into(), owner: Mutex::default() }
+        Self {
+            pod,
+            lease: lease.into(),
+            owner: Mutex::default(),
+        }
     }
 
     /// Returns the owner that the last refresh found.
@@ -46,15 +50,23 @@ impl Installation {
         // The controller has the permission to list pods, but not to get one.
         let mut found = None;
         let by_name = format!("metadata.name={}", self.pod);
-        POD.objects(api, namespace).for_each("", &by_name, |pod| found = Some(pod)).await?;
+        POD.objects(api, namespace)
+            .for_each("", &by_name, |pod| found = Some(pod))
+            .await?;
         let Some(pod) = found else { return Ok(None) };
         let mut owners = decode_metadata(&pod)?.owner_references.into_iter().flatten();
         let workload = owners.find(|owner| owner.controller == Some(true));
-        Ok(workload.map(|workload| OwnerReference { controller: None, block_owner_deletion: None, ..workload }))
+        Ok(workload.map(|workload| OwnerReference {
+            controller: None,
+            block_owner_deletion: None,
+            ..workload
+        }))
     }
 
     async fn read_lease(&self, api: &Api, namespace: &str) -> Result<Option<OwnerReference>, ApiError> {
-        let Some(lease) = LEASE.objects(api, namespace).get(&self.lease).await? else { return Ok(None) };
+        let Some(lease) = LEASE.objects(api, namespace).get(&self.lease).await? else {
+            return Ok(None);
+        };
         Ok(decode_metadata(&lease)?.uid.map(|uid| OwnerReference {
             api_version: LEASE.api_version.to_owned(),
             kind: LEASE.name.to_owned(),

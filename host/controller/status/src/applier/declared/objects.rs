@@ -90,9 +90,15 @@ impl ObjectWriter {
 
     /// Returns the render whose objects should exist, if it is newer than the current one.
     fn next_render<'a>(&mut self, inputs: &'a StatusInputs, newest: &'a Arc<Render>) -> Option<&'a Arc<Render>> {
-        let is_overdue = self.waiting_since.is_some_and(|since| since.elapsed() >= DEPLOYMENT_WAIT);
+        let is_overdue = self
+            .waiting_since
+            .is_some_and(|since| since.elapsed() >= DEPLOYMENT_WAIT);
         let has_no_pods = inputs.rollout.plan_state(newest.plan()) == RolloutState::NoPods;
-        let render = if is_overdue || has_no_pods { Some(newest) } else { inputs.settled.as_ref() };
+        let render = if is_overdue || has_no_pods {
+            Some(newest)
+        } else {
+            inputs.settled.as_ref()
+        };
         let render = render.filter(|render| self.seq < Some(render.seq));
         if let Some(render) = render {
             self.seq = Some(render.seq);
@@ -107,10 +113,16 @@ impl ObjectWriter {
     /// Returns the declared objects that have left the watches since the last render.
     fn deleted(&mut self, snapshot: &Arc<Snapshot>) -> Vec<ObjectKey> {
         let earlier = self.snapshot.replace(snapshot.clone());
-        let Some(earlier) = earlier.filter(|_| !self.declarations.objects.is_empty()) else { return Vec::new() };
+        let Some(earlier) = earlier.filter(|_| !self.declarations.objects.is_empty()) else {
+            return Vec::new();
+        };
         let mut deleted = Vec::new();
         for object in snapshot.removed_since(&earlier) {
-            let kinds = self.access.owned.iter().filter(|kind| kind.resource.is_kind(&object.kind));
+            let kinds = self
+                .access
+                .owned
+                .iter()
+                .filter(|kind| kind.resource.is_kind(&object.kind));
             let keys = kinds.map(|kind| ObjectKey::new(&kind.resource.name, &object));
             deleted.extend(keys.filter(|key| self.declarations.objects.contains_key(key)));
         }
@@ -121,11 +133,17 @@ impl ObjectWriter {
     }
 
     fn context(&self, resource: &str) -> Option<(&OwnedKind, &ConfigOwner)> {
-        self.access.owned.iter().find(|kind| *kind.resource.name == *resource).zip(self.owner.as_ref())
+        self.access
+            .owned
+            .iter()
+            .find(|kind| *kind.resource.name == *resource)
+            .zip(self.owner.as_ref())
     }
 
     async fn discover(&self, kind: &OwnedKind) -> Result<Option<ServedResource>, ApiError> {
-        let served = Discovery::new(self.api.clone()).resolve(&WatchRequest::whole(kind.resource.clone())).await?;
+        let served = Discovery::new(self.api.clone())
+            .resolve(&WatchRequest::whole(kind.resource.clone()))
+            .await?;
         match &served {
             Some(served) => self.served.lock().insert(kind.resource.name.clone(), served.clone()),
             None => self.served.lock().remove(&kind.resource.name),
@@ -156,7 +174,9 @@ impl ObjectWriter {
         };
         let mut manifest = self.manifest(kind, owner, declared);
         // The items of a list omit these fields for built-in kinds.
-        manifest.as_object_mut()?.retain(|name, _| name != "apiVersion" && name != "kind");
+        manifest
+            .as_object_mut()?
+            .retain(|name, _| name != "apiVersion" && name != "kind");
         let is_applied = is_subset(&manifest, live) && is_applied_by(&field_manager(owner), &manifest, live);
         is_applied.then(|| WrittenObject::Applied(declared.clone()))
     }
@@ -170,7 +190,11 @@ impl ObjectWriter {
         metadata["labels"][OWNER_LABEL] = label(&kind.resource.resources, owner).into();
         // The garbage collector deletes an object once all of its owners are gone. With two, the object outlasts a
         // recreation of either, but not an uninstallation.
-        if let Some(installation) = self.installation.owner().filter(|_| declared.object.namespace == owner.namespace) {
+        if let Some(installation) = self
+            .installation
+            .owner()
+            .filter(|_| declared.object.namespace == owner.namespace)
+        {
             let mut references = metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
             references.extend([
                 json!({ "apiVersion": CONFIG.api_version, "kind": CONFIG.name, "name": &*owner.name, "uid": &*owner.uid }),
@@ -194,13 +218,21 @@ impl ObjectWriter {
             if live["metadata"]["labels"][OWNER_LABEL] != label(&kind.resource.resources, owner) {
                 let message = "it already exists, and this configuration does not own it".to_owned();
                 let hint = "delete the existing object, or declare another name";
-                return if declared.is_some() { Err(WriteError::Impossible { message, hint }) } else { Ok(None) };
+                return if declared.is_some() {
+                    Err(WriteError::Impossible { message, hint })
+                } else {
+                    Ok(None)
+                };
             }
             if let Some(written) = self.up_to_date(kind, owner, key, live) {
                 return Ok(Some(written));
             }
         }
-        let field = |name: &str| live.as_ref().and_then(|live| live["metadata"][name].as_str()).map(str::to_owned);
+        let field = |name: &str| {
+            live.as_ref()
+                .and_then(|live| live["metadata"][name].as_str())
+                .map(str::to_owned)
+        };
         let Some(declared) = declared else {
             if let Some(uid) = field("uid").filter(|_| field("deletionTimestamp").is_none()) {
                 // The render may lack the declaration only because a watch lags.
@@ -208,7 +240,13 @@ impl ObjectWriter {
                     self.watches.confirm(&self.api, snapshot, &source).await?;
                 }
                 objects
-                    .delete(&key.name, &DeletePreconditions { uid, resource_version: field("resourceVersion") })
+                    .delete(
+                        &key.name,
+                        &DeletePreconditions {
+                            uid,
+                            resource_version: field("resourceVersion"),
+                        },
+                    )
                     .await?;
             }
             return Ok(None);
@@ -255,7 +293,11 @@ impl Writer for ObjectWriter {
     }
 
     fn resources(&self) -> Vec<Arc<str>> {
-        self.access.owned.iter().map(|kind| kind.resource.name.clone()).collect()
+        self.access
+            .owned
+            .iter()
+            .map(|kind| kind.resource.name.clone())
+            .collect()
     }
 
     fn declared(&self) -> impl Iterator<Item = &ObjectKey> {
@@ -274,30 +316,53 @@ impl Writer for ObjectWriter {
 
     async fn list(&self, resource: &Arc<str>) -> Result<Listing<Self>, WriteError> {
         let mut listing = Vec::new();
-        let Some((kind, owner)) = self.context(resource) else { return Ok(listing) };
+        let Some((kind, owner)) = self.context(resource) else {
+            return Ok(listing);
+        };
         let Some(served) = self.discover(kind).await? else {
-            return if kind.resource.optional { Ok(listing) } else { Err(not_served(kind)) };
+            return if kind.resource.optional {
+                Ok(listing)
+            } else {
+                Err(not_served(kind))
+            };
         };
         if !served.namespaced && kind.namespace().is_some() {
             let message = format!("{} is cluster-scoped", served.kind);
-            return Err(WriteError::Impossible { message, hint: "set its `scope` to Cluster" });
+            return Err(WriteError::Impossible {
+                message,
+                hint: "set its `scope` to Cluster",
+            });
         }
         self.installation.refresh(&self.api, &owner.namespace).await?;
         let visit = |object: Value| {
             let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
-            let key = ObjectKey { resource: resource.clone(), namespace: text("namespace"), name: text("name") };
-            let listed = self.up_to_date(kind, owner, &key, &object).map_or(Listed::Differs(object), Listed::UpToDate);
+            let key = ObjectKey {
+                resource: resource.clone(),
+                namespace: text("namespace"),
+                name: text("name"),
+            };
+            let listed = self
+                .up_to_date(kind, owner, &key, &object)
+                .map_or(Listed::Differs(object), Listed::UpToDate);
             listing.push((key, listed));
         };
         let selector = format!("{OWNER_LABEL}={}", label(&kind.resource.resources, owner));
-        self.objects(&served, owner, kind.namespace().unwrap_or_default()).for_each(&selector, "", visit).await?;
+        self.objects(&served, owner, kind.namespace().unwrap_or_default())
+            .for_each(&selector, "", visit)
+            .await?;
         Ok(listing)
     }
 
     async fn write(&self, key: &ObjectKey, mut listed: Option<Value>) -> Result<Option<WrittenObject>, WriteError> {
-        let Some((kind, owner)) = self.context(&key.resource) else { return Ok(None) };
+        let Some((kind, owner)) = self.context(&key.resource) else {
+            return Ok(None);
+        };
         let known = self.served.lock().get(&key.resource).cloned();
-        let served = if known.is_some() { known } else { self.discover(kind).await? };
+        let served = if known.is_some() {
+            known
+        } else {
+            self.discover(kind).await?
+        };
         let is_declared = self.declarations.objects.contains_key(key);
         let served = match served {
             Some(served) if served.namespaced != key.namespace.is_empty() => served,
@@ -309,13 +374,20 @@ impl Writer for ObjectWriter {
                 } else {
                     ("cluster-scoped", "remove `metadata.namespace` from the manifest")
                 };
-                return Err(WriteError::Impossible { message: format!("{} is {scope}", served.kind), hint });
+                return Err(WriteError::Impossible {
+                    message: format!("{} is {scope}", served.kind),
+                    hint,
+                });
             }
         };
         let objects = self.objects(&served, owner, &key.namespace);
         let mut attempt = 1;
         loop {
-            let live = if listed.is_some() { listed.take() } else { objects.get(&key.name).await? };
+            let live = if listed.is_some() {
+                listed.take()
+            } else {
+                objects.get(&key.name).await?
+            };
             match self.write_once((kind, owner), &objects, key, live).await {
                 Err(WriteError::Api(error)) if error.is_conflict() && attempt < MAX_ATTEMPTS => attempt += 1,
                 result => return result,
@@ -326,7 +398,10 @@ impl Writer for ObjectWriter {
     fn describe(&self, key: &ObjectKey) -> (String, Option<ObjectRef>) {
         let config = self.owner.as_ref().map(config_reference);
         match self.declarations.objects.get(key) {
-            Some(declared) => (format!("apply {}", declared.object), declared.declared_by.clone().or(config)),
+            Some(declared) => (
+                format!("apply {}", declared.object),
+                declared.declared_by.clone().or(config),
+            ),
             None if key.name.is_empty() => (format!("list ownedResources.{}", key.resource), config),
             None => (format!("delete {key}"), config),
         }
@@ -343,7 +418,12 @@ pub(super) fn label(resources: &str, owner: &ConfigOwner) -> String {
 }
 
 fn not_served(kind: &OwnedKind) -> WriteError {
-    let message =
-        format!("the API server does not serve `{}` of {}", kind.resource.resources, kind.resource.versions[0]);
-    WriteError::Impossible { message, hint: "install its CRD, or correct ownedResources" }
+    let message = format!(
+        "the API server does not serve `{}` of {}",
+        kind.resource.resources, kind.resource.versions[0]
+    );
+    WriteError::Impossible {
+        message,
+        hint: "install its CRD, or correct ownedResources",
+    }
 }

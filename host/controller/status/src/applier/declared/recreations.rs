@@ -23,16 +23,31 @@ struct Deletions {
 
 impl Recreations {
     pub(super) fn new(writes: Backoff) -> Self {
-        Self { backoff: Backoff::new(writes.initial * INITIAL_FACTOR, writes.max * MAX_FACTOR), recent: HashMap::new() }
+        Self {
+            backoff: Backoff::new(writes.initial * INITIAL_FACTOR, writes.max * MAX_FACTOR),
+            recent: HashMap::new(),
+        }
     }
 
     /// Returns the number of deletions in a row. An object that has existed for the longest delay starts again at one,
     /// which causes no delay.
     pub(super) fn record_deletion(&mut self, key: &ObjectKey, now: Instant) -> u32 {
-        self.recent.retain(|_, deletions| now < deletions.not_before + self.backoff.max);
-        let count = self.recent.get(key).map_or(1, |deletions| deletions.count.saturating_add(1));
-        let delay = count.checked_sub(2).map_or(Duration::ZERO, |doublings| self.backoff.delay(doublings));
-        self.recent.insert(key.clone(), Deletions { count, not_before: now + delay });
+        self.recent
+            .retain(|_, deletions| now < deletions.not_before + self.backoff.max);
+        let count = self
+            .recent
+            .get(key)
+            .map_or(1, |deletions| deletions.count.saturating_add(1));
+        let delay = count
+            .checked_sub(2)
+            .map_or(Duration::ZERO, |doublings| self.backoff.delay(doublings));
+        self.recent.insert(
+            key.clone(),
+            Deletions {
+                count,
+                not_before: now + delay,
+            },
+        );
         count
     }
 

@@ -99,7 +99,10 @@ impl StatusWriter {
     }
 
     fn kind(&self, resource: &str) -> Option<&StatusKind> {
-        self.access.statuses.iter().find(|kind| *kind.resource.name == *resource)
+        self.access
+            .statuses
+            .iter()
+            .find(|kind| *kind.resource.name == *resource)
     }
 
     fn objects(&self, kind: &StatusKind, api_version: &str, namespace: &str) -> Objects {
@@ -110,7 +113,10 @@ impl StatusWriter {
     fn live(&self, kind: &StatusKind, api_version: &Arc<str>, object: &Value) -> LiveStatus {
         let metadata = &object["metadata"];
         let text = |name: &str| metadata[name].as_str().unwrap_or_default().to_owned();
-        let written = kind.own_conditions.iter().filter(|condition| is_only_writer(metadata, &self.manager, condition));
+        let written = kind
+            .own_conditions
+            .iter()
+            .filter(|condition| is_only_writer(metadata, &self.manager, condition));
         let uid = text("uid");
         let resource_version = text("resourceVersion");
         let written_conditions = written.cloned().collect();
@@ -134,34 +140,68 @@ impl StatusWriter {
         let Some(written) = self.written(key, &live.status) else {
             let was_written = |condition: &str| live.written_conditions.contains(condition);
             let status = without_own(kind, &live.status, &live.written_fields, was_written);
-            return Difference { patch: merge_patch(&live.status, &status), ..Difference::default() };
+            return Difference {
+                patch: merge_patch(&live.status, &status),
+                ..Difference::default()
+            };
         };
         // The object was recreated. A later render declares the status of the new one.
-        if written.declared.subject.uid.as_deref().is_some_and(|uid| uid != live.uid) {
-            return Difference { written: Some(written), ..Difference::default() };
+        if written
+            .declared
+            .subject
+            .uid
+            .as_deref()
+            .is_some_and(|uid| uid != live.uid)
+        {
+            return Difference {
+                written: Some(written),
+                ..Difference::default()
+            };
         }
         let declared = merged_status(&written.declared, &written.applying);
         let mut status = with_declared(kind, &declared, &live.status, self.clock.timestamp());
         let mut full_list = None;
-        for ((_, list), max) in self.max_entries.lock().iter().filter(|((resource, _), _)| *resource == key.resource) {
+        for ((_, list), max) in self
+            .max_entries
+            .lock()
+            .iter()
+            .filter(|((resource, _), _)| *resource == key.resource)
+        {
             // New entries are at the end, so no live one is lost.
-            let max = live.status.get(list).and_then(Value::as_array).map_or(0, Vec::len).max(*max);
-            if let Some(entries) =
-                status.get_mut(list).and_then(Value::as_array_mut).filter(|entries| entries.len() > max)
+            let max = live
+                .status
+                .get(list)
+                .and_then(Value::as_array)
+                .map_or(0, Vec::len)
+                .max(*max);
+            if let Some(entries) = status
+                .get_mut(list)
+                .and_then(Value::as_array_mut)
+                .filter(|entries| entries.len() > max)
             {
                 entries.truncate(max);
-                full_list = Some(format!("status.{list} is limited to {max} entries, so an entry is missing"));
+                full_list = Some(format!(
+                    "status.{list} is limited to {max} entries, so an entry is missing"
+                ));
             }
         }
-        Difference { patch: merge_patch(&live.status, &status), written: Some(written), full_list }
+        Difference {
+            patch: merge_patch(&live.status, &status),
+            written: Some(written),
+            full_list,
+        }
     }
 
     /// Records the limit of a shared list if `error` reports one. Returns whether it does.
     fn learn_limit(&self, kind: &StatusKind, error: &ApiError) -> bool {
-        let ApiError::Rejected(response) = error else { return false };
+        let ApiError::Rejected(response) = error else {
+            return false;
+        };
         kind.shared_lists.iter().any(|shared| {
             max_entries(&response.message, &shared.list).is_some_and(|max| {
-                self.max_entries.lock().insert((kind.resource.name.clone(), shared.list.clone()), max);
+                self.max_entries
+                    .lock()
+                    .insert((kind.resource.name.clone(), shared.list.clone()), max);
                 true
             })
         })
@@ -172,7 +212,10 @@ impl StatusWriter {
     fn is_left_alone(&self, kind: &StatusKind, reference: &ObjectRef, object: &Value) -> bool {
         let metadata = &object["metadata"];
         let is_peer = |writer: &str| {
-            writer != &*self.manager && writer.split_once(':').is_some_and(|(program, _)| program == FIELD_MANAGER)
+            writer != &*self.manager
+                && writer
+                    .split_once(':')
+                    .is_some_and(|(program, _)| program == FIELD_MANAGER)
         };
         let is_served_by_peer = kind.shared_lists.iter().any(|shared| {
             let entries = object["status"][&shared.list].as_array().into_iter().flatten();
@@ -181,12 +224,18 @@ impl StatusWriter {
                 && own.any(|entry| entry["conditions"][0]["observedGeneration"] == metadata["generation"])
         });
         is_served_by_peer
-            || self.snapshot.as_ref().is_none_or(|snapshot| !is_current(snapshot, &kind.resource, reference, object))
+            || self
+                .snapshot
+                .as_ref()
+                .is_none_or(|snapshot| !is_current(snapshot, &kind.resource, reference, object))
     }
 
     fn written(&self, key: &ObjectKey, live: &Fields) -> Option<WrittenStatus> {
         let declared = self.progress.newest.statuses.get(key)?;
-        Some(WrittenStatus { declared: declared.clone(), applying: self.progress.applying(key, declared, live) })
+        Some(WrittenStatus {
+            declared: declared.clone(),
+            applying: self.progress.applying(key, declared, live),
+        })
     }
 
     /// Returns the API version in which to read an object, or `None` if its kind is not served.
@@ -197,7 +246,9 @@ impl StatusWriter {
         if let [only] = kind.resource.versions.as_slice() {
             return Ok(Some(only.as_str().into()));
         }
-        let served = Discovery::new(self.api.clone()).resolve(&WatchRequest::whole(kind.resource.clone())).await?;
+        let served = Discovery::new(self.api.clone())
+            .resolve(&WatchRequest::whole(kind.resource.clone()))
+            .await?;
         Ok(served.map(|served| served.api_version))
     }
 }
@@ -213,20 +264,35 @@ impl Writer for StatusWriter {
             self.manager = field_manager(owner?).into();
             self.owner = owner.cloned();
         }
-        let settled = inputs.settled.as_ref().map(|settled| settled.output.rendered.declarations.clone());
+        let settled = inputs
+            .settled
+            .as_ref()
+            .map(|settled| settled.output.rendered.declarations.clone());
         let progress = Progress {
             newest: newest.output.rendered.declarations.clone(),
-            deployed: if inputs.is_unserved { Some(haptic_model::Declarations::default()) } else { settled },
+            deployed: if inputs.is_unserved {
+                Some(haptic_model::Declarations::default())
+            } else {
+                settled
+            },
         };
         let keys = progress.statuses_changed_since(&self.progress);
         self.progress = progress;
         self.snapshot = Some(newest.snapshot.clone());
         let relist = self.resync_count.replace(inputs.resync_count) != Some(inputs.resync_count);
-        Some(Changes { keys, relist, ..Changes::default() })
+        Some(Changes {
+            keys,
+            relist,
+            ..Changes::default()
+        })
     }
 
     fn resources(&self) -> Vec<Arc<str>> {
-        self.access.statuses.iter().map(|kind| kind.resource.name.clone()).collect()
+        self.access
+            .statuses
+            .iter()
+            .map(|kind| kind.resource.name.clone())
+            .collect()
     }
 
     fn declared(&self) -> impl Iterator<Item = &ObjectKey> {
@@ -234,41 +300,62 @@ impl Writer for StatusWriter {
     }
 
     fn delay(&self, key: &ObjectKey, written: Option<&WrittenStatus>) -> Option<Duration> {
-        let Some(wanted) = self.written(key, &Fields::new()) else { return written.map(|_| Duration::ZERO) };
+        let Some(wanted) = self.written(key, &Fields::new()) else {
+            return written.map(|_| Duration::ZERO);
+        };
         // Before the first acknowledgement, the live status decides which layers apply.
         let is_current = |written: &WrittenStatus| {
             written.declared == wanted.declared
                 && (self.progress.deployed.is_none() || written.applying == wanted.applying)
         };
-        let delay = if wanted.applying.contains(&false) { DEPLOYMENT_WAIT } else { Duration::ZERO };
+        let delay = if wanted.applying.contains(&false) {
+            DEPLOYMENT_WAIT
+        } else {
+            Duration::ZERO
+        };
         (!written.is_some_and(is_current)).then_some(delay)
     }
 
     async fn list(&self, resource: &Arc<str>) -> Result<Listing<Self>, WriteError> {
         let mut listing = Vec::new();
-        let Some(kind) = self.kind(resource) else { return Ok(listing) };
+        let Some(kind) = self.kind(resource) else {
+            return Ok(listing);
+        };
         let watch = &kind.resource;
-        let served = Discovery::new(self.api.clone()).resolve(&WatchRequest::whole(watch.clone())).await?;
+        let served = Discovery::new(self.api.clone())
+            .resolve(&WatchRequest::whole(watch.clone()))
+            .await?;
         let Some(served) = served else { return Ok(listing) };
         let mut namespaces: BTreeSet<&str> = watch.namespaces.iter().map(String::as_str).collect();
         if namespaces.is_empty() || !served.namespaced {
             namespaces = BTreeSet::from([""]);
         }
         // RBAC may allow the list only for one name.
-        let name = watch.field_selector.server_requirements().find(|(path, _)| path == "metadata.name");
+        let name = watch
+            .field_selector
+            .server_requirements()
+            .find(|(path, _)| path == "metadata.name");
         let labels = watch.label_selector.to_string();
         let fields = name.map(|(_, name)| name).unwrap_or_default();
         for namespace in namespaces {
             let visit = |object: Value| {
                 let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
-                let key = ObjectKey { resource: resource.clone(), namespace: text("namespace"), name: text("name") };
+                let key = ObjectKey {
+                    resource: resource.clone(),
+                    namespace: text("namespace"),
+                    name: text("name"),
+                };
                 // An object that the watch does not select may belong to another installation.
                 let is_declared = self.progress.newest.statuses.contains_key(&key);
                 if !is_declared && !watch.field_selector.matches(&object) {
                     return;
                 }
                 let live = self.live(kind, &served.api_version, &object);
-                let Difference { patch, written, full_list } = self.compare(kind, &key, &live);
+                let Difference {
+                    patch,
+                    written,
+                    full_list,
+                } = self.compare(kind, &key, &live);
                 if patch.is_empty() && full_list.is_none() {
                     listing.extend(written.map(|written| (key, Listed::UpToDate(written))));
                 } else if is_declared
@@ -277,7 +364,9 @@ impl Writer for StatusWriter {
                     listing.push((key, Listed::Differs(live)));
                 }
             };
-            self.objects(kind, &served.api_version, namespace).for_each(&labels, &fields, visit).await?;
+            self.objects(kind, &served.api_version, namespace)
+                .for_each(&labels, &fields, visit)
+                .await?;
         }
         Ok(listing)
     }
@@ -287,12 +376,16 @@ impl Writer for StatusWriter {
         key: &ObjectKey,
         mut listed: Option<LiveStatus>,
     ) -> Result<Option<WrittenStatus>, WriteError> {
-        let Some(kind) = self.kind(&key.resource) else { return Ok(None) };
+        let Some(kind) = self.kind(&key.resource) else {
+            return Ok(None);
+        };
         let api_version = match &listed {
             Some(live) => Some(live.api_version.clone()),
             None => self.api_version(kind, key).await?,
         };
-        let Some(api_version) = api_version else { return Ok(None) };
+        let Some(api_version) = api_version else {
+            return Ok(None);
+        };
         let objects = self.objects(kind, &api_version, &key.namespace);
         let mut attempt = 1;
         loop {
@@ -303,7 +396,11 @@ impl Writer for StatusWriter {
                     None => return Ok(self.written(key, &Fields::new())),
                 },
             };
-            let Difference { patch: status, written, full_list } = self.compare(kind, key, &live);
+            let Difference {
+                patch: status,
+                written,
+                full_list,
+            } = self.compare(kind, key, &live);
             let removes_fields = written.is_none() && status.values().any(Value::is_null);
             let hint = "remove the entries of controllers that no longer exist, or split the object";
             let result = full_list.map_or(Ok(written), |message| Err(WriteError::Impossible { message, hint }));
@@ -342,7 +439,10 @@ impl Writer for StatusWriter {
         let config = self.owner.as_ref().map(config_reference);
         match self.progress.newest.statuses.get(key) {
             Some(declared) => ("write the status".to_owned(), Some(declared.subject.object.clone())),
-            None if key.name.is_empty() => (format!("list watchedResources.{} for its statuses", key.resource), config),
+            None if key.name.is_empty() => (
+                format!("list watchedResources.{} for its statuses", key.resource),
+                config,
+            ),
             None => (format!("remove the status of {key}"), config),
         }
     }

@@ -38,7 +38,9 @@ impl Watches {
             });
         }
         for watch in watches {
-            let live = read(api, watch, source).await?.filter(|live| is_selected(watch, source, live));
+            let live = read(api, watch, source)
+                .await?
+                .filter(|live| is_selected(watch, source, live));
             if live.is_some_and(|live| !is_current(snapshot, watch, source, &live)) {
                 return Err(WriteError::WatchLags(source.clone()));
             }
@@ -56,11 +58,15 @@ pub(super) fn is_current(snapshot: &Snapshot, watch: &WatchedResource, object: &
     if let Some(annotations) = live.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         annotations.remove(LAST_APPLIED);
     }
-    snapshot.objects_by_kind(&object.kind).any(|stored| stored.reference() == object && is_same_version(stored, &live))
+    snapshot
+        .objects_by_kind(&object.kind)
+        .any(|stored| stored.reference() == object && is_same_version(stored, &live))
 }
 
 fn is_same_version(stored: &Arc<Object>, live: &Value) -> bool {
-    let Ok(fields) = serde_json::to_value(stored.as_value()) else { return false };
+    let Ok(fields) = serde_json::to_value(stored.as_value()) else {
+        return false;
+    };
     // A map whose last key is ignored may be empty or absent.
     let is_empty = |value: &Value| is_subset(value, &Value::Null);
     let is_equal = |a: &Value, b: &Value| a == b || (is_empty(a) && is_empty(b));
@@ -73,7 +79,10 @@ fn is_same_version(stored: &Arc<Object>, live: &Value) -> bool {
         return false;
     }
     // Without a generation, only the content shows a change.
-    let names = [&fields, live].into_iter().filter_map(Value::as_object).flat_map(|object| object.keys());
+    let names = [&fields, live]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(|object| object.keys());
     let mut content = names.filter(|name| !matches!(name.as_str(), "apiVersion" | "kind" | "metadata" | "status"));
     stored.is_partial()
         || metadata["generation"].is_number()
@@ -85,7 +94,10 @@ fn can_read(watch: &WatchedResource, object: &ObjectRef) -> bool {
     let in_scope = object.namespace.is_empty()
         || watch.namespaces.is_empty()
         || watch.namespaces.iter().any(|namespace| *namespace == *object.namespace);
-    let mut names = watch.field_selector.server_requirements().filter(|(_, text)| text.starts_with("metadata.name="));
+    let mut names = watch
+        .field_selector
+        .server_requirements()
+        .filter(|(_, text)| text.starts_with("metadata.name="));
     watch.is_kind(&object.kind) && in_scope && names.all(|(_, selector)| selector == name_selector(&object.name))
 }
 
@@ -96,16 +108,24 @@ fn is_selected(watch: &WatchedResource, object: &ObjectRef, live: &Value) -> boo
 
 /// Reads an object with a list, because a watched resource may lack the permission `get`.
 async fn read(api: &Api, watch: &WatchedResource, object: &ObjectRef) -> Result<Option<Value>, WriteError> {
-    if let Some(served) = Discovery::new(api.clone()).resolve(&WatchRequest::whole(watch.clone())).await? {
+    if let Some(served) = Discovery::new(api.clone())
+        .resolve(&WatchRequest::whole(watch.clone()))
+        .await?
+    {
         let objects = Objects::in_scope(api, &served.api_version, &served.resources, &object.namespace);
         return Ok(find(&objects, &object.name).await?);
     }
     // An API server that is starting, or a CRD that serves other versions, hides objects that still exist.
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
     for version in &watch.versions {
-        let group = version.split_once('/').map(|(group, _)| group).filter(|_| watch.optional);
+        let group = version
+            .split_once('/')
+            .map(|(group, _)| group)
+            .filter(|_| watch.optional);
         let is_removed = match group {
-            Some(group) => find(&definitions, &format!("{}.{group}", watch.resources)).await?.is_none(),
+            Some(group) => find(&definitions, &format!("{}.{group}", watch.resources))
+                .await?
+                .is_none(),
             None => false,
         };
         if !is_removed {
@@ -117,7 +137,9 @@ async fn read(api: &Api, watch: &WatchedResource, object: &ObjectRef) -> Result<
 
 async fn find(objects: &Objects, name: &str) -> Result<Option<Value>, ApiError> {
     let mut found = None;
-    objects.for_each("", &name_selector(name), |object| found = Some(object)).await?;
+    objects
+        .for_each("", &name_selector(name), |object| found = Some(object))
+        .await?;
     Ok(found)
 }
 

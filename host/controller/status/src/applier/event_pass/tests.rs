@@ -15,7 +15,10 @@ fn finding_identity_depends_on_message_object_and_uid_but_not_line() {
     let first = key(&finding("no", 1), &object, UID);
     assert_eq!(first, key(&finding("no", 2), &object, UID));
     assert_ne!(first, key(&finding("nope", 1), &object, UID));
-    assert_ne!(first, key(&finding("no", 1), &ObjectRef::new("Ingress", "other", "web"), UID));
+    assert_ne!(
+        first,
+        key(&finding("no", 1), &ObjectRef::new("Ingress", "other", "web"), UID)
+    );
     assert_ne!(first, key(&finding("no", 1), &object, "created-again"));
 }
 
@@ -35,7 +38,10 @@ fn identity_ignores_rendered_line_numbers_but_not_port_numbers() {
 
 #[test]
 fn note_contains_line_and_next_step_and_respects_the_size_limit() {
-    assert_eq!(note(&finding("no", 3)), "snippet ingress:3: no (next step: correct the annotation)");
+    assert_eq!(
+        note(&finding("no", 3)),
+        "snippet ingress:3: no (next step: correct the annotation)"
+    );
     assert!(note(&finding(&"ä".repeat(2_000), 3)).len() <= MAX_NOTE_BYTES);
 }
 
@@ -49,5 +55,8 @@ fn event_name_and_time_are_valid() {
         !part.is_empty() && part.bytes().all(plain) && !part.starts_with('-') && !part.ends_with('-')
     };
     assert!(name.split('.').all(label), "{name}");
-    assert_eq!(to_json(&series_patch(2, Timestamp(0)))["series"]["lastObservedTime"], "1970-01-01T00:00:00.000000Z");
+    assert_eq!(
+        to_json(&series_patch(2, Timestamp(0)))["series"]["lastObservedTime"],
+        "1970-01-01T00:00:00.000000Z"
+    );
 }

@@ -14,7 +14,11 @@ use super::*;
 fn completed(render: &Arc<Render>, pods: &[(&str, PodOutcome)]) -> Event {
     let report = |(name, outcome): &(&str, PodOutcome)| pod_report(name, render.plan(), *outcome);
     let reports = pods.iter().map(report).collect();
-    Event::DeploymentCompleted { correlation: Correlation(1), render: render.clone(), reports }
+    Event::DeploymentCompleted {
+        correlation: Correlation(1),
+        render: render.clone(),
+        reports,
+    }
 }
 
 #[tokio::test]
@@ -28,17 +32,29 @@ async fn settled_render_is_the_newest_that_every_pod_acknowledged() {
         }
         inputs.settled.as_ref().map(|render| render.seq)
     };
-    let rendered =
-        |render: &Arc<Render>| Event::TemplateRendered { correlation: Correlation(1), render: render.clone() };
+    let rendered = |render: &Arc<Render>| Event::TemplateRendered {
+        correlation: Correlation(1),
+        render: render.clone(),
+    };
     let found = |names: &[&str]| Event::HAProxyPodsDiscovered {
         correlation: Correlation(1),
         pods: names.iter().map(|name| pod(name)).collect(),
     };
     let serving = PodOutcome::Serving;
-    assert_eq!(settled(vec![found(&["a", "b"]), rendered(&first), completed(&first, &[("a", serving)])]), None);
+    assert_eq!(
+        settled(vec![
+            found(&["a", "b"]),
+            rendered(&first),
+            completed(&first, &[("a", serving)])
+        ]),
+        None
+    );
     assert_eq!(settled(vec![completed(&first, &[("b", PodOutcome::Scheduled)])]), None);
     assert_eq!(settled(vec![completed(&first, &[("b", serving)])]), Some(1));
-    assert_eq!(settled(vec![rendered(&second), completed(&second, &[("a", serving)])]), Some(1));
+    assert_eq!(
+        settled(vec![rendered(&second), completed(&second, &[("a", serving)])]),
+        Some(1)
+    );
     // The pod that had not applied it is deleted.
     assert_eq!(settled(vec![found(&["a"])]), Some(2));
 }
@@ -48,9 +64,27 @@ async fn no_render_settles_while_a_pod_is_rejected() {
     let first = render(1, "a");
     let correlation = Correlation(1);
     let mut inputs = StatusInputs::default();
-    inputs.reject([RejectedPod { name: "old".into(), reason: "its agent is old".into() }].into());
-    inputs.apply_event(Event::HAProxyPodsDiscovered { correlation, pods: [pod("a")].into() }, Timestamp(0));
-    inputs.apply_event(Event::TemplateRendered { correlation, render: first.clone() }, Timestamp(0));
+    inputs.reject(
+        [RejectedPod {
+            name: "old".into(),
+            reason: "its agent is old".into(),
+        }]
+        .into(),
+    );
+    inputs.apply_event(
+        Event::HAProxyPodsDiscovered {
+            correlation,
+            pods: [pod("a")].into(),
+        },
+        Timestamp(0),
+    );
+    inputs.apply_event(
+        Event::TemplateRendered {
+            correlation,
+            render: first.clone(),
+        },
+        Timestamp(0),
+    );
     inputs.apply_event(completed(&first, &[("a", PodOutcome::Serving)]), Timestamp(0));
     assert!(inputs.settled.is_none());
     // Deleting the rejected pod is enough to settle the render.
@@ -71,15 +105,39 @@ async fn findings_contain_only_current_problems() {
         let checked_by = Vec::new();
         let plan = render(seq, "a").plan();
         let duration = Duration::ZERO;
-        let outcome = Arc::new(GateOutcome { seq, plan, verdict, passed_by, checked_by, duration, quarantined: 0 });
-        Event::RenderGateCompleted { correlation: Correlation(1), outcome, render: render(seq, "a") }
+        let outcome = Arc::new(GateOutcome {
+            seq,
+            plan,
+            verdict,
+            passed_by,
+            checked_by,
+            duration,
+            quarantined: 0,
+        });
+        Event::RenderGateCompleted {
+            correlation: Correlation(1),
+            outcome,
+            render: render(seq, "a"),
+        }
     };
     let correlation = Correlation(1);
-    inputs.apply_event(Event::TemplateRendered { correlation, render: broken }, Timestamp(0));
+    inputs.apply_event(
+        Event::TemplateRendered {
+            correlation,
+            render: broken,
+        },
+        Timestamp(0),
+    );
     inputs.apply_event(gate_completed(1, rejected_verdict()), Timestamp(0));
     let codes: Vec<_> = inputs.findings().map(|finding| finding.code).collect();
     assert_eq!(codes, [FindingCode::InvalidValue, FindingCode::RefusedByHAProxy]);
-    inputs.apply_event(Event::TemplateRendered { correlation, render: render(2, "b") }, Timestamp(0));
+    inputs.apply_event(
+        Event::TemplateRendered {
+            correlation,
+            render: render(2, "b"),
+        },
+        Timestamp(0),
+    );
     inputs.apply_event(gate_completed(2, GateVerdict::Passed), Timestamp(0));
     assert_eq!(inputs.findings().count(), 0);
 }
@@ -98,7 +156,10 @@ async fn nothing_counts_as_deployed_without_a_pod() {
         pods: names.iter().map(|name| pod(name)).collect(),
     };
     assert!(!is_deployed_after(found(&[])));
-    assert!(!is_deployed_after(Event::TemplateRendered { correlation, render: first.clone() }));
+    assert!(!is_deployed_after(Event::TemplateRendered {
+        correlation,
+        render: first.clone()
+    }));
     for name in ["first", "replacement"] {
         assert!(!is_deployed_after(found(&[name])));
         assert!(is_deployed_after(completed(&first, &[(name, PodOutcome::Serving)])));

@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 use super::*;
 
 fn published_addresses(service: &Value) -> Vec<String> {
-    service_addresses(decode(service).unwrap()).iter().map(ToString::to_string).collect()
+    service_addresses(decode(service).unwrap())
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 #[test]

@@ -8,7 +8,11 @@ use super::*;
 
 fn settings(threshold: usize, limit: usize) -> PublisherSettings {
     let defaults = PublisherSettings::new(&Reporting::default(), Jitter::new(|| 0.5));
-    PublisherSettings { compression_threshold: threshold, object_limit: limit, ..defaults }
+    PublisherSettings {
+        compression_threshold: threshold,
+        object_limit: limit,
+        ..defaults
+    }
 }
 
 fn decoded(encoded: &Encoded) -> String {
@@ -34,7 +38,13 @@ fn noise(bytes: usize) -> String {
 fn small_text_stays_readable_and_large_text_is_compressed() {
     let text = "frontend http\n".repeat(10);
     let small = encode(text.clone(), &settings(140, 1 << 20)).unwrap();
-    assert_eq!(small, Encoded { compressed: false, parts: vec![text.clone()] });
+    assert_eq!(
+        small,
+        Encoded {
+            compressed: false,
+            parts: vec![text.clone()]
+        }
+    );
     let large = encode(text.clone(), &settings(139, 1 << 20)).unwrap();
     assert!(large.compressed && large.parts.len() == 1 && large.parts[0].len() < text.len());
     assert_eq!(decoded(&large), text);

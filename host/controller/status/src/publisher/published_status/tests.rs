@@ -7,7 +7,11 @@ use super::*;
 use crate::update::StatusPatch;
 
 fn set(plan: &str) -> PublishedSet {
-    PublishedSet { plan: plan.to_owned(), generation: Some(1), ..PublishedSet::default() }
+    PublishedSet {
+        plan: plan.to_owned(),
+        generation: Some(1),
+        ..PublishedSet::default()
+    }
 }
 
 fn entry(name: &str, plan: &str) -> PodDeploymentStatus {
@@ -20,7 +24,11 @@ fn entry(name: &str, plan: &str) -> PodDeploymentStatus {
 }
 
 fn condition<'a>(status: &'a HAProxyCfgStatus, kind: &str) -> (&'a str, &'a str) {
-    let found = status.conditions.iter().find(|condition| condition.type_ == kind).unwrap();
+    let found = status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == kind)
+        .unwrap();
     (&found.status, &found.reason)
 }
 
@@ -48,14 +56,22 @@ fn newest_set_lists_every_pod_and_older_sets_only_their_own() {
 #[test]
 fn writes_only_changed_fields_and_clears_stale_ones() {
     let mut set = set("new");
-    let failing = PodDeploymentStatus { last_error: Some("no".to_owned()), consecutive_errors: 1, ..entry("a", "new") };
+    let failing = PodDeploymentStatus {
+        last_error: Some("no".to_owned()),
+        consecutive_errors: 1,
+        ..entry("a", "new")
+    };
     let status = set.status(&[failing], Recency::Newest, Timestamp(0)).unwrap();
-    set.written(&json!({ "metadata": { "generation": 1 }, "status": status })).unwrap();
+    set.written(&json!({ "metadata": { "generation": 1 }, "status": status }))
+        .unwrap();
     let status = changes(&set, &[entry("a", "new")], Timestamp(0)).unwrap();
     assert_eq!(status["deployedToPods"][0].get("lastError"), None);
     assert_eq!(status.get("auxiliaryFiles"), None, "unchanged fields are omitted");
     let mut object = json!({ "metadata": { "generation": 1 }, "status": set.status });
-    object["status"].as_object_mut().unwrap().extend(status.as_object().unwrap().clone());
+    object["status"]
+        .as_object_mut()
+        .unwrap()
+        .extend(status.as_object().unwrap().clone());
     set.written(&object).unwrap();
     assert_eq!(changes(&set, &[entry("a", "new")], Timestamp(9)), None);
     let empty = changes(&set, &[], Timestamp(9)).unwrap();
@@ -65,25 +81,40 @@ fn writes_only_changed_fields_and_clears_stale_ones() {
 #[test]
 fn reports_oversized_files_in_a_condition() {
     let withheld = vec![
-        WithheldFile { path: "maps/huge.map".to_owned(), reason: WithheldReason::TooLarge },
-        WithheldFile { path: "certs/a.pem".to_owned(), reason: WithheldReason::Certificate },
+        WithheldFile {
+            path: "maps/huge.map".to_owned(),
+            reason: WithheldReason::TooLarge,
+        },
+        WithheldFile {
+            path: "certs/a.pem".to_owned(),
+            reason: WithheldReason::Certificate,
+        },
     ];
     let set = PublishedSet { withheld, ..set("new") };
     let status = set.status(&[], Recency::Newest, Timestamp(0)).unwrap();
     assert_eq!(condition(&status, "Published"), ("False", "TooLarge"));
     let message = &status.conditions[1].message;
-    assert!(message.contains("maps/huge.map") && !message.contains("a.pem"), "{message}");
+    assert!(
+        message.contains("maps/huge.map") && !message.contains("a.pem"),
+        "{message}"
+    );
 }
 
 #[test]
 fn counts_thousands_of_certificates_without_listing_them_all() {
     let file = |path: String, reason| WithheldFile { path, reason };
-    let mut withheld: Vec<_> =
-        (0..5_000).map(|number| file(format!("certs/{number}.pem"), WithheldReason::Certificate)).collect();
+    let mut withheld: Vec<_> = (0..5_000)
+        .map(|number| file(format!("certs/{number}.pem"), WithheldReason::Certificate))
+        .collect();
     withheld.push(file("general/key.txt".to_owned(), WithheldReason::PrivateKey));
-    let status = PublishedSet { withheld, ..set("new") }.status(&[], Recency::Newest, Timestamp(0)).unwrap();
+    let status = PublishedSet { withheld, ..set("new") }
+        .status(&[], Recency::Newest, Timestamp(0))
+        .unwrap();
     assert!(to_json(&status).to_string().len() < 50_000);
-    assert_eq!(status.withheld_files[0].path, "general/key.txt", "unexpected files come first");
+    assert_eq!(
+        status.withheld_files[0].path, "general/key.txt",
+        "unexpected files come first"
+    );
     let message = &status.conditions[1].message;
     assert!(message.contains("5001 are withheld"), "{message}");
 }
@@ -92,11 +123,18 @@ fn counts_thousands_of_certificates_without_listing_them_all() {
 fn uses_the_most_recent_status_of_a_previous_leader() {
     let published = |created: &str, plan: &str| PublishedSet {
         created: Some(created.parse().unwrap()),
-        status: HAProxyCfgStatus { deployed_to_pods: vec![entry("a", plan)], ..HAProxyCfgStatus::default() },
+        status: HAProxyCfgStatus {
+            deployed_to_pods: vec![entry("a", plan)],
+            ..HAProxyCfgStatus::default()
+        },
         ..PublishedSet::default()
     };
     let known = previous_pod_statuses(
-        [published("2026-02-01T00:00:00Z", "new"), published("2026-01-01T00:00:00Z", "old")].iter(),
+        [
+            published("2026-02-01T00:00:00Z", "new"),
+            published("2026-01-01T00:00:00Z", "old"),
+        ]
+        .iter(),
     );
     assert_eq!(known["a"].applied_plan.as_deref(), Some("new"));
 }
@@ -104,15 +142,26 @@ fn uses_the_most_recent_status_of_a_previous_leader() {
 #[test]
 fn superseded_status_loses_whatever_its_creation_time() {
     let stored = |plan: &str, recency, created: &str, consecutive_errors| {
-        let entries = [PodDeploymentStatus { consecutive_errors, ..entry("a", "old") }];
+        let entries = [PodDeploymentStatus {
+            consecutive_errors,
+            ..entry("a", "old")
+        }];
         let status = set(plan).status(&entries, recency, Timestamp(0)).unwrap();
-        PublishedSet { created: Some(created.parse().unwrap()), status, ..set(plan) }
+        PublishedSet {
+            created: Some(created.parse().unwrap()),
+            status,
+            ..set(plan)
+        }
     };
     let newest = stored("new", Recency::Newest, "2026-01-01T00:00:01Z", 1);
     for created in ["2026-01-01T00:00:00Z", "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"] {
         let older = stored("old", Recency::Older, created, 0);
         for sets in [[&newest, &older], [&older, &newest]] {
-            assert_eq!(previous_pod_statuses(sets.into_iter())["a"].consecutive_errors, 1, "{created}");
+            assert_eq!(
+                previous_pod_statuses(sets.into_iter())["a"].consecutive_errors,
+                1,
+                "{created}"
+            );
         }
     }
 }
@@ -128,6 +177,13 @@ fn malformed_status_field_does_not_hide_the_referenced_files() {
         },
     }))
     .unwrap();
-    assert_eq!(set.files, [Key { kind: MAP_FILE, name: "shop-map-1".into() }].into());
+    assert_eq!(
+        set.files,
+        [Key {
+            kind: MAP_FILE,
+            name: "shop-map-1".into()
+        }]
+        .into()
+    );
     assert_eq!((set.plan.as_str(), set.withheld.len()), ("old", 0));
 }

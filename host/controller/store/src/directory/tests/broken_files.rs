@@ -7,18 +7,29 @@ const SECRET: &str = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\nstrin
 impl Directory {
     /// Replaces the source, as a new process would.
     fn restart(&mut self, state: &TempDir) {
-        self.source = DirectorySource::open([self.dir.path()]).unwrap().with_last_good(state.path().join("records"));
+        self.source = DirectorySource::open([self.dir.path()])
+            .unwrap()
+            .with_last_good(state.path().join("records"));
     }
 
     fn values(&mut self) -> Vec<(u32, serde_json::Value)> {
         let scan = self.source.scan();
         assert_eq!(scan.findings, []);
-        scan.objects.values().map(|object| (object.source.line, object.value())).collect()
+        scan.objects
+            .values()
+            .map(|object| (object.source.line, object.value()))
+            .collect()
     }
 }
 
 fn records(state: &TempDir) -> Vec<PathBuf> {
-    state.path().join("records").read_dir().unwrap().map(|entry| entry.unwrap().path()).collect()
+    state
+        .path()
+        .join("records")
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect()
 }
 
 fn with_port(name: &str, port: &str) -> String {
@@ -33,7 +44,10 @@ fn encodings_line_endings_and_extension_case_yield_the_same_objects() {
         |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ];
-    for (name, text) in [("a.yaml", format!("{}---\n{SECRET}", object("a"))), ("a.json", json.to_owned())] {
+    for (name, text) in [
+        ("a.yaml", format!("{}---\n{SECRET}", object("a"))),
+        ("a.json", json.to_owned()),
+    ] {
         let mut clean = Directory::new();
         clean.write(name, &text);
         let expected = clean.values();
@@ -54,10 +68,22 @@ fn unsupported_encodings_are_errors_that_name_the_cause() {
     let text = object("a");
     let marked = format!("\u{feff}{text}");
     let files: [(Vec<u8>, &str); 6] = [
-        (text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "without a byte order mark"),
-        (marked.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(), "UTF-32"),
-        (marked.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(), "UTF-32"),
-        (marked.encode_utf16().flat_map(u16::to_le_bytes).chain([b'a']).collect(), "not UTF-16LE"),
+        (
+            text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            "without a byte order mark",
+        ),
+        (
+            marked.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(),
+            "UTF-32",
+        ),
+        (
+            marked.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(),
+            "UTF-32",
+        ),
+        (
+            marked.encode_utf16().flat_map(u16::to_le_bytes).chain([b'a']).collect(),
+            "not UTF-16LE",
+        ),
         (text.replace('\n', "\r\r\n").into(), "CR CR LF"),
         (format!("{text}\u{1a}").into(), "Ctrl-Z"),
     ];
@@ -66,7 +92,10 @@ fn unsupported_encodings_are_errors_that_name_the_cause() {
         let mut d = Directory::new();
         fs::write(d.path("a.yaml"), bytes).unwrap();
         let (objects, findings) = d.scan();
-        assert!(objects.is_empty() && findings[0].contains(cause), "{cause}: {findings:?}");
+        assert!(
+            objects.is_empty() && findings[0].contains(cause),
+            "{cause}: {findings:?}"
+        );
     }
 }
 
@@ -74,23 +103,46 @@ fn unsupported_encodings_are_errors_that_name_the_cause() {
 fn json_errors_name_their_line() {
     let mut d = Directory::new();
     let head = "{\"apiVersion\": \"v1\", \"kind\": \"Service\",\n\"metadata\": {\"name\": \"a\"}";
-    d.write("a.json", &format!("{head}}}\n{head},\n\"spec\": {{\"ports\": [{{\"port\": \"80\"}}]}}}}"));
+    d.write(
+        "a.json",
+        &format!("{head}}}\n{head},\n\"spec\": {{\"ports\": [{{\"port\": \"80\"}}]}}}}"),
+    );
     d.write("b.json", &format!("\n{head},\n\"kind\": \"Pod\"}}"));
     let (_, findings) = d.scan();
-    assert!(findings[0].contains("a.json:5:") && findings[0].contains("spec.ports[0].port"), "{findings:?}");
-    assert!(findings[1].starts_with("b.json:4:") && findings[1].contains("duplicate field `kind`"), "{findings:?}");
+    assert!(
+        findings[0].contains("a.json:5:") && findings[0].contains("spec.ports[0].port"),
+        "{findings:?}"
+    );
+    assert!(
+        findings[1].starts_with("b.json:4:") && findings[1].contains("duplicate field `kind`"),
+        "{findings:?}"
+    );
 }
 
 #[test]
 fn invalid_object_keeps_last_valid_version_while_others_change() {
     let mut d = Directory::new();
-    d.write("a.yaml", &[with_port("kept", "80"), with_port("deleted", "80")].concat());
+    d.write(
+        "a.yaml",
+        &[with_port("kept", "80"), with_port("deleted", "80")].concat(),
+    );
     d.scan();
-    d.write("a.yaml", &[with_port("kept", "'81'"), with_port("added", "80"), with_port("never", "'80'")].concat());
+    d.write(
+        "a.yaml",
+        &[
+            with_port("kept", "'81'"),
+            with_port("added", "80"),
+            with_port("never", "'80'"),
+        ]
+        .concat(),
+    );
     let scan = d.source.scan();
     assert_eq!(changes(&scan), ["+added", "-deleted"]);
     let findings = findings(&scan, d.dir.path());
-    assert!(findings[0].starts_with("Service default/kept: a.yaml:7:12: spec.ports[0].port"), "{findings:?}");
+    assert!(
+        findings[0].starts_with("Service default/kept: a.yaml:7:12: spec.ports[0].port"),
+        "{findings:?}"
+    );
     assert_eq!(findings.len(), 2);
 }
 
@@ -116,13 +168,23 @@ fn file_broken_during_downtime_is_restored_from_private_records() {
         let scan = d.source.scan();
         assert_eq!(changes(&scan), ["+key", "+a"]);
         assert_eq!(
-            scan.objects.values().map(|object| (object.source.line, object.value())).collect::<Vec<_>>(),
+            scan.objects
+                .values()
+                .map(|object| (object.source.line, object.value()))
+                .collect::<Vec<_>>(),
             before
         );
-        assert!(scan.findings[0].message.contains("2 objects keep"), "{:?}", scan.findings);
+        assert!(
+            scan.findings[0].message.contains("2 objects keep"),
+            "{:?}",
+            scan.findings
+        );
     }
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    assert_eq!(records(&state).iter().map(|record| mode(record)).collect::<Vec<_>>(), [0o600]);
+    assert_eq!(
+        records(&state).iter().map(|record| mode(record)).collect::<Vec<_>>(),
+        [0o600]
+    );
     assert_eq!(mode(&state.path().join("records")), 0o700);
 }
 
@@ -160,7 +222,10 @@ fn damaged_record_is_discarded_and_not_reported_as_kept() {
     d.write("a.yaml", "[");
     d.restart(&state);
     let (objects, findings) = d.scan();
-    assert!(objects.is_empty() && !findings[0].contains("last valid"), "{objects:?} {findings:?}");
+    assert!(
+        objects.is_empty() && !findings[0].contains("last valid"),
+        "{objects:?} {findings:?}"
+    );
 }
 
 #[test]
@@ -172,7 +237,10 @@ fn failure_to_save_a_record_is_a_warning() {
     d.restart(&state);
     let scan = d.source.scan();
     assert_eq!(changes(&scan), ["+a"]);
-    assert_eq!(scan.findings.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warning]);
+    assert_eq!(
+        scan.findings.iter().map(|finding| finding.severity).collect::<Vec<_>>(),
+        [Severity::Warning]
+    );
 }
 
 #[test]
@@ -181,5 +249,8 @@ fn reports_characters_that_only_look_like_ascii() {
     d.write("a.yaml", &object("a").replace("Service", "Ｓervice"));
     d.write("b.yaml", &object("b").replacen(": ", ":\u{a0}", 1));
     let (objects, findings) = d.scan();
-    assert!(objects.is_empty() && findings[0].contains("ASCII") && findings[1].contains("U+00A0"), "{findings:?}");
+    assert!(
+        objects.is_empty() && findings[0].contains("ASCII") && findings[1].contains("U+00A0"),
+        "{findings:?}"
+    );
 }

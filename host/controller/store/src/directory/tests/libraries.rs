@@ -24,7 +24,10 @@ struct Library {
 impl Library {
     fn new() -> Self {
         let root = TempDir::new().unwrap();
-        let mut library = Self { source: DirectorySource::open([root.path()]).unwrap(), root };
+        let mut library = Self {
+            source: DirectorySource::open([root.path()]).unwrap(),
+            root,
+        };
         library.write("files/keys.json", b"[]");
         library.write(LIBRARY_MANIFEST, MANIFEST.as_bytes());
         library
@@ -71,13 +74,20 @@ fn a_full_scan_detects_a_removed_template() {
 
 #[test]
 fn a_bad_file_is_named_and_the_library_keeps_its_last_version() {
-    for (name, content) in
-        [("snipets/a.j2", b"ab"), ("snippets/a.txt", b"ab"), ("snippets/inline.j2", b"ab"), ("files/a", b"a\xff")]
-    {
+    for (name, content) in [
+        ("snipets/a.j2", b"ab"),
+        ("snippets/a.txt", b"ab"),
+        ("snippets/inline.j2", b"ab"),
+        ("files/a", b"a\xff"),
+    ] {
         let mut library = Library::new();
         let before = spec(&library.source.scan());
         let scan = library.write(name, content);
-        assert!(scan.findings[0].location.as_ref().unwrap().file.ends_with(name), "{:?}", scan.findings);
+        assert!(
+            scan.findings[0].location.as_ref().unwrap().file.ends_with(name),
+            "{:?}",
+            scan.findings
+        );
         assert_eq!(spec(&scan), before);
     }
 }

@@ -33,8 +33,16 @@ pub(crate) struct KeyPair {
 
 /// Returns the certificates that list `name`. Falls back to those that list its wildcard, and then to the first one.
 pub(crate) fn closest_certificates<'a>(pairs: &'a [KeyPair], name: &str) -> Vec<&'a KeyPair> {
-    let pairs_with_name = |name: String| pairs.iter().filter(|pair| pair.names.contains(&name)).collect::<Vec<_>>();
-    let found = with_wildcards(name).take(2).map(pairs_with_name).find(|found| !found.is_empty());
+    let pairs_with_name = |name: String| {
+        pairs
+            .iter()
+            .filter(|pair| pair.names.contains(&name))
+            .collect::<Vec<_>>()
+    };
+    let found = with_wildcards(name)
+        .take(2)
+        .map(pairs_with_name)
+        .find(|found| !found.is_empty());
     found.unwrap_or_else(|| pairs.iter().take(1).collect())
 }
 
@@ -61,10 +69,15 @@ impl ObjectListeners<'_> {
         translation: &mut Translation,
         checked: &mut [(&Listener, Option<GatewayPort>, ListenerReport)],
     ) -> Result<()> {
-        let referrer = Referrer { kind: self.owner.kind(), namespace: &self.owner.1 };
+        let referrer = Referrer {
+            kind: self.owner.kind(),
+            namespace: &self.owner.1,
+        };
         let mut terminating_listeners = Vec::new();
         for (listener, port, report) in checked {
-            let Some(port) = port.as_ref().filter(|_| report.rejected.is_none() && listener.mode().terminates_tls())
+            let Some(port) = port
+                .as_ref()
+                .filter(|_| report.rejected.is_none() && listener.mode().terminates_tls())
             else {
                 continue;
             };
@@ -90,7 +103,9 @@ impl ObjectListeners<'_> {
             // A listener on the shared port needs no certificate, because the Ingresses' default one applies.
             if (loaded.is_empty() && port.shared.is_none()) || loaded.len() < listener.tls.certificate_refs.len() {
                 let message = "the listener has no usable certificate; see tls.certificateRefs and the Events";
-                report.unresolved.get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
+                report
+                    .unresolved
+                    .get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
                 report.valid &= !loaded.is_empty();
             }
             if port.shared.is_some() {
@@ -113,10 +128,19 @@ impl ObjectListeners<'_> {
     ) -> Result<()> {
         let host = &listener.hostname;
         let mode = listener.mode();
-        let closest = if host.is_empty() { Vec::new() } else { closest_certificates(loaded, host) };
+        let closest = if host.is_empty() {
+            Vec::new()
+        } else {
+            closest_certificates(loaded, host)
+        };
         let mut served = Vec::new();
         for pair in loaded {
-            let mut names = Vec::from_iter(closest.iter().any(|other| other.path == pair.path).then(|| host.clone()));
+            let mut names = Vec::from_iter(
+                closest
+                    .iter()
+                    .any(|other| other.path == pair.path)
+                    .then(|| host.clone()),
+            );
             for name in pair.names().filter(|name| name != host) {
                 if self.is_closest(translation, listener, name)? {
                     names.push(name.to_owned());
@@ -126,13 +150,28 @@ impl ObjectListeners<'_> {
         }
         for (index, (KeyPair { path, .. }, names)) in loaded.iter().zip(&served).enumerate() {
             // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one.
-            let is_covered =
-                |name: &&String| with_wildcards(name).nth(1).is_some_and(|wildcard| names.contains(&wildcard));
+            let is_covered = |name: &&String| {
+                with_wildcards(name)
+                    .nth(1)
+                    .is_some_and(|wildcard| names.contains(&wildcard))
+            };
             let mut gateway_hosts = Vec::new();
-            for wildcard in names.iter().filter(|name| self.host_conflicts.is_some() && name.starts_with('*')) {
-                gateway_hosts.extend(tenants::sets::own_hosts(translation, self.id, &listener.port, wildcard)?);
+            for wildcard in names
+                .iter()
+                .filter(|name| self.host_conflicts.is_some() && name.starts_with('*'))
+            {
+                gateway_hosts.extend(tenants::sets::own_hosts(
+                    translation,
+                    self.id,
+                    &listener.port,
+                    wildcard,
+                )?);
             }
-            let own = served.iter().flatten().filter(|name| !names.contains(name)).filter(is_covered);
+            let own = served
+                .iter()
+                .flatten()
+                .filter(|name| !names.contains(name))
+                .filter(is_covered);
             let others = gateway_hosts.iter().chain(own);
             let exclusions = others.take(MAX_EXCLUSIONS).map(|name| format!("!{name}"));
             if !names.is_empty() {

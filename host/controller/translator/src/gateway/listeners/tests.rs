@@ -39,10 +39,17 @@ fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
             run(&mut world, claims::claim_for_set, &object(&number.to_string(), &spec));
         }
         // A render returns each key once.
-        world["keys _gateway-set-port-requests"].as_array_mut().expect("the sets have emitted keys").dedup();
+        world["keys _gateway-set-port-requests"]
+            .as_array_mut()
+            .expect("the sets have emitted keys")
+            .dedup();
         let ports = run(&mut world, ports::bind_own, &Value::Null);
         assert_eq!(ports.emitted("gateway-bindings").len(), 2);
-        ports.lookups.iter().map(|lookup| world[lookup].to_string().len()).sum::<usize>()
+        ports
+            .lookups
+            .iter()
+            .map(|lookup| world[lookup].to_string().len())
+            .sum::<usize>()
     };
     assert_eq!(bytes_read(1), bytes_read(50));
 }
@@ -57,9 +64,12 @@ fn a_port_is_bound_on_one_address_of_each_family() {
 
 #[test]
 fn a_class_reports_a_supported_version_only_from_the_crds() {
-    for (version, expected) in
-        [(None, "Unknown"), (Some("v1.6.3"), "True"), (Some("v1.7.0"), "True"), (Some("v1.60.0"), "False")]
-    {
+    for (version, expected) in [
+        (None, "Unknown"),
+        (Some("v1.6.3"), "True"),
+        (Some("v1.7.0"), "True"),
+        (Some("v1.60.0"), "False"),
+    ] {
         let metadata =
             version.map(|version| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": version } }));
         let mut world =

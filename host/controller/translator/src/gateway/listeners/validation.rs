@@ -28,12 +28,17 @@ impl ObjectListeners<'_> {
         let host = &listener.hostname;
         report.rejected = match (listener.family(), port) {
             (None, _) => {
-                let message =
-                    format!("the protocol {} is not supported; use HTTP, HTTPS, TLS or TCP", listener.protocol);
+                let message = format!(
+                    "the protocol {} is not supported; use HTTP, HTTPS, TLS or TCP",
+                    listener.protocol
+                );
                 Some(Problem(Reason::UnsupportedProtocol, message))
             }
             _ if self.gateway.problem.is_some() => Some(Problem::new(Reason::Invalid, "the Gateway is not accepted")),
-            (_, None) => Some(Problem::new(Reason::PortUnavailable, "the port must be a number from 1 to 65535")),
+            (_, None) => Some(Problem::new(
+                Reason::PortUnavailable,
+                "the port must be a number from 1 to 65535",
+            )),
             // Such a filter authenticates clients, so the listener must not serve without it.
             _ if listener.filters.values().any(|filters| *filters != json!([])) => {
                 let message = "the filters of a listener are not supported; attach a RoutePolicy to it instead";
@@ -85,9 +90,18 @@ impl ObjectListeners<'_> {
         let id = self.id;
         let family = listener.family();
         let host = &listener.hostname;
-        let others = self.all.iter().enumerate().filter(|(at, other)| *at != index && other.port == listener.port);
+        let others = self
+            .all
+            .iter()
+            .enumerate()
+            .filter(|(at, other)| *at != index && other.port == listener.port);
         for (_, other) in others.filter(|(_, other)| other.family().is_some()) {
-            let Listener { name, protocol, hostname, .. } = other;
+            let Listener {
+                name,
+                protocol,
+                hostname,
+                ..
+            } = other;
             if other.family() != family {
                 // An earlier object decides the protocol. Within one object, no listener wins.
                 if port.owner == self.owner {
@@ -113,8 +127,12 @@ impl ObjectListeners<'_> {
             let message =
                 format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
             report.conflict = Some(Problem(Reason::ProtocolConflict, message));
-        } else if let Some(host_conflict) =
-            self.host_conflicts.iter().flatten().nth(index).filter(|host_conflict| !host_conflict.is_empty())
+        } else if let Some(host_conflict) = self
+            .host_conflicts
+            .iter()
+            .flatten()
+            .nth(index)
+            .filter(|host_conflict| !host_conflict.is_empty())
         {
             report.conflict = Some(Problem::new(Reason::HostnameConflict, host_conflict));
         } else if self.find_owner(translation, listener, host)?.as_ref() != Some(&self.owner) {
@@ -145,10 +163,16 @@ impl ObjectListeners<'_> {
         let has_certificates = |listener: &Listener| !listener.tls.certificate_refs.is_empty();
         let is_for_others = port.family == ProtocolFamily::Tls
             && !has_certificates(listener)
-            && self.all.iter().any(|other| other.port == listener.port && has_certificates(other));
+            && self
+                .all
+                .iter()
+                .any(|other| other.port == listener.port && has_certificates(other));
         if port.requires_clients && port.family == ProtocolFamily::Http {
             // Gateway API requires that an HTTP listener is accepted.
-            let message = format!("listener {}: spec.tls.frontend.perPort has no effect on plain HTTP", listener.name);
+            let message = format!(
+                "listener {}: spec.tls.frontend.perPort has no effect on plain HTTP",
+                listener.name
+            );
             let hint = "clients of this port need no certificate; use the protocol HTTPS, or remove the entry";
             translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
         } else if port.requires_clients && !is_for_others {
@@ -157,7 +181,10 @@ impl ObjectListeners<'_> {
             return Some(Problem::new(Reason::UnsupportedValue, message));
         }
         if port.client_validation.is_some() {
-            let message = format!("listener {}: spec.tls.frontend has no effect on TLS passthrough", listener.name);
+            let message = format!(
+                "listener {}: spec.tls.frontend has no effect on TLS passthrough",
+                listener.name
+            );
             let hint = "validate clients in the backend, and give the port an entry without `validation` in perPort";
             translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
         }
@@ -194,6 +221,8 @@ impl ListenerReport {
         port.client_validation.as_ref()?;
         self.unresolved = port.client_problem.clone().or(self.unresolved.take());
         let message = "client certificates cannot be validated without a CA certificate; fix spec.tls.frontend";
-        port.client_authorities.is_empty().then(|| Problem::new(Reason::NoValidCACertificate, message))
+        port.client_authorities
+            .is_empty()
+            .then(|| Problem::new(Reason::NoValidCACertificate, message))
     }
 }

@@ -31,13 +31,17 @@ pub(super) struct RouteAccess {
 
 /// Returns the annotation keys that restrict access.
 fn restrictions(annotations: &Map<String, Value>) -> Vec<String> {
-    let restricting = annotations.iter().filter(|(key, value)| suggests_restriction(key, value));
+    let restricting = annotations
+        .iter()
+        .filter(|(key, value)| suggests_restriction(key, value));
     restricting.map(|(key, _)| key.clone()).collect()
 }
 
 /// Returns the name of an annotation of haptic or of another ingress controller.
 fn access_option_name(key: &str) -> Option<&str> {
-    key.strip_prefix("haptic.rs/").or(controller_key_name(key)).filter(|name| !name.is_empty())
+    key.strip_prefix("haptic.rs/")
+        .or(controller_key_name(key))
+        .filter(|name| !name.is_empty())
 }
 
 impl Route<'_> {
@@ -49,15 +53,25 @@ impl Route<'_> {
     ) -> Result<RouteAccess> {
         let closes = self.settings.unenforced_access_control != "serve";
         let is_http = self.rule_kind() != RouteKind::Stream;
-        let default_auth = self.metadata.annotation("haptic.rs/default-auth").map(to_text).unwrap_or_default();
+        let default_auth = self
+            .metadata
+            .annotation("haptic.rs/default-auth")
+            .map(to_text)
+            .unwrap_or_default();
         let mut exempt = self.default_access(translation, false)?.policy;
         let mut default = self.default_access(translation, !default_auth.eq_ignore_ascii_case("false"))?;
 
         if default.closed && is_http && closes {
             // The operator must fix the default, so the route itself stays accepted.
-            let policy = Policy { addresses: vec![(Verdict::Deny, "all".to_owned())], ..Policy::default() };
+            let policy = Policy {
+                addresses: vec![(Verdict::Deny, "all".to_owned())],
+                ..Policy::default()
+            };
             exempt = policy.clone();
-            default = DefaultAccess { policy, ..DefaultAccess::default() };
+            default = DefaultAccess {
+                policy,
+                ..DefaultAccess::default()
+            };
             let message =
                 "the route is closed, because haptic cannot enforce the access control in default_annotations on it";
             problems.limited.push(message.to_owned());
@@ -67,14 +81,20 @@ impl Route<'_> {
             unenforced.push("the access control in default_annotations".to_owned());
         }
         let access = RouteAccess {
-            defaults: if is_http { [default.policy, exempt] } else { Default::default() },
+            defaults: if is_http {
+                [default.policy, exempt]
+            } else {
+                Default::default()
+            },
             has_default_checks: is_http && default.has_checks,
             is_closed: closes && !unenforced.is_empty(),
         };
         let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
         if access.is_closed {
             let hint = "use a RoutePolicy, or set extraContext.unenforced_access_control to serve";
-            problems.dropped.push(format!("the route is closed, because {problem}; {hint}"));
+            problems
+                .dropped
+                .push(format!("the route is closed, because {problem}; {hint}"));
         } else if !unenforced.is_empty() {
             let hint =
                 "enforce access control in the application, or set extraContext.unenforced_access_control to close";
@@ -110,10 +130,20 @@ impl Route<'_> {
             // The unit that reads the default has failed.
             let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
             let closed = !restrictions(&given).is_empty();
-            return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
+            return Ok(DefaultAccess {
+                closed,
+                ..DefaultAccess::default()
+            });
         };
         let is_unsafe = default.needs_host && self.has_unsafe_hosts();
-        Ok(if is_unsafe { DefaultAccess { closed: true, ..DefaultAccess::default() } } else { default })
+        Ok(if is_unsafe {
+            DefaultAccess {
+                closed: true,
+                ..DefaultAccess::default()
+            }
+        } else {
+            default
+        })
     }
 
     /// Returns the route's annotations that would restrict access on an Ingress, including likely misspellings of them.
@@ -134,7 +164,13 @@ impl Route<'_> {
                 "closest_name",
                 json!([
                     access_option_name(key),
-                    ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]
+                    [
+                        "allow-list",
+                        "deny-list",
+                        "auth-url",
+                        "basic-auth-secret",
+                        POLICY_ANNOTATION
+                    ]
                 ]),
             );
             if restricting.contains(key) || !translation.value(misspelt).is_null() {
@@ -142,8 +178,12 @@ impl Route<'_> {
             } else {
                 let message = format!("annotation {key} has no effect on this {}", self.kind);
                 translation.warn(
-                    &Finding::warning(Reason::IgnoredAnnotation, message, "use a RoutePolicy or a filter of the route")
-                        .at_annotation(key),
+                    &Finding::warning(
+                        Reason::IgnoredAnnotation,
+                        message,
+                        "use a RoutePolicy or a filter of the route",
+                    )
+                    .at_annotation(key),
                 );
             }
         }

@@ -23,7 +23,9 @@ type BackendKey = (String, String, u64, String, String, String, String);
 /// The settings in which each requested backend differs from a plain one, or `true` if there are none.
 pub(crate) const BACKENDS: Collection<BackendKey, Value> = Collection::new("gateway-backends");
 
-const APP_PROTOCOLS: [&str; 10] = ["http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp"];
+const APP_PROTOCOLS: [&str; 10] = [
+    "http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp",
+];
 
 /// Declares the backend with this key.
 pub(crate) fn declare(translation: &mut Translation, key: Value) -> Result<()> {
@@ -32,15 +34,29 @@ pub(crate) fn declare(translation: &mut Translation, key: Value) -> Result<()> {
     let is_http = matches!(protocol.as_str(), "http" | "grpc");
     let settings = match BACKENDS.find(translation, &key) {
         Some(variant) if variant.is_object() => parse(&variant)?,
-        _ => {
-            Backend { balance: Some(if is_http { "roundrobin" } else { "leastconn" }.to_owned()), ..Backend::default() }
-        }
+        _ => Backend {
+            balance: Some(if is_http { "roundrobin" } else { "leastconn" }.to_owned()),
+            ..Backend::default()
+        },
     };
 
     let has_tls_policies = TLS_POLICIES.count(translation, (&namespace, &service))? > 0;
-    let gateway = Some(GatewayUse { protocol, client, retry, has_tls_policies });
+    let gateway = Some(GatewayUse {
+        protocol,
+        client,
+        retry,
+        has_tls_policies,
+    });
     let kind = if is_http { BackendKind::Timed } else { BackendKind::Tcp };
-    let backend = Backend { name, namespace, service, port: port.into(), kind, gateway, ..settings };
+    let backend = Backend {
+        name,
+        namespace,
+        service,
+        port: port.into(),
+        kind,
+        gateway,
+        ..settings
+    };
     declaration::declare(translation, backend, BackendOwner::Route)
 }
 
@@ -48,7 +64,11 @@ pub(crate) fn declare(translation: &mut Translation, key: Value) -> Result<()> {
 pub(crate) fn suspect_backends(translation: &mut Translation) -> Result<&'static str> {
     // A unit that fails emits nothing, so its backend is found by its absence.
     let has_failed = RENDERED_BACKENDS.count(translation, ())? < BACKENDS.count_keys(translation, ())?;
-    Ok(if has_failed { super::BACKEND_USERS.name() } else { OUTAGES.name() })
+    Ok(if has_failed {
+        super::BACKEND_USERS.name()
+    } else {
+        OUTAGES.name()
+    })
 }
 
 impl RouteScope<'_> {
@@ -70,7 +90,9 @@ impl RouteScope<'_> {
             Ok(name) => name,
             Err(problem) => return Ok((None, Some(problem))),
         };
-        let Some(context) = context else { return Ok((None, None)) };
+        let Some(context) = context else {
+            return Ok((None, None));
+        };
         // The access log splits the name at `_`. The part for the name of an Ingress stays empty.
         let mut name = format!("{namespace}__{service}_{}", reference.port);
         if context.protocol != "http" {
@@ -80,7 +102,15 @@ impl RouteScope<'_> {
             let settings = variant.as_ref().map(Value::to_string).unwrap_or_default();
             name.extend([":", &text::digest(&format!("{} {retry}{settings}", context.client), 24)]);
         }
-        let key = (namespace, service, &reference.port, context.protocol, &context.client, retry, &name);
+        let key = (
+            namespace,
+            service,
+            &reference.port,
+            context.protocol,
+            &context.client,
+            retry,
+            &name,
+        );
         BACKENDS.emit(translation, key, &variant.unwrap_or(true.into()));
         self.used.backends.insert(name.clone());
         if !has_policy {
@@ -109,19 +139,19 @@ impl Route<'_> {
                 format!("the backend {name} is not a Service; refer to a Service"),
             ));
         }
-        Referrer { kind: self.kind, namespace: &self.metadata.namespace }.check_grant(
-            translation,
-            "Service",
-            namespace,
-            name,
-        )?;
+        Referrer {
+            kind: self.kind,
+            namespace: &self.metadata.namespace,
+        }
+        .check_grant(translation, "Service", namespace, name)?;
         let spec = translation.value(Query::object("services", &[namespace, name]).field(&["spec"]));
         let is_referenced =
             |port: &&Value| port["port"] == reference.port && port["protocol"] != "UDP" && port["protocol"] != "SCTP";
         let (reason, problem) = match items(&spec["ports"]).iter().find(is_referenced) {
-            _ if spec.is_null() => {
-                (Reason::BackendNotFound, "does not exist; create it or fix the reference".to_owned())
-            }
+            _ if spec.is_null() => (
+                Reason::BackendNotFound,
+                "does not exist; create it or fix the reference".to_owned(),
+            ),
             _ if spec["type"] == "ExternalName" && self.rule_kind() == RouteKind::Stream => (
                 Reason::InvalidKind,
                 "is an ExternalName, which works only for HTTP; use a Service with endpoints".into(),
@@ -131,8 +161,15 @@ impl Route<'_> {
             }
             None => {
                 let is_given = !reference.port.is_null() && reference.port != 0;
-                let port = if is_given { to_text(&reference.port) } else { "in the reference".to_owned() };
-                (Reason::BackendNotFound, format!("has no TCP port {port}; use one of its ports"))
+                let port = if is_given {
+                    to_text(&reference.port)
+                } else {
+                    "in the reference".to_owned()
+                };
+                (
+                    Reason::BackendNotFound,
+                    format!("has no TCP port {port}; use one of its ports"),
+                )
             }
             Some(port) => {
                 let protocol = port["appProtocol"].as_str().unwrap_or_default();

@@ -40,7 +40,13 @@ pub(super) fn report_cookie_domains(translation: &mut Translation, domains: &BTr
 
 impl Callback {
     pub(super) fn problem(&self, translation: &mut Translation) -> Option<Finding> {
-        let Self { listener, login, host, path, .. } = self;
+        let Self {
+            listener,
+            login,
+            host,
+            path,
+            ..
+        } = self;
         // The hosts of a route without host names are unknown, so a match on any host of the listener counts.
         let is_covered = if host.is_empty() {
             COVERED.contains(translation, (listener, login))
@@ -65,8 +71,19 @@ impl Route<'_> {
             if let Some(length) = length {
                 COVERED.insert(translation, (&callback.listener, &callback.login, &callback.host));
                 if callback.is_own {
-                    let Callback { listener, login, host, path, .. } = callback;
-                    let callback = callbacks::Callback { login, listener: Some(listener), host, path };
+                    let Callback {
+                        listener,
+                        login,
+                        host,
+                        path,
+                        ..
+                    } = callback;
+                    let callback = callbacks::Callback {
+                        login,
+                        listener: Some(listener),
+                        host,
+                        path,
+                    };
                     callback.cover(translation, length);
                     self.request_comparison(translation, &Comparison::CoveredCallback(callback));
                 }
@@ -87,9 +104,19 @@ impl RouteScope<'_> {
             let is_own = effect.own_login.as_ref() == Some(login);
             for [listener, host] in self.listener_hosts() {
                 if let Some(domain) = &effect.cookie_domain {
-                    self.used.cookie_domains.entry(domain.clone()).or_default().insert(host.clone());
+                    self.used
+                        .cookie_domains
+                        .entry(domain.clone())
+                        .or_default()
+                        .insert(host.clone());
                 }
-                let callback = Callback { listener, login: login.clone(), host, path: path.clone(), is_own };
+                let callback = Callback {
+                    listener,
+                    login: login.clone(),
+                    host,
+                    path: path.clone(),
+                    is_own,
+                };
                 let longest = self.used.callbacks.entry(callback).or_default();
                 *longest = length.max(*longest);
             }

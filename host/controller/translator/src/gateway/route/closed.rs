@@ -25,26 +25,45 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
     let input = GatewayInput::read(translation, item)?;
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
-    let Ok((_, attachments)) = route.attach(translation) else { return Ok(()) };
+    let Ok((_, attachments)) = route.attach(translation) else {
+        return Ok(());
+    };
     let group: Vec<_> = attachments.iter().filter(|attachment| attachment.is_valid).collect();
     if group.is_empty() || !route.is_protected(translation, &attachments) {
         return Ok(());
     }
 
     let message = "the route is closed with 403, because its access control cannot be enforced";
-    translation.warn(&Finding::warning(Reason::RouteClosed, message, "fix the other findings of this route"));
+    translation.warn(&Finding::warning(
+        Reason::RouteClosed,
+        message,
+        "fix the other findings of this route",
+    ));
 
     let name = format!("{}/{}", route.kind, route.metadata.id());
     let kind = route.rule_kind();
     let access = RouteAccess::default();
     let mut used = UsedReferences::default();
-    let scope = RouteScope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
+    let scope = RouteScope {
+        name,
+        kind,
+        route: &route,
+        group: &group,
+        access: &access,
+        used: &mut used,
+    };
     let without_matches = json!({});
-    let all_paths = rule::parse_matches(&without_matches, kind).into_iter().flatten().collect();
+    let all_paths = rule::parse_matches(&without_matches, kind)
+        .into_iter()
+        .flatten()
+        .collect();
     translation.on_failure(|translation| scope.close_matches(translation, all_paths, Precedence::Last))?;
 
     let rules = non_empty(items(&route.spec["rules"]).iter().collect()).unwrap_or(vec![&without_matches]);
-    let matches: Vec<_> = rules.into_iter().flat_map(|rule| rule::parse_matches(rule, kind)).collect();
+    let matches: Vec<_> = rules
+        .into_iter()
+        .flat_map(|rule| rule::parse_matches(rule, kind))
+        .collect();
     let has_invalid_match = matches.contains(&None);
     scope.close_matches(translation, matches.into_iter().flatten().collect(), Precedence::Own)?;
     if has_invalid_match {
@@ -69,8 +88,16 @@ fn close_namespace(translation: &mut Translation) -> Result<()> {
     let parents = translation.value(Query::item(&["spec", "parentRefs"]));
     for parent in items(&parents) {
         let field = |name: &str, default| parent[name].as_str().filter(|text| !text.is_empty()).unwrap_or(default);
-        let key = (field("kind", "Gateway"), field("namespace", &namespace), field("name", ""));
-        for listener in PARENTS.first(translation, key)?.into_iter().flat_map(|parent| parent.listeners) {
+        let key = (
+            field("kind", "Gateway"),
+            field("namespace", &namespace),
+            field("name", ""),
+        );
+        for listener in PARENTS
+            .first(translation, key)?
+            .into_iter()
+            .flat_map(|parent| parent.listeners)
+        {
             close_route(translation, &namespace, ClosedRequests::Listener(&listener.id));
         }
     }
@@ -101,12 +128,18 @@ impl RouteScope<'_> {
 impl Route<'_> {
     /// Returns whether the route, a parent or the operator's default may restrict access. Every policy counts.
     fn is_protected(&self, translation: &mut Translation, attachments: &[Attachment]) -> bool {
-        let Ok(access) = self.access(translation, attachments, &mut RouteProblems::default()) else { return true };
+        let Ok(access) = self.access(translation, attachments, &mut RouteProblems::default()) else {
+            return true;
+        };
         access.is_closed
             || access.has_default_checks
             || !access.defaults[0].is_empty()
             || !self.policies.is_empty()
-            || attachments.iter().any(|attachment| !attachment.context.policies.is_empty())
-            || self.filters().any(|filter| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth")
+            || attachments
+                .iter()
+                .any(|attachment| !attachment.context.policies.is_empty())
+            || self
+                .filters()
+                .any(|filter| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth")
     }
 }

@@ -28,10 +28,14 @@ pub(super) struct IngressInheritance {
 
 impl IngressInheritance {
     pub(super) fn read(translation: &mut Translation, metadata: &Metadata) -> Result<Self> {
-        let mut inheritance =
-            Self { defaults: annotation(translation, metadata, DEFAULTS_ANNOTATION)?, ..Self::default() };
+        let mut inheritance = Self {
+            defaults: annotation(translation, metadata, DEFAULTS_ANNOTATION)?,
+            ..Self::default()
+        };
         let originals = annotation(translation, metadata, CONVERTED_ANNOTATION)?.unwrap_or_default();
-        let ingresses = originals.split(',').filter_map(|original| original.trim().strip_prefix("Ingress/"));
+        let ingresses = originals
+            .split(',')
+            .filter_map(|original| original.trim().strip_prefix("Ingress/"));
         inheritance.is_joint = ingresses.clone().count() > 1;
         // A route has at most 16 rules, and so as many originals.
         for ingress in ingresses.take(MAX_POLICIES) {
@@ -47,14 +51,18 @@ impl IngressInheritance {
     /// Returns why the route must be closed.
     pub(super) fn problem(&self) -> Option<String> {
         let policy = self.policies.first().filter(|_| self.is_joint)?;
-        Some(format!("RoutePolicy {policy} targets one of the Ingresses that the route replaces; convert them again"))
+        Some(format!(
+            "RoutePolicy {policy} targets one of the Ingresses that the route replaces; convert them again"
+        ))
     }
 }
 
 /// Returns a native annotation, unless the user's own templates implement it.
 fn annotation(translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Option<String>> {
     let key = format!("haptic.rs/{name}");
-    let Some(value) = metadata.annotation(&key) else { return Ok(None) };
+    let Some(value) = metadata.annotation(&key) else {
+        return Ok(None);
+    };
     let claimed: Vec<String> = translation.claimed_annotations()?;
     Ok(Some(to_text(value).trim().to_owned()).filter(|text| !text.is_empty() && !claimed.contains(&key)))
 }
@@ -74,16 +82,29 @@ impl RouteScope<'_> {
         translation: &mut Translation,
         routes: &[RuleRoutes],
     ) -> Result<Option<RuleRoutes>> {
-        let root = Match { kind: PathType::Prefix, path: "/".to_owned(), ..Match::default() };
+        let root = Match {
+            kind: PathType::Prefix,
+            path: "/".to_owned(),
+            ..Match::default()
+        };
         let is_covered = routes.iter().any(|route| route.matches.contains(&root));
         let has_defaults = self.route.inheritance.defaults.is_some() && self.kind != RouteKind::Stream;
         if !has_defaults || is_covered || self.route.hostnames.is_empty() {
             return Ok(None);
         }
-        let effect = self.effect(translation, "", &CombinedFilters::default(), std::slice::from_ref(&root), None)?;
+        let effect = self.effect(
+            translation,
+            "",
+            &CombinedFilters::default(),
+            std::slice::from_ref(&root),
+            None,
+        )?;
         let mut targets = match effect.targets.into_iter().next() {
             _ if effect.closed.is_some() || self.is_closed() => vec![Target::new(CLOSED_BACKEND)],
-            Some(target) if target.filters.nginx.is_some() => vec![Target { backend: NO_BACKEND.to_owned(), ..target }],
+            Some(target) if target.filters.nginx.is_some() => vec![Target {
+                backend: NO_BACKEND.to_owned(),
+                ..target
+            }],
             _ => return Ok(None),
         };
         for (key, text) in Target::store_large(&mut targets) {

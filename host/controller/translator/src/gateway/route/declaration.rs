@@ -57,7 +57,11 @@ fn report_missing_parents(translation: &mut Translation, input: &GatewayInput, o
         {
             let id = format!("{namespace}/{}", parent.name);
             let message = format!("{kind} {id} does not exist");
-            let finding = Finding::warning(Reason::UnresolvedReference, message, "create it, or fix spec.parentRefs");
+            let finding = Finding::warning(
+                Reason::UnresolvedReference,
+                message,
+                "create it, or fix spec.parentRefs",
+            );
             translation.warn(&finding.at(field).referring_to(kind, &id).with_detail(Detail::NotFound));
         }
     }
@@ -70,7 +74,11 @@ impl RuleRoutes {
     pub(super) fn routes(&self, translation: &mut Translation) -> Result<impl Iterator<Item = Route> + use<'_>> {
         translation.spend_copies(self.matches.len().saturating_mul(self.places.len()), &self.targets)?;
 
-        let on_each_place = move |matching| self.places.iter().map(move |place| place.route(matching, &self.targets));
+        let on_each_place = move |matching| {
+            self.places
+                .iter()
+                .map(move |place| place.route(matching, &self.targets))
+        };
         Ok(self.matches.iter().flat_map(on_each_place))
     }
 
@@ -83,19 +91,32 @@ impl RuleRoutes {
         namespace: &str,
         route: &Route,
     ) -> Result<()> {
-        let without_hosts = Route { hosts: Vec::new(), ..route.clone() };
+        let without_hosts = Route {
+            hosts: Vec::new(),
+            ..route.clone()
+        };
         translation.spend_copies(route.hosts.len(), &self.targets)?;
 
         for host in &route.hosts {
-            let single = Route { hosts: vec![host.clone()], ..without_hosts.clone() };
+            let single = Route {
+                hosts: vec![host.clone()],
+                ..without_hosts.clone()
+            };
             if try_declare(translation, encoder, single.clone())? || !self.restricts_access {
                 continue;
             }
 
-            let closed = Route { targets: vec![Target::new(CLOSED_BACKEND)], ..single };
+            let closed = Route {
+                targets: vec![Target::new(CLOSED_BACKEND)],
+                ..single
+            };
             if !try_declare(translation, encoder, closed)? {
                 let listener = route.listener.as_deref().unwrap_or_default();
-                close_route(translation, namespace, ClosedRequests::on_listener(listener, host, &route.matching.path));
+                close_route(
+                    translation,
+                    namespace,
+                    ClosedRequests::on_listener(listener, host, &route.matching.path),
+                );
             }
         }
         Ok(())

@@ -32,7 +32,9 @@ pub(super) enum Comparison {
 pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let route: RouteKey = parse(&input.item)?;
     let comparisons = COMPARISONS.all(translation, &route)?;
-    let has_login = comparisons.iter().any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));
+    let has_login = comparisons
+        .iter()
+        .any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));
     if has_login || !findings(translation, &route)?.is_empty() {
         REPORTED_ROUTES.insert(translation, route);
     }
@@ -66,7 +68,11 @@ fn findings(translation: &mut Translation, route: &RouteKey) -> Result<Vec<Findi
 }
 
 fn neighbour_key(kind: &str, namespace: &str, name: &str) -> RouteKey {
-    (format!("{}s", kind.to_ascii_lowercase()), namespace.to_owned(), name.to_owned())
+    (
+        format!("{}s", kind.to_ascii_lowercase()),
+        namespace.to_owned(),
+        name.to_owned(),
+    )
 }
 
 impl Route<'_> {
@@ -84,7 +90,9 @@ impl Route<'_> {
                 scopes.extend(with_wildcards(host).take(2).map(|name| closing::host_scope(&name, "/")));
             }
         }
-        let keys = scopes.iter().map(|scope| closing::closed_path_key(&self.metadata.namespace, scope));
+        let keys = scopes
+            .iter()
+            .map(|scope| closing::closed_path_key(&self.metadata.namespace, scope));
         let message = "the route is closed with 403 on a host for which a route or Ingress of this namespace cannot \
                        enforce its access control";
         let finding = Finding::warning(Reason::RouteClosed, message, "fix the error of that object")

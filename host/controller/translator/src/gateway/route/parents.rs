@@ -72,18 +72,30 @@ impl Route<'_> {
         let references: Vec<Map<String, Value>> = read("spec.parentRefs", &self.spec["parentRefs"])?;
         for (index, given) in references.into_iter().enumerate() {
             let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
-            let parent = if reference.is_gateway_api() { self.parent(translation, &reference)? } else { None };
+            let parent = if reference.is_gateway_api() {
+                self.parent(translation, &reference)?
+            } else {
+                None
+            };
             let namespace = reference.namespace_or(&self.metadata.namespace);
             let kind = reference.kind_or("Gateway");
             let policies = attached(translation, namespace, kind, &reference.name)?;
             let Some(parent) = parent else { continue };
-            let mut parent_ref =
-                Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
+            let mut parent_ref = Map::from_iter([
+                ("group".to_owned(), GROUP.into()),
+                ("kind".to_owned(), "Gateway".into()),
+            ]);
             parent_ref.extend(given);
             let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
             let entry = json!({ "parentRef": parent_ref, "controllerName": self.settings.controller });
             let field = format!("spec.parentRefs[{index}]");
-            let status = ParentStatus { entry, label, field, problem: None, unusable: None };
+            let status = ParentStatus {
+                entry,
+                label,
+                field,
+                problem: None,
+                unusable: None,
+            };
             let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
             translation.status(Phase::Failed, status.with_conditions(json!([failed])));
             let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
@@ -94,14 +106,21 @@ impl Route<'_> {
         let mut attachments = Vec::<Attachment>::new();
         for (reference, parent, policies, status) in served {
             let mut gateway_level = None;
-            if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| reference.kind == "ListenerSet")
+            if let Some((namespace, name)) = parent
+                .gateway
+                .split_once('/')
+                .filter(|_| reference.kind == "ListenerSet")
             {
                 gateway_level = Some(gateway_policy_level(translation, namespace, name)?);
             }
             self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
             let own = &self.metadata.namespace;
             let mut progress = AttachProgress::Unselected;
-            for listener in parent.listeners.iter().filter(|listener| listener.has_section(&reference)) {
+            for listener in parent
+                .listeners
+                .iter()
+                .filter(|listener| listener.has_section(&reference))
+            {
                 progress = progress.max(AttachProgress::Selected);
                 let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
                 if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
@@ -110,13 +129,23 @@ impl Route<'_> {
                 translation.spend_names(self.hostnames.len())?;
                 translation.spend_comparisons(1, attachments.len() + parent.listeners.len())?;
                 let hosts = self.hosts_on(translation, &parent, listener)?;
-                progress =
-                    progress.max(if hosts.is_empty() { AttachProgress::Admitted } else { AttachProgress::Attached });
-                if let Some(known) = attachments.iter_mut().find(|attachment| attachment.listener == listener.id) {
+                progress = progress.max(if hosts.is_empty() {
+                    AttachProgress::Admitted
+                } else {
+                    AttachProgress::Attached
+                });
+                if let Some(known) = attachments
+                    .iter_mut()
+                    .find(|attachment| attachment.listener == listener.id)
+                {
                     known.parents.push(parents.len());
                 } else if !hosts.is_empty() {
                     let level = parent.level(reference.namespace_or(own), &policies, &listener.name);
-                    let levels = gateway_level.iter().cloned().chain([level]).filter(|level| !level.is_empty());
+                    let levels = gateway_level
+                        .iter()
+                        .cloned()
+                        .chain([level])
+                        .filter(|level| !level.is_empty());
                     attachments.push(Attachment {
                         listener: listener.id.clone(),
                         gateway: parent.gateway.clone(),
@@ -130,15 +159,22 @@ impl Route<'_> {
                     });
                 }
             }
-            parents.push(ParentStatus { problem: progress.problem(), ..status });
+            parents.push(ParentStatus {
+                problem: progress.problem(),
+                ..status
+            });
         }
         Ok((parents, attachments))
     }
 
     pub(super) fn check_hostnames(&self) -> Result<()> {
-        let Some(host) = self.hostnames.iter().find(|host| !is_name(host)) else { return Ok(()) };
-        let finding =
-            Finding::invalid(format!("the host name {host} is not a lower-case DNS name"), "fix spec.hostnames");
+        let Some(host) = self.hostnames.iter().find(|host| !is_name(host)) else {
+            return Ok(());
+        };
+        let finding = Finding::invalid(
+            format!("the host name {host} is not a lower-case DNS name"),
+            "fix spec.hostnames",
+        );
         Err(Stop::Failed(finding.at("spec.hostnames")))
     }
 
@@ -154,15 +190,29 @@ impl Route<'_> {
         parent: &RouteParent,
         listener: &ParentListener,
     ) -> Result<Vec<String>> {
-        let mut hosts = if self.hostnames.is_empty() { vec![String::new()] } else { Vec::new() };
+        let mut hosts = if self.hostnames.is_empty() {
+            vec![String::new()]
+        } else {
+            Vec::new()
+        };
         let matches = |host: &&String| covers(&listener.host, host) || covers(host, &listener.host);
-        hosts.extend(self.hostnames.iter().filter(matches).filter(|host| is_name(host)).cloned());
+        hosts.extend(
+            self.hostnames
+                .iter()
+                .filter(matches)
+                .filter(|host| is_name(host))
+                .cloned(),
+        );
         if !self.settings.untrusted_tenants || self.kind == "TCPRoute" {
             return Ok(hosts);
         }
         let mut owned = Vec::new();
         for host in hosts {
-            let name = if covers(&listener.host, &host) { &host } else { &listener.host };
+            let name = if covers(&listener.host, &host) {
+                &host
+            } else {
+                &listener.host
+            };
             if tenants::may_serve(translation, &parent.gateway, listener, name, &self.metadata.namespace)? {
                 owned.push(host);
             }
@@ -180,19 +230,43 @@ impl Route<'_> {
         // Only redirects depend on the listener's port.
         let has_redirect = self.filters().any(|filter| filter.get("requestRedirect").is_some());
         let default_port = has_redirect.then_some(if listener.mode == ListenerMode::Https { 443 } else { 80 });
-        let port = default_port.filter(|default| listener.port != *default).map(|_| format!(":{}", listener.port));
-        let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
-        ListenerContext { protocol, client, port: ListenerPort { default_port, port }, policies }
+        let port = default_port
+            .filter(|default| listener.port != *default)
+            .map(|_| format!(":{}", listener.port));
+        let client = if protocol == "tcp" {
+            String::new()
+        } else {
+            parent.client.clone()
+        };
+        ListenerContext {
+            protocol,
+            client,
+            port: ListenerPort { default_port, port },
+            policies,
+        }
     }
 }
 
 /// Marks the parents whose listeners do not pass the requests for a host to the route.
 pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [ParentStatus], attachments: &[Attachment]) {
     for attachment in attachments {
-        let Attachment { listener, gateway, port, .. } = attachment;
-        let family = if attachment.mode == ListenerMode::Http { ProtocolFamily::Http } else { ProtocolFamily::Tls };
+        let Attachment {
+            listener,
+            gateway,
+            port,
+            ..
+        } = attachment;
+        let family = if attachment.mode == ListenerMode::Http {
+            ProtocolFamily::Http
+        } else {
+            ProtocolFamily::Tls
+        };
         let mut problem = (!attachment.is_valid).then(|| format!("listener {listener} is not valid; see its status"));
-        for host in attachment.hosts.iter().filter(|host| covers(&attachment.listener_host, host) && !host.is_empty()) {
+        for host in attachment
+            .hosts
+            .iter()
+            .filter(|host| covers(&attachment.listener_host, host) && !host.is_empty())
+        {
             let mut narrower_names = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
             let claimed = narrower_names.find(|name| HOST_CLAIMS.contains(translation, (gateway, port, family, name)));
             let is_attached_to = |name: &String| {
@@ -202,11 +276,15 @@ pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [Parent
             };
             if let Some(name) = claimed.filter(|name| !is_attached_to(name)) {
                 let next_step = "attach the route to that listener";
-                problem = problem.or(Some(format!("the listener for {name} on port {port} takes {host}; {next_step}")));
+                problem = problem.or(Some(format!(
+                    "the listener for {name} on port {port} takes {host}; {next_step}"
+                )));
             }
         }
         for index in attachment.parents.iter().filter(|_| problem.is_some()) {
-            parents[*index].unusable = problem.clone().map(|message| Problem(Reason::ListenerNotUsable, message));
+            parents[*index].unusable = problem
+                .clone()
+                .map(|message| Problem(Reason::ListenerNotUsable, message));
         }
     }
 }
@@ -235,16 +313,18 @@ impl ParentStatus {
 impl AttachProgress {
     fn problem(self) -> Option<Problem> {
         let (reason, message) = match self {
-            Self::Unselected => {
-                (Reason::NoMatchingParent, "no listener has this sectionName and port; fix spec.parentRefs")
-            }
+            Self::Unselected => (
+                Reason::NoMatchingParent,
+                "no listener has this sectionName and port; fix spec.parentRefs",
+            ),
             Self::Selected => (
                 Reason::NotAllowedByListeners,
                 "no listener allows routes of this kind from this namespace; see its allowedRoutes",
             ),
-            Self::Admitted => {
-                (Reason::NoMatchingListenerHostname, "no listener has a matching host name; fix spec.hostnames")
-            }
+            Self::Admitted => (
+                Reason::NoMatchingListenerHostname,
+                "no listener has a matching host name; fix spec.hostnames",
+            ),
             Self::Attached => return None,
         };
         Some(Problem::new(reason, message))

@@ -60,11 +60,23 @@ impl RouteScope<'_> {
             if let Some(text) = matching.path_pattern().filter(|_| !prefixes.is_empty()) {
                 let listener_hosts = listener_hosts.clone();
                 let protection = protection.clone();
-                let pattern = Pattern { text: text.to_owned(), listener_hosts, prefixes, protection };
-                self.route.request_comparison(translation, &Comparison::Pattern(pattern));
+                let pattern = Pattern {
+                    text: text.to_owned(),
+                    listener_hosts,
+                    prefixes,
+                    protection,
+                };
+                self.route
+                    .request_comparison(translation, &Comparison::Pattern(pattern));
             }
-            for [listener, host] in listener_hosts.iter().filter(|_| !stem.is_empty() && !protection.is_empty()) {
-                let prefix = Prefix { route: self.name.clone(), protection: protection.clone() };
+            for [listener, host] in listener_hosts
+                .iter()
+                .filter(|_| !stem.is_empty() && !protection.is_empty())
+            {
+                let prefix = Prefix {
+                    route: self.name.clone(),
+                    protection: protection.clone(),
+                };
                 PREFIXES.emit(translation, (listener, host, format!("{stem}/")), &prefix);
             }
         }
@@ -74,7 +86,12 @@ impl RouteScope<'_> {
     pub(super) fn listener_hosts(&self) -> Vec<[String; 2]> {
         self.group
             .iter()
-            .flat_map(|attachment| attachment.hosts.iter().map(|host| [attachment.listener.clone(), host.clone()]))
+            .flat_map(|attachment| {
+                attachment
+                    .hosts
+                    .iter()
+                    .map(|host| [attachment.listener.clone(), host.clone()])
+            })
             .collect()
     }
 }
@@ -86,7 +103,10 @@ impl Pattern {
     pub(super) fn conflicts(&self, translation: &mut Translation) -> Result<Vec<Finding>> {
         let mut messages = Vec::new();
         for [listener, host] in &self.listener_hosts {
-            if PREFIXES.first_field::<String>(translation, (listener, host), "route")?.is_none() {
+            if PREFIXES
+                .first_field::<String>(translation, (listener, host), "route")?
+                .is_none()
+            {
                 continue;
             }
             for path in &self.prefixes {
@@ -95,19 +115,42 @@ impl Pattern {
             }
         }
         let hint = "attach the prefix's policies to the pattern too, or use an exact path or a longer prefix";
-        Ok(messages.into_iter().map(|message| Finding::warning(Reason::RouteConflict, message, hint)).collect())
+        Ok(messages
+            .into_iter()
+            .map(|message| Finding::warning(Reason::RouteConflict, message, hint))
+            .collect())
     }
 
-    fn conflict_with(&self, Prefix { route, protection: other }: &Prefix, path: &str) -> Option<String> {
+    fn conflict_with(
+        &self,
+        Prefix {
+            route,
+            protection: other,
+        }: &Prefix,
+        path: &str,
+    ) -> Option<String> {
         let own = &self.protection;
         let text = &self.text;
         let path = path.trim_end_matches('/');
-        let winners = own
-            .restrictions
-            .iter()
-            .flat_map(|own| other.restrictions.iter().map(|restrictions| own.against_prefix(restrictions)));
-        match if other.restrictions.is_empty() { Winner::Pattern } else { winners.max()? } {
-            Winner::Pattern if own.limits.iter().all(|own| other.limits.iter().all(|limit| own.include(limit))) => None,
+        let winners = own.restrictions.iter().flat_map(|own| {
+            other
+                .restrictions
+                .iter()
+                .map(|restrictions| own.against_prefix(restrictions))
+        });
+        match if other.restrictions.is_empty() {
+            Winner::Pattern
+        } else {
+            winners.max()?
+        } {
+            Winner::Pattern
+                if own
+                    .limits
+                    .iter()
+                    .all(|own| other.limits.iter().all(|limit| own.include(limit))) =>
+            {
+                None
+            }
             Winner::Pattern => Some(format!(
                 "the pattern {text} takes requests from the prefix {path} of {route}, whose limits do not apply to them"
             )),
@@ -126,12 +169,18 @@ impl Pattern {
 
 impl Protection {
     fn from_targets(targets: &[Target]) -> Self {
-        let mut restrictions: Vec<_> =
-            targets.iter().filter(|target| target.restricts_access()).map(Restrictions::from_target).collect();
+        let mut restrictions: Vec<_> = targets
+            .iter()
+            .filter(|target| target.restricts_access())
+            .map(Restrictions::from_target)
+            .collect();
         restrictions.dedup();
         // A closed rule lets no request through, whatever its limits are.
         let served = targets.iter().filter(|target| target.backend != CLOSED_BACKEND);
-        Self { restrictions, limits: served.map(Limits::from_target).collect() }
+        Self {
+            restrictions,
+            limits: served.map(Limits::from_target).collect(),
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -142,11 +191,28 @@ impl Protection {
 // === impl Limits ===
 
 impl Limits {
-    fn from_target(Target { policy, checks, filters, .. }: &Target) -> Self {
-        let local = policy.guards.iter().flat_map(|access| &access.limits).chain(&policy.limits);
+    fn from_target(
+        Target {
+            policy,
+            checks,
+            filters,
+            ..
+        }: &Target,
+    ) -> Self {
+        let local = policy
+            .guards
+            .iter()
+            .flat_map(|access| &access.limits)
+            .chain(&policy.limits);
         let local = local.map(|limits| text::digest(&json!(limits).to_string(), 16));
-        let shared = checks.iter().filter(|check| check.name == "rate-limit").map(|check| check.id.clone());
-        Self { counters: local.chain(shared).collect(), sizes: [filters.body.unwrap_or(0), policy.bandwidth] }
+        let shared = checks
+            .iter()
+            .filter(|check| check.name == "rate-limit")
+            .map(|check| check.id.clone());
+        Self {
+            counters: local.chain(shared).collect(),
+            sizes: [filters.body.unwrap_or(0), policy.bandwidth],
+        }
     }
 
     /// Returns whether these limits are at least as strict as `other`: they have all its counters, and no larger size.

@@ -24,7 +24,10 @@ pub(super) fn gateway_policy_level(translation: &mut Translation, namespace: &st
     if policies.iter().any(|policy| !policy.section.is_empty()) {
         gateway = PARENTS.first(translation, ("Gateway", namespace, name))?;
     }
-    Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |outer| outer.level(namespace, &policies, "")))
+    Ok(gateway.map_or_else(
+        || Level::new(namespace, &policies, ""),
+        |outer| outer.level(namespace, &policies, ""),
+    ))
 }
 
 // === impl RouteParent ===
@@ -70,21 +73,35 @@ impl RouteScope<'_> {
         backend: Option<&Value>,
     ) -> Result<Effect> {
         let namespace = &self.route.metadata.namespace;
-        let outer = self.group.first().map(|attachment| attachment.context.policies.clone()).unwrap_or_default();
+        let outer = self
+            .group
+            .first()
+            .map(|attachment| attachment.context.policies.clone())
+            .unwrap_or_default();
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
-        own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
+        own.scopes
+            .extend(filtered.policies.iter().map(|name| vec![name.clone()]));
         // The policies of the replaced Ingresses override the converted annotations, as they did on the Ingress.
         let inheritance = &self.route.inheritance;
-        own.scopes.extend((!inheritance.policies.is_empty()).then(|| inheritance.policies.clone()));
+        own.scopes
+            .extend((!inheritance.policies.is_empty()).then(|| inheritance.policies.clone()));
         let filters = filtered.filters.clone();
         let policy = self.access.defaults[0].clone();
-        let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
+        let mut effect = Effect {
+            targets: vec![Target {
+                filters,
+                policy,
+                ..Target::default()
+            }],
+            ..Effect::default()
+        };
         let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
         let has_policies = has_defaults || inheritance.defaults.is_some() || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.access_controls.is_empty() {
-            let backend =
-                backend.map(|reference| read::<Reference>("a reference to a backend", reference)).transpose()?;
+            let backend = backend
+                .map(|reference| read::<Reference>("a reference to a backend", reference))
+                .transpose()?;
             let request = PolicyRequest {
                 outer,
                 own,
@@ -123,14 +140,21 @@ impl RouteScope<'_> {
     /// Reports the listeners on which no client can have the certificate that a policy requires.
     fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) {
         let policies = effect.targets.iter().map(|target| &target.policy);
-        let mut certificates = policies
-            .flat_map(|policy| policy.guards.iter().flat_map(|guard| &guard.certificate).chain(&policy.certificate));
+        let mut certificates = policies.flat_map(|policy| {
+            policy
+                .guards
+                .iter()
+                .flat_map(|guard| &guard.certificate)
+                .chain(&policy.certificate)
+        });
         if !certificates.any(|certificate| certificate.required) {
             return;
         }
         let validates_clients = self.group.iter().any(|attachment| {
             let key = (&attachment.gateway, &attachment.port);
-            PORTS.find_field::<String>(translation, key, "client_validation").is_some()
+            PORTS
+                .find_field::<String>(translation, key, "client_validation")
+                .is_some()
         });
         if !self.group.is_empty() && !validates_clients {
             let listener = &self.group[0].listener;
@@ -146,7 +170,10 @@ impl RouteScope<'_> {
 fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
     let limits =
         ["tunnel_timeout", "server_timeout"].map(|name| milliseconds(&translation.value(Query::setting(name))));
-    let is_set = effect.variant.as_ref().is_some_and(|variant| !variant["rules"]["timeout-server"].is_null());
+    let is_set = effect
+        .variant
+        .as_ref()
+        .is_some_and(|variant| !variant["rules"]["timeout-server"].is_null());
     for target in effect.targets.iter_mut().filter(|_| !is_set) {
         target.filters.timeout = target.filters.timeout.or(limits.into_iter().flatten().max());
     }

@@ -34,7 +34,10 @@ struct ProblemFields {
 impl ProblemFields {
     fn add(&mut self, field: &str, rule: &TranslatedRule) {
         let kinds = [
-            (&mut self.dropped, rule.error.is_some() || !rule.invalid_matches.is_empty()),
+            (
+                &mut self.dropped,
+                rule.error.is_some() || !rule.invalid_matches.is_empty(),
+            ),
             (&mut self.blocked, rule.blocked.is_some()),
             (&mut self.limited, !rule.limited.is_empty()),
             (&mut self.unresolved, rule.unresolved.is_some()),
@@ -51,15 +54,21 @@ impl RouteProblems {
     pub(super) fn add(&mut self, field: &str, rule: &TranslatedRule, is_closed: bool) {
         self.fields.add(field, rule);
         self.is_served |= rule.error.is_none() && rule.blocked.is_none() && !is_closed && !rule.matches.is_empty();
-        self.dropped.extend(rule.error.iter().chain(&rule.invalid_matches).cloned());
+        self.dropped
+            .extend(rule.error.iter().chain(&rule.invalid_matches).cloned());
         self.blocked.extend(rule.blocked.clone());
         self.limited.extend(rule.limited.iter().cloned());
         self.unresolved = self.unresolved.take().or(rule.unresolved.clone());
     }
 
     pub(super) fn report(self, translation: &mut Translation, parents: &[ParentStatus]) {
-        let joined =
-            |parts: [&str; 2]| parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
+        let joined = |parts: [&str; 2]| {
+            parts
+                .into_iter()
+                .filter(|part| !part.is_empty())
+                .collect::<Vec<_>>()
+                .join("; ")
+        };
         let [dropped, blocked, limited] =
             [self.dropped, self.blocked, self.limited].map(|messages| distinct(messages).join("; "));
         let unserved = joined([&dropped, &blocked]);
@@ -74,7 +83,11 @@ impl RouteProblems {
         let partial = partial.map(|message| Problem(Reason::UnsupportedValue, message));
         let own = joined([&dropped, if self.is_served { &limited } else { "" }]);
         if !own.is_empty() && (self.is_served || parents.iter().any(|parent| parent.problem.is_none())) {
-            let start = if self.is_served && !dropped.is_empty() { "Dropped Rule " } else { "" };
+            let start = if self.is_served && !dropped.is_empty() {
+                "Dropped Rule "
+            } else {
+                ""
+            };
             let finding = Finding::warning(Reason::UnsupportedValue, [start, &own].concat(), "");
             let field = self.fields.dropped.or(self.fields.limited);
             translation.warn(&finding.at_optional(field).error_if(!dropped.is_empty()));
@@ -99,7 +112,10 @@ impl RouteProblems {
                 "",
                 self.fields.unresolved.as_deref(),
             );
-            conditions.flag("PartiallyInvalid", partial.as_ref().filter(|_| parent.problem.is_none()));
+            conditions.flag(
+                "PartiallyInvalid",
+                partial.as_ref().filter(|_| parent.problem.is_none()),
+            );
             if let Some(problem) = &parent.unusable {
                 conditions.report_at(translation, PROGRAMMED, Some(problem), &label, Some(&parent.field));
             }

@@ -22,7 +22,9 @@ impl Route<'_> {
         }
         let mut bytes = 0_usize;
         for ([namespace, name], count) in uses {
-            let options: Value = POLICIES.find_field(translation, (namespace, name), "options").unwrap_or_default();
+            let options: Value = POLICIES
+                .find_field(translation, (namespace, name), "options")
+                .unwrap_or_default();
             bytes = bytes.saturating_add(options.to_string().len().saturating_mul(count));
         }
         if bytes <= MAX_BYTES {
@@ -30,7 +32,10 @@ impl Route<'_> {
         }
         let message =
             format!("its policies need {bytes} bytes, counted for each backend, and the limit is {MAX_BYTES}");
-        Err(Stop::invalid(message, "split the route, or use fewer backends or smaller policies"))
+        Err(Stop::invalid(
+            message,
+            "split the route, or use fewer backends or smaller policies",
+        ))
     }
 
     /// Returns how many backends each policy applies to, by its namespace and name.
@@ -41,10 +46,14 @@ impl Route<'_> {
             let backends = items(&rule["backendRefs"]);
             let count = backends.len().max(1);
             all_backends += count;
-            let attached =
-                self.policies.iter().filter(|policy| policy.section.is_empty() || rule["name"] == policy.section);
-            let rule_policies =
-                attached.map(|policy| policy.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
+            let attached = self
+                .policies
+                .iter()
+                .filter(|policy| policy.section.is_empty() || rule["name"] == policy.section);
+            let rule_policies = attached
+                .map(|policy| policy.name.as_str())
+                .chain(referenced(rule))
+                .map(|name| (name, count));
             for (name, count) in rule_policies.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
                 *uses.entry([self.metadata.namespace.as_str(), name]).or_default() += count * groups.len().max(1);
             }
@@ -60,5 +69,7 @@ impl Route<'_> {
 
 /// Returns the names in the `ExtensionRef` filters of a rule or a backend.
 fn referenced(owner: &Value) -> impl Iterator<Item = &str> {
-    items(&owner["filters"]).iter().filter_map(|filter| filter["extensionRef"]["name"].as_str())
+    items(&owner["filters"])
+        .iter()
+        .filter_map(|filter| filter["extensionRef"]["name"].as_str())
 }

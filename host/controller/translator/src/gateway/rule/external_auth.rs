@@ -30,7 +30,11 @@ struct ForwardBody {
 
 impl AuthFilter {
     pub(super) fn access_control(&self, backend: String) -> Result<AccessControl, String> {
-        let Http { path, allowed_headers, allowed_response_headers } = &self.http;
+        let Http {
+            path,
+            allowed_headers,
+            allowed_response_headers,
+        } = &self.http;
         if self.protocol != "HTTP" {
             return Err("ExternalAuth supports only the protocol HTTP".to_owned());
         }
@@ -40,18 +44,33 @@ impl AuthFilter {
         if !path.is_empty() && !text::is_path(path, "'") {
             return Err("the path of ExternalAuth must start with / and contain only URL path characters".to_owned());
         }
-        if let Some(name) = allowed_headers.iter().chain(allowed_response_headers).find(|name| !text::is_token(name)) {
+        if let Some(name) = allowed_headers
+            .iter()
+            .chain(allowed_response_headers)
+            .find(|name| !text::is_token(name))
+        {
             return Err(format!("{name} is not a header name"));
         }
         let path = format!("{}$request_uri", path.trim_end_matches('/').replace('$', "$$"));
-        let sent = allowed_headers.iter().map(|name| name.to_ascii_lowercase()).chain(["authorization".to_owned()]);
+        let sent = allowed_headers
+            .iter()
+            .map(|name| name.to_ascii_lowercase())
+            .chain(["authorization".to_owned()]);
         let auth = ExternalAuth {
-            destination: Destination { backend, host: "$http_host".to_owned(), path, ..Destination::default() },
+            destination: Destination {
+                backend,
+                host: "$http_host".to_owned(),
+                path,
+                ..Destination::default()
+            },
             only: Some(distinct(sent.collect())),
             copy: non_empty(allowed_response_headers.clone()).or(Some(vec!["*".to_owned()])),
             relay: true,
             ..ExternalAuth::default()
         };
-        Ok(AccessControl { auth: Some(auth), ..AccessControl::default() })
+        Ok(AccessControl {
+            auth: Some(auth),
+            ..AccessControl::default()
+        })
     }
 }

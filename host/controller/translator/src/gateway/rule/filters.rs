@@ -90,9 +90,13 @@ impl RuleFilter {
     pub(super) fn count_header_edits(&self, earlier: &Filters) -> usize {
         let own = [&self.request_header_modifier, &self.response_header_modifier];
         let added = [&earlier.request_add, &earlier.response_add].into_iter().flatten();
-        let removed = [&earlier.request_remove, &earlier.response_remove].into_iter().flatten();
+        let removed = [&earlier.request_remove, &earlier.response_remove]
+            .into_iter()
+            .flatten();
 
-        own.iter().map(|edits| edits.set.len() + edits.add.len() + edits.remove.len()).sum::<usize>()
+        own.iter()
+            .map(|edits| edits.set.len() + edits.add.len() + edits.remove.len())
+            .sum::<usize>()
             + added.map(|headers| headers.0.len()).sum::<usize>()
             + removed.map(|names| names.0.len()).sum::<usize>()
     }
@@ -108,18 +112,27 @@ impl RuleFilter {
         let mut skipped = Vec::new();
         match self.kind.as_str() {
             "RequestHeaderModifier" => {
-                let Filters { request_remove, request_add, host, .. } = filters;
+                let Filters {
+                    request_remove,
+                    request_add,
+                    host,
+                    ..
+                } = filters;
                 skipped = self.request_header_modifier.remove_hop_headers();
-                self.request_header_modifier.apply(request_remove, request_add, Some(host))
+                self.request_header_modifier
+                    .apply(request_remove, request_add, Some(host))
             }
             "ResponseHeaderModifier" => {
                 skipped = self.response_header_modifier.remove_hop_headers();
-                self.response_header_modifier.apply(&mut filters.response_remove, &mut filters.response_add, None)
+                self.response_header_modifier
+                    .apply(&mut filters.response_remove, &mut filters.response_add, None)
             }
             "URLRewrite" => self.url_rewrite.as_ref().ok_or_else(missing)?.apply(filters, matches),
             "RequestRedirect" => {
                 let redirect = self.request_redirect.as_ref().ok_or_else(missing)?;
-                redirect.apply(filters, matches).and_then(|()| redirect.redirect(filters, listener))
+                redirect
+                    .apply(filters, matches)
+                    .and_then(|()| redirect.redirect(filters, listener))
             }
             "RequestMirror" | "ExternalAuth" => Err(missing()),
             "CORS" => self.cors.as_ref().ok_or_else(missing)?.apply(filters),
@@ -133,8 +146,17 @@ impl HeaderEdits {
     /// Skips the edits that only describe the connection. Removing `Upgrade` may be meant as a restriction, so it stays an error.
     fn remove_hop_headers(&mut self) -> Vec<String> {
         let is_hop = |header: &mut NamedValue| ["connection", "upgrade"].contains(&&*header.name.to_ascii_lowercase());
-        let written = self.set.extract_if(.., is_hop).chain(self.add.extract_if(.., is_hop)).map(|header| header.name);
-        written.chain(self.remove.extract_if(.., |name| name.eq_ignore_ascii_case("connection"))).collect()
+        let written = self
+            .set
+            .extract_if(.., is_hop)
+            .chain(self.add.extract_if(.., is_hop))
+            .map(|header| header.name);
+        written
+            .chain(
+                self.remove
+                    .extract_if(.., |name| name.eq_ignore_ascii_case("connection")),
+            )
+            .collect()
     }
 
     /// Reduces these and the earlier edits to names that are removed and headers that are then added.
@@ -156,7 +178,10 @@ impl HeaderEdits {
         for (name, header) in set.into_iter().chain(first_of_each(&self.add, str::to_ascii_lowercase)) {
             let value = header.header_value();
             if value.contains(|c: char| c.is_control() && c != '\t') {
-                return Err(format!("the value of the header {} contains a control character", header.name));
+                return Err(format!(
+                    "the value of the header {} contains a control character",
+                    header.name
+                ));
             }
             headers.push([name, value]);
         }
@@ -165,7 +190,9 @@ impl HeaderEdits {
                 return Err(format!("{name} is not a header name"));
             }
             if ["content-length", "transfer-encoding", "connection", "upgrade", "host"].contains(&name.as_str()) {
-                return Err(format!("the header {name} is part of the protocol and cannot be edited in this way"));
+                return Err(format!(
+                    "the header {name} is part of the protocol and cannot be edited in this way"
+                ));
             }
         }
         *removed = non_empty(distinct([removed.take().unwrap_or_default().0, names].concat())).map(HeaderNames);
@@ -179,7 +206,11 @@ impl Rewrite {
         set_host(&mut filters.host, &self.hostname)?;
         let Some(modifier) = &self.path else { return Ok(()) };
         let is_whole = modifier.kind == "ReplaceFullPath";
-        let path = if is_whole { &modifier.replace_full_path } else { &modifier.replace_prefix_match };
+        let path = if is_whole {
+            &modifier.replace_full_path
+        } else {
+            &modifier.replace_prefix_match
+        };
         let path = text::encode_path(or_default(path, "/"));
         if !text::is_path(&path, "'") {
             return Err("a new path must start with / and contain only URL path characters".to_owned());
@@ -198,8 +229,16 @@ impl Rewrite {
     fn redirect(&self, filters: &mut Filters, listener: &ListenerPort) -> Result<(), String> {
         let invalid =
             "a redirect needs the status 301, 302, 303, 307 or 308, the scheme http or https, and a valid port";
-        let status = self.status_code.as_ref().filter(|status| **status != 0).map_or(Some(302), Value::as_u64);
-        filters.redirect = Some(status.filter(|status| Filters::REDIRECT_STATUSES.contains(status)).ok_or(invalid)?);
+        let status = self
+            .status_code
+            .as_ref()
+            .filter(|status| **status != 0)
+            .map_or(Some(302), Value::as_u64);
+        filters.redirect = Some(
+            status
+                .filter(|status| Filters::REDIRECT_STATUSES.contains(status))
+                .ok_or(invalid)?,
+        );
         filters.scheme = Some(self.scheme.clone()).filter(|scheme| !scheme.is_empty());
         let default_port = match self.scheme.as_str() {
             "" => listener.default_port,
@@ -218,9 +257,17 @@ impl Rewrite {
 
 impl Mirror {
     pub(super) fn per_million(&self) -> u64 {
-        let fraction = self.fraction.unwrap_or(Fraction { numerator: self.percent.unwrap_or(100), denominator: None });
+        let fraction = self.fraction.unwrap_or(Fraction {
+            numerator: self.percent.unwrap_or(100),
+            denominator: None,
+        });
         u64::from(fraction.numerator) * 1_000_000
-            / u64::from(fraction.denominator.filter(|denominator| *denominator > 0).unwrap_or(100))
+            / u64::from(
+                fraction
+                    .denominator
+                    .filter(|denominator| *denominator > 0)
+                    .unwrap_or(100),
+            )
     }
 }
 
@@ -228,7 +275,10 @@ impl Cors {
     fn apply(&self, filters: &mut Filters) -> Result<(), String> {
         let without_default_port = |origin: &String| {
             let origin = origin.to_ascii_lowercase();
-            origin.strip_suffix(if origin.starts_with("https:") { ":443" } else { ":80" }).unwrap_or(&origin).to_owned()
+            origin
+                .strip_suffix(if origin.starts_with("https:") { ":443" } else { ":80" })
+                .unwrap_or(&origin)
+                .to_owned()
         };
         let origins: Vec<String> = self.allow_origins.iter().map(without_default_port).collect();
         let syntax = regex!(r"^(?:\*|https?://(?:\*|(?:\*\.)?[a-z0-9.-]+)(?::[0-9]{1,5})?)$");

@@ -34,17 +34,28 @@ impl RuleMatch {
     }
 
     pub(super) fn read(&self, kind: RouteKind) -> Result<Match, String> {
-        let mut read = if kind == RouteKind::Grpc { self.grpc_method() } else { self.http_path() }?;
+        let mut read = if kind == RouteKind::Grpc {
+            self.grpc_method()
+        } else {
+            self.http_path()
+        }?;
         if kind == RouteKind::Http && !self.method.is_null() && self.method != "" {
-            read.tests.push(test(Subject::Method, String::new(), "Exact", to_text(&self.method))?);
+            read.tests
+                .push(test(Subject::Method, String::new(), "Exact", to_text(&self.method))?);
         }
         let headers = first_of_each(&self.headers, str::to_ascii_lowercase);
-        for (subject, entries) in
-            [(Subject::Header, headers), (Subject::Query, first_of_each(&self.query_params, str::to_owned))]
-        {
+        for (subject, entries) in [
+            (Subject::Header, headers),
+            (Subject::Query, first_of_each(&self.query_params, str::to_owned)),
+        ] {
             for (name, entry) in entries {
-                let value = if subject == Subject::Header { entry.header_value() } else { to_text(&entry.value) };
-                read.tests.push(test(subject, name, entry.kind.as_deref().unwrap_or_default(), value)?);
+                let value = if subject == Subject::Header {
+                    entry.header_value()
+                } else {
+                    to_text(&entry.value)
+                };
+                read.tests
+                    .push(test(subject, name, entry.kind.as_deref().unwrap_or_default(), value)?);
             }
         }
         Ok(read)
@@ -60,7 +71,11 @@ impl RuleMatch {
         if path.len() > 1024 || !text::is_path(&path, "'") {
             return Err("a path must start with / and have at most 1024 URL path characters".to_owned());
         }
-        Ok(Match { kind, path, ..Match::default() })
+        Ok(Match {
+            kind,
+            path,
+            ..Match::default()
+        })
     }
 
     fn grpc_method(&self) -> Result<Match, String> {
@@ -79,11 +94,19 @@ impl RuleMatch {
         if !text::is_word(&service, 0..=usize::MAX, "_.") || !text::is_word(&method, 0..=usize::MAX, "_") {
             return Err("a gRPC service or method may contain only letters, digits, _ and .".to_owned());
         }
-        let kind = if method.is_empty() { PathType::Prefix } else { PathType::Exact };
+        let kind = if method.is_empty() {
+            PathType::Prefix
+        } else {
+            PathType::Exact
+        };
         match (service.as_str(), method.as_str()) {
             ("", "") => Ok(Match::default()),
             ("", _) => path_test(REGEX, format!("/[^/]+/{method}")),
-            _ => Ok(Match { kind, path: format!("/{service}/{method}"), ..Match::default() }),
+            _ => Ok(Match {
+                kind,
+                path: format!("/{service}/{method}"),
+                ..Match::default()
+            }),
         }
     }
 }
@@ -91,9 +114,15 @@ impl RuleMatch {
 fn path_test(kind: &str, pattern: String) -> Result<Match, String> {
     let test = test(Subject::Path, String::new(), kind, pattern)?;
     if test.2 == Operator::Matches && !can_match_path(&test.3) {
-        return Err(format!("the pattern {} must match the whole path; start it with / or .*", test.3));
+        return Err(format!(
+            "the pattern {} must match the whole path; start it with / or .*",
+            test.3
+        ));
     }
-    Ok(Match { tests: vec![test], ..Match::default() })
+    Ok(Match {
+        tests: vec![test],
+        ..Match::default()
+    })
 }
 
 fn test(subject: Subject, name: String, kind: &str, value: String) -> Result<Test, String> {

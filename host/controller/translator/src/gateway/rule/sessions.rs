@@ -34,24 +34,46 @@ struct Cookie {
 pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Option<&'static str>), String> {
     let persistence: Persistence = parse(field).map_err(|error| format!("sessionPersistence: {error}"))?;
     if persistence.kind.is_some_and(|kind| kind != "Cookie") || !persistence.header.is_null() {
-        return Ok((Map::new(), Some("sessionPersistence, which supports only the type Cookie")));
+        return Ok((
+            Map::new(),
+            Some("sessionPersistence, which supports only the type Cookie"),
+        ));
     }
     let cookie = persistence.cookie.unwrap_or(persistence.cookie_config);
-    let name = cookie.name.or(persistence.session_name).unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
+    let name = cookie
+        .name
+        .or(persistence.session_name)
+        .unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
     if !text::is_token(&name) || name.len() > 256 {
         return Err(format!("{name} is not the name of a cookie"));
     }
-    if let Some(path) = cookie.path.as_ref().filter(|path| !regex!("^/[!-:<-~]{0,1023}$").is_match(path)) {
-        return Err(format!("{path} is not the path of a cookie; start it with /, and use no space or semicolon"));
+    if let Some(path) = cookie
+        .path
+        .as_ref()
+        .filter(|path| !regex!("^/[!-:<-~]{0,1023}$").is_match(path))
+    {
+        return Err(format!(
+            "{path} is not the path of a cookie; start it with /, and use no space or semicolon"
+        ));
     }
     let lifetime = milliseconds(&persistence.absolute_timeout)?;
     let is_permanent = cookie.lifetime_type == "Permanent";
-    let max_age = lifetime.filter(|_| is_permanent).map_or(0, |lifetime| lifetime.max(1000));
-    let options = [("affinity-cookie", name.into()), ("affinity-cookie-max-age", max_age.into())];
-    let options = options.into_iter().chain(cookie.path.map(|path| ("affinity-cookie-path", path.into())));
+    let max_age = lifetime
+        .filter(|_| is_permanent)
+        .map_or(0, |lifetime| lifetime.max(1000));
+    let options = [
+        ("affinity-cookie", name.into()),
+        ("affinity-cookie-max-age", max_age.into()),
+    ];
+    let options = options
+        .into_iter()
+        .chain(cookie.path.map(|path| ("affinity-cookie-path", path.into())));
     let limitation = ((lifetime.is_some() && !is_permanent) || !persistence.idle_timeout.is_null())
         .then_some("the timeout of its sessions; use absoluteTimeout with the lifetimeType Permanent");
-    Ok((options.map(|(name, value)| (name.to_owned(), value)).collect(), limitation))
+    Ok((
+        options.map(|(name, value)| (name.to_owned(), value)).collect(),
+        limitation,
+    ))
 }
 
 /// Makes the affinity cookie win over the weights. Returns `false` if the targets differ in more than their backends.
@@ -67,14 +89,19 @@ pub(super) fn span_backends(targets: &mut [Target]) -> bool {
         policy.errors = None;
         (target.filters.clone(), policy, target.checks.clone())
     };
-    if targets.iter().any(|target| without_service(target) != without_service(&targets[0])) {
+    if targets
+        .iter()
+        .any(|target| without_service(target) != without_service(&targets[0]))
+    {
         return false;
     }
     // A backend's settings follow the colon, and a change of them must not end the sessions.
     let tag = |backend: &str| text::digest(backend.split(':').next().unwrap_or(backend), 6);
     // Only the backends of Services have `_` in their names.
     let usable = targets.iter().filter(|target| target.backend.contains('_'));
-    let backends: Vec<_> = usable.map(|target| pair(&tag(&target.backend), &target.backend)).collect();
+    let backends: Vec<_> = usable
+        .map(|target| pair(&tag(&target.backend), &target.backend))
+        .collect();
     for affinity in targets.iter_mut().filter_map(|target| target.policy.affinity.as_mut()) {
         affinity.backends.clone_from(&backends);
     }

@@ -51,9 +51,19 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
         }
         _ => attempt,
     };
-    let timeout = attempt.or(deadline).or(request.or(backend).map(|_| Filters::MAX_MILLISECONDS));
-    let filters = Filters { timeout, deadline, attempt, ..Filters::default() };
-    let mut settings = RuleSettings { filters, ..RuleSettings::default() };
+    let timeout = attempt
+        .or(deadline)
+        .or(request.or(backend).map(|_| Filters::MAX_MILLISECONDS));
+    let filters = Filters {
+        timeout,
+        deadline,
+        attempt,
+        ..Filters::default()
+    };
+    let mut settings = RuleSettings {
+        filters,
+        ..RuleSettings::default()
+    };
     if let Some(retry) = retry {
         settings.add_retries(retry)?;
     }
@@ -67,14 +77,20 @@ impl RuleSettings {
     fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
         let requested_backoff = milliseconds(&retry.backoff)?.filter(|backoff| *backoff > 0);
         let backoff = requested_backoff.map(|backoff| backoff.min(MAX_BACKOFF_MILLISECONDS));
-        let Some(requested_retries) =
-            (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
-        else {
+        let Some(requested_retries) = (if retry.attempts.is_null() {
+            Some(DEFAULT_RETRIES)
+        } else {
+            retry.attempts.as_u64()
+        }) else {
             self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
             return Ok(());
         };
-        let status =
-            |code: &Value| to_text(code).parse().ok().filter(|status| Filters::RETRY_STATUSES.contains(status));
+        let status = |code: &Value| {
+            to_text(code)
+                .parse()
+                .ok()
+                .filter(|status| Filters::RETRY_STATUSES.contains(status))
+        };
         let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
         let retries = requested_retries.min(Filters::MAX_RETRIES);
         let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(to_text);
@@ -83,12 +99,18 @@ impl RuleSettings {
             (requested_backoff > backoff).then(|| "a backoff of more than 30s".to_owned()),
             invalid.map(|code| format!("retries on {code}, which is not a status from 400 to 599")),
         ];
-        self.limitation = missing.into_iter().flatten().reduce(|first, second| format!("{first} and {second}"));
+        self.limitation = missing
+            .into_iter()
+            .flatten()
+            .reduce(|first, second| format!("{first} and {second}"));
         if retries == 0 {
             "0".clone_into(&mut self.retry);
         } else if backoff.is_none() && codes.iter().all(|code| RETRY_ON_STATUSES.contains(code)) {
             let on_timeout = self.filters.attempt.map(|_| "response-timeout".to_owned());
-            let words = [retries.to_string()].into_iter().chain(on_timeout).chain(codes.iter().map(u16::to_string));
+            let words = [retries.to_string()]
+                .into_iter()
+                .chain(on_timeout)
+                .chain(codes.iter().map(u16::to_string));
             self.retry = words.collect::<Vec<_>>().join(" ");
         } else {
             self.filters.retries = Some(retries);
@@ -136,10 +158,22 @@ mod tests {
     fn only_timeouts_above_zero_become_deadlines() {
         for (timeouts, filters) in [
             (json!({}), json!({})),
-            (json!({ "request": "0s" }), json!({ "timeout": Filters::MAX_MILLISECONDS })),
-            (json!({ "request": "99999h" }), json!({ "timeout": Filters::MAX_MILLISECONDS })),
-            (json!({ "request": "2s", "backendRequest": "0s" }), json!({ "timeout": 2000, "deadline": 2000 })),
-            (json!({ "request": "0s", "backendRequest": "1s" }), json!({ "timeout": 1000, "attempt": 1000 })),
+            (
+                json!({ "request": "0s" }),
+                json!({ "timeout": Filters::MAX_MILLISECONDS }),
+            ),
+            (
+                json!({ "request": "99999h" }),
+                json!({ "timeout": Filters::MAX_MILLISECONDS }),
+            ),
+            (
+                json!({ "request": "2s", "backendRequest": "0s" }),
+                json!({ "timeout": 2000, "deadline": 2000 }),
+            ),
+            (
+                json!({ "request": "0s", "backendRequest": "1s" }),
+                json!({ "timeout": 1000, "attempt": 1000 }),
+            ),
         ] {
             assert_eq!(settings(timeouts, Value::Null).0, filters);
         }
@@ -149,13 +183,28 @@ mod tests {
     fn the_backend_retries_unless_it_would_miss_a_backoff_or_a_status() {
         for (retry, filters, backend_retry) in [
             (json!({ "codes": [503, 500], "backoff": "0s" }), json!({}), "1 500 503"),
-            (json!({ "attempts": 0, "codes": [429], "backoff": "1s" }), json!({}), "0"),
-            (json!({ "attempts": 3, "backoff": "1s" }), json!({ "retries": 3, "backoff": 1000 }), ""),
-            (json!({ "codes": [503, 429] }), json!({ "retries": 1, "codes": [429, 503] }), ""),
+            (
+                json!({ "attempts": 0, "codes": [429], "backoff": "1s" }),
+                json!({}),
+                "0",
+            ),
+            (
+                json!({ "attempts": 3, "backoff": "1s" }),
+                json!({ "retries": 3, "backoff": 1000 }),
+                "",
+            ),
+            (
+                json!({ "codes": [503, 429] }),
+                json!({ "retries": 1, "codes": [429, 503] }),
+                "",
+            ),
         ] {
             assert_eq!(settings(json!({}), retry), (filters, backend_retry.to_owned(), None));
         }
-        assert_eq!(settings(json!({ "backendRequest": "1s" }), json!({})).1, "1 response-timeout");
+        assert_eq!(
+            settings(json!({ "backendRequest": "1s" }), json!({})).1,
+            "1 response-timeout"
+        );
     }
 
     #[test]

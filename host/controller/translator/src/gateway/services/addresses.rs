@@ -48,14 +48,24 @@ impl GatewayAddresses {
             let is_ip = address.contains(':') || address.chars().all(|c| c == '.' || c.is_ascii_digit());
             json!({ "type": if is_ip { "IPAddress" } else { "Hostname" }, "value": address })
         };
-        Ok(Self { assigned: assigned.iter().take(MAX_ADDRESSES).map(entry).collect(), waiting })
+        Ok(Self {
+            assigned: assigned.iter().take(MAX_ADDRESSES).map(entry).collect(),
+            waiting,
+        })
     }
 }
 
 fn from_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
     let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
-    let bound = settings.bind_address.iter().filter(|address| !["", "*", "::", "0.0.0.0"].contains(&address.as_str()));
-    Ok(if listed.is_empty() { bound.cloned().collect() } else { listed })
+    let bound = settings
+        .bind_address
+        .iter()
+        .filter(|address| !["", "*", "::", "0.0.0.0"].contains(&address.as_str()));
+    Ok(if listed.is_empty() {
+        bound.cloned().collect()
+    } else {
+        listed
+    })
 }
 
 fn from_service(
@@ -70,7 +80,11 @@ fn from_service(
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
     let assigned = if services.kind_for(&service) == "LoadBalancer" {
-        texts(["ip", "hostname"].iter().flat_map(|field| balancers.iter().map(move |entry| &entry[field])))
+        texts(
+            ["ip", "hostname"]
+                .iter()
+                .flat_map(|field| balancers.iter().map(move |entry| &entry[field])),
+        )
     } else {
         texts(items(&service["spec"]["clusterIPs"]))
     };
@@ -81,13 +95,20 @@ fn from_service(
     };
     let label = format!("Service {}/{name}", settings.namespace);
     let waiting = if let Some(address) = first_missing(requested, &assigned) {
-        let hint = if requested.len() > 1 { ", and request both with the load balancer's annotation" } else { "" };
+        let hint = if requested.len() > 1 {
+            ", and request both with the load balancer's annotation"
+        } else {
+            ""
+        };
         Some(Problem(
             Reason::AddressNotUsable,
             format!("{label} does not have the address {address}; see its Events{hint}"),
         ))
     } else if assigned.is_empty() {
-        Some(Problem(Reason::AddressNotAssigned, format!("{label} has no address yet; see its Events")))
+        Some(Problem(
+            Reason::AddressNotAssigned,
+            format!("{label} has no address yet; see its Events"),
+        ))
     } else {
         (!bindings.iter().all(is_forwarded))
             .then(|| Problem(Reason::Pending, format!("waiting for the ports of {label}")))
@@ -105,10 +126,16 @@ fn from_ingresses(
     let mut assigned = texts(items(&status["addresses"]));
     let mut waiting = None;
     if let Some(name) = status["publishService"]["name"].as_str() {
-        let namespace = status["publishService"]["namespace"].as_str().unwrap_or(&settings.namespace);
-        assigned.extend(published(&translation.value(Query::object("services", &[namespace, name]))));
+        let namespace = status["publishService"]["namespace"]
+            .as_str()
+            .unwrap_or(&settings.namespace);
+        assigned.extend(published(
+            &translation.value(Query::object("services", &[namespace, name])),
+        ));
         let message = format!("Service {namespace}/{name} of the Ingresses has no address yet; see its Events");
-        waiting = assigned.is_empty().then_some(Problem(Reason::AddressNotAssigned, message));
+        waiting = assigned
+            .is_empty()
+            .then_some(Problem(Reason::AddressNotAssigned, message));
     } else if assigned.is_empty() {
         assigned = from_settings(translation, settings)?;
     }
@@ -127,19 +154,37 @@ fn published(service: &Value) -> Vec<String> {
     let spec = &service["spec"];
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
     let choices = [
-        texts(balancers.iter().map(|entry| entry.get("ip").filter(|ip| *ip != "").unwrap_or(&entry["hostname"]))),
+        texts(
+            balancers
+                .iter()
+                .map(|entry| entry.get("ip").filter(|ip| *ip != "").unwrap_or(&entry["hostname"])),
+        ),
         texts(items(&spec["externalIPs"])),
-        texts(items(&spec["clusterIPs"]).iter().filter(|ip| spec["type"] != "LoadBalancer" && *ip != "None")),
+        texts(
+            items(&spec["clusterIPs"])
+                .iter()
+                .filter(|ip| spec["type"] != "LoadBalancer" && *ip != "None"),
+        ),
     ];
-    choices.into_iter().find(|choice| !choice.is_empty()).unwrap_or_default()
+    choices
+        .into_iter()
+        .find(|choice| !choice.is_empty())
+        .unwrap_or_default()
 }
 
 /// Compares IP addresses by value, because an IPv6 address has several spellings.
 fn first_missing<'a>(requested: &'a [String], assigned: &[String]) -> Option<&'a String> {
     let parsed = |text: &str| text.parse::<std::net::IpAddr>().map_err(|_| text.to_owned());
-    requested.iter().find(|address| assigned.iter().all(|other| parsed(other) != parsed(address)))
+    requested
+        .iter()
+        .find(|address| assigned.iter().all(|other| parsed(other) != parsed(address)))
 }
 
 fn texts<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<String> {
-    values.into_iter().filter_map(Value::as_str).filter(|address| !address.is_empty()).map(str::to_owned).collect()
+    values
+        .into_iter()
+        .filter_map(Value::as_str)
+        .filter(|address| !address.is_empty())
+        .map(str::to_owned)
+        .collect()
 }

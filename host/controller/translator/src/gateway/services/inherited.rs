@@ -38,12 +38,15 @@ impl Services {
         }
         let mut inherited = if existing["spec"]["type"] == LOAD_BALANCER {
             let record = existing["metadata"]["annotations"][RECORD].as_str();
-            record.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+            record
+                .and_then(|text| serde_json::from_str(text).ok())
+                .unwrap_or_default()
         } else {
             std::mem::take(&mut self.inherited)
         };
         if !inherited.annotations.is_empty() || !inherited.source_ranges.is_empty() {
-            self.annotations.insert(RECORD.to_owned(), json!(inherited).to_string().into());
+            self.annotations
+                .insert(RECORD.to_owned(), json!(inherited).to_string().into());
         }
         inherited.annotations.append(&mut self.annotations);
         self.annotations = inherited.annotations;
@@ -63,7 +66,9 @@ mod tests {
 
     fn services(inherited: &Value, existing: &Value) -> Services {
         let setting = json!({ "type": LOAD_BALANCER, "annotations": { "subnet": "own" }, "inherited": inherited });
-        Services::deserialize(setting).expect("a valid setting").inheriting(existing)
+        Services::deserialize(setting)
+            .expect("a valid setting")
+            .inheriting(existing)
     }
 
     #[test]
@@ -72,12 +77,18 @@ mod tests {
         let internal =
             json!({ "annotations": annotations, "source_ranges": ["10.0.0.0/8"], "load_balancer_class": "a" });
         let new = services(&internal, &json!({ "spec": { "type": "ClusterIP" } }));
-        assert_eq!([&new.annotations["scheme"], &new.annotations["subnet"]], ["internal", "own"]);
+        assert_eq!(
+            [&new.annotations["scheme"], &new.annotations["subnet"]],
+            ["internal", "own"]
+        );
         assert_eq!([&new.load_balancer_class, &new.source_ranges[0]], ["a", "10.0.0.0/8"]);
 
         let created = json!({ "metadata": { "annotations": new.annotations }, "spec": { "type": LOAD_BALANCER } });
         let later = services(&json!({}), &created);
-        assert_eq!((later.annotations, later.source_ranges), (new.annotations, new.source_ranges));
+        assert_eq!(
+            (later.annotations, later.source_ranges),
+            (new.annotations, new.source_ranges)
+        );
 
         let older = services(&internal, &json!({ "spec": { "type": LOAD_BALANCER } }));
         assert_eq!(json!(older.annotations), json!({ "subnet": "own" }));
@@ -88,6 +99,9 @@ mod tests {
     fn inherited_type_spares_an_existing_load_balancer() {
         let internal = json!({ "type": "ClusterIP" });
         assert_eq!(services(&internal, &Value::Null).kind, "ClusterIP");
-        assert_eq!(services(&internal, &json!({ "spec": { "type": LOAD_BALANCER } })).kind, LOAD_BALANCER);
+        assert_eq!(
+            services(&internal, &json!({ "spec": { "type": LOAD_BALANCER } })).kind,
+            LOAD_BALANCER
+        );
     }
 }

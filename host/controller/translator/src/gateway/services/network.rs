@@ -18,8 +18,9 @@ impl Services {
         addresses: usize,
     ) {
         let mut families = self.ip_families.clone();
-        if let Some(first) =
-            existing["ipFamilies"][0].as_str().filter(|family| families.first().is_some_and(|own| own != family))
+        if let Some(first) = existing["ipFamilies"][0]
+            .as_str()
+            .filter(|family| families.first().is_some_and(|own| own != family))
         {
             report_kept(translation, &format!("the first IP family {first}"), "ip_families");
             families.reverse();
@@ -48,8 +49,11 @@ impl Services {
             let kept = existing["loadBalancerClass"].as_str().unwrap_or_default();
             // Without the setting, an admission webhook may have chosen the class.
             if !class.is_empty() && class != kept {
-                let subject =
-                    if kept.is_empty() { "the default class".to_owned() } else { format!("the class {kept}") };
+                let subject = if kept.is_empty() {
+                    "the default class".to_owned()
+                } else {
+                    format!("the class {kept}")
+                };
                 report_kept(translation, &subject, "load_balancer_class");
             }
             class = kept;

@@ -44,9 +44,15 @@ pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
 
 /// Excludes a host that a Gateway owns from the wildcard certificates of other listeners.
 pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
-    let Some(wildcard) = parent_wildcard(name) else { return Ok(()) };
+    let Some(wildcard) = parent_wildcard(name) else {
+        return Ok(());
+    };
     for pair in closest_certificates(&listener_certificates(translation, gateway, name)?, name) {
-        GATEWAY_EXCLUSIONS.emit(translation, (&wildcard,), &MovedHost(name.to_owned(), pair.path.clone()));
+        GATEWAY_EXCLUSIONS.emit(
+            translation,
+            (&wildcard,),
+            &MovedHost(name.to_owned(), pair.path.clone()),
+        );
     }
     Ok(())
 }
@@ -57,7 +63,11 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
     let mut names = vec![name];
     if name.starts_with('*') {
         // Hosts of Ingresses can be below a wildcard, so it gets only a certificate that is valid for them.
-        names = pairs.iter().flat_map(KeyPair::names).filter(|covered| covers(name, covered)).collect();
+        names = pairs
+            .iter()
+            .flat_map(KeyPair::names)
+            .filter(|covered| covers(name, covered))
+            .collect();
         names.sort_unstable();
         names.dedup();
         names.retain(|covered| !has_narrower_claim(translation, name, covered));
@@ -82,11 +92,16 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
 /// Serves the listener's certificate for a name that the Ingresses own, if no Ingress has a certificate for it.
 pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let names: Vec<_> = [name.to_owned()].into_iter().chain(parent_wildcard(name)).collect();
-    let has_own = names.iter().any(|covered| INGRESS_CERTIFICATES.contains(translation, (covered,)));
+    let has_own = names
+        .iter()
+        .any(|covered| INGRESS_CERTIFICATES.contains(translation, (covered,)));
     // A host with a client CA may borrow the default certificate.
     let with_ca = CA_HOSTS.all(translation, (names.last().map_or(name, String::as_str),))?;
     let pairs = listener_certificates(translation, gateway, name)?;
-    let is_valid = pairs.iter().flat_map(KeyPair::names).any(|own| names.iter().any(|covered| covered == own));
+    let is_valid = pairs
+        .iter()
+        .flat_map(KeyPair::names)
+        .any(|own| names.iter().any(|covered| covered == own));
     if has_own || !is_valid || with_ca.iter().any(|ca_host| ca_host.host == name) {
         return Ok(());
     }
@@ -133,12 +148,19 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
         let hint = "list the route's hosts instead of the wildcard, or give the listener an RSA certificate";
         translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
     }
-    Ok(hosts.iter().take(MAX_EXCLUSIONS).map(|host| format!("!{host}")).collect())
+    Ok(hosts
+        .iter()
+        .take(MAX_EXCLUSIONS)
+        .map(|host| format!("!{host}"))
+        .collect())
 }
 
 /// Returns whether any object claims `name`, or a wildcard for it that is narrower than `wildcard`.
 fn has_narrower_claim(translation: &mut Translation, wildcard: &str, name: &str) -> bool {
-    with_wildcards(name).take_while(|narrower_name| narrower_name != wildcard).any(|narrower_name| {
-        ROUTE_CLAIMS.contains(translation, (&narrower_name,)) || INGRESS_CLAIMS.contains(translation, (&narrower_name,))
-    })
+    with_wildcards(name)
+        .take_while(|narrower_name| narrower_name != wildcard)
+        .any(|narrower_name| {
+            ROUTE_CLAIMS.contains(translation, (&narrower_name,))
+                || INGRESS_CLAIMS.contains(translation, (&narrower_name,))
+        })
 }

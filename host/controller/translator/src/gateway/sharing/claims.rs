@@ -93,8 +93,10 @@ pub(crate) struct IngressInput {
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = Claim::new(&metadata);
-    for name in
-        parent_names(translation, &input)?.iter().flat_map(|parent| &parent.names).filter(|name| !name.is_empty())
+    for name in parent_names(translation, &input)?
+        .iter()
+        .flat_map(|parent| &parent.names)
+        .filter(|name| !name.is_empty())
     {
         owners::CLAIMS.emit(translation, (claimed_host(name),), &claim);
         if name.starts_with('*') {
@@ -108,7 +110,14 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
     let metadata = input.metadata()?;
     let mut parents = parent_names(translation, &input)?;
     let object = format!("{} {}", input.kind(), metadata.id());
-    for ParentNames { gateway, names, takes_any_host, protected, .. } in &mut parents {
+    for ParentNames {
+        gateway,
+        names,
+        takes_any_host,
+        protected,
+        ..
+    } in &mut parents
+    {
         *takes_any_host = names.remove("");
         if *takes_any_host && names.is_empty() {
             let message = format!(
@@ -120,7 +129,13 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
         let created = metadata.created().to_owned();
         let gateway = Some(gateway.clone());
         let namespace = metadata.namespace.clone();
-        let claim = HostClaim { object: object.clone(), namespace, created, gateway, is_protected: false };
+        let claim = HostClaim {
+            object: object.clone(),
+            namespace,
+            created,
+            gateway,
+            is_protected: false,
+        };
         for name in &*names {
             if other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
                 ROUTE_CLAIMS.emit(translation, (name,), &claim);
@@ -142,22 +157,49 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, Ingress { mut met
     let annotations = metadata.take_annotations();
     let (is_protected, options) = match SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? {
         Some(summary) if summary.is_canary() => return Ok(()),
-        Some(summary) => (summary.has_own_restriction(translation, &metadata, &annotations)?, json!(summary.options)),
-        None => (has_restriction(&annotations, &translation.default_annotations()), Value::Null),
+        Some(summary) => (
+            summary.has_own_restriction(translation, &metadata, &annotations)?,
+            json!(summary.options),
+        ),
+        None => (
+            has_restriction(&annotations, &translation.default_annotations()),
+            Value::Null,
+        ),
     };
 
     let untrusted_tenants = translation.setting("untrusted_tenants")?;
-    claim_ingress_names(translation, IngressInput { metadata, spec, options, is_protected, untrusted_tenants });
+    claim_ingress_names(
+        translation,
+        IngressInput {
+            metadata,
+            spec,
+            options,
+            is_protected,
+            untrusted_tenants,
+        },
+    );
     Ok(())
 }
 
 pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressInput) {
-    let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
+    let IngressInput {
+        metadata,
+        spec,
+        options,
+        is_protected,
+        untrusted_tenants,
+    } = input;
     let mut names = ingress_names(&spec, &options);
     names.retain(|name| other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none());
     let object = format!("Ingress {}", metadata.id());
     let created = metadata.created().to_owned();
-    let claim = HostClaim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected };
+    let claim = HostClaim {
+        object,
+        namespace: metadata.namespace.clone(),
+        created,
+        gateway: None,
+        is_protected,
+    };
     for name in &names {
         INGRESS_CLAIMS.emit(translation, (name, "any"), &claim);
         INGRESS_CLAIMS.emit(translation, (name, format!("any/{}", metadata.namespace)), &claim);
@@ -190,7 +232,9 @@ pub(super) fn other_owning_namespace(
         return None;
     }
 
-    owners::OWNERS.find(translation, (claimed_host(name),)).filter(|owner| *owner != metadata.namespace)
+    owners::OWNERS
+        .find(translation, (claimed_host(name),))
+        .filter(|owner| *owner != metadata.namespace)
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
@@ -199,24 +243,37 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
     let spec = &input.item["spec"];
     // The route's own unit reports fields of the wrong type.
     let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
-    let challenges = challenge_paths(items(&spec["rules"]).iter().flat_map(|rule| match items(&rule["matches"]) {
-        [] => vec![&Value::Null],
-        matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
-    }));
+    let challenges = challenge_paths(
+        items(&spec["rules"])
+            .iter()
+            .flat_map(|rule| match items(&rule["matches"]) {
+                [] => vec![&Value::Null],
+                matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
+            }),
+    );
     let mut parents = Vec::new();
     for given in items(&spec["parentRefs"]) {
-        let Some(reference) = read::<Reference>("spec.parentRefs", given).ok().filter(Reference::is_gateway_api) else {
+        let Some(reference) = read::<Reference>("spec.parentRefs", given)
+            .ok()
+            .filter(Reference::is_gateway_api)
+        else {
             continue;
         };
-        let key = (reference.kind_or("Gateway"), reference.namespace_or(&own), &reference.name);
+        let key = (
+            reference.kind_or("Gateway"),
+            reference.namespace_or(&own),
+            &reference.name,
+        );
         let Some(parent) = PARENTS.first(translation, key)? else {
             continue;
         };
         let mut names = BTreeSet::new();
         let mut protected = BTreeSet::new();
         let kind = input.kind();
-        for listener in
-            parent.listeners.iter().filter(|listener| listener.shared && listener.is_selected(&reference, kind))
+        for listener in parent
+            .listeners
+            .iter()
+            .filter(|listener| listener.shared && listener.is_selected(&reference, kind))
         {
             if !admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
                 continue;
@@ -235,7 +292,13 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
         }
         if !names.is_empty() {
             let entry = status_entry(given, &input.settings);
-            parents.push(ParentNames { entry, gateway: parent.gateway, names, takes_any_host: false, protected });
+            parents.push(ParentNames {
+                entry,
+                gateway: parent.gateway,
+                names,
+                takes_any_host: false,
+                protected,
+            });
         }
     }
     Ok(parents)
@@ -263,15 +326,23 @@ fn has_access_control(
     if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| kind == "ListenerSet") {
         let policies = attached(translation, namespace, "Gateway", name)?;
         keys.extend(
-            policies.iter().filter(|policy| policy.section.is_empty()).map(|policy| (namespace, policy.name.clone())),
+            policies
+                .iter()
+                .filter(|policy| policy.section.is_empty())
+                .map(|policy| (namespace, policy.name.clone())),
         );
     }
     // A policy whose unit has failed emits nothing, and closes its routes.
-    Ok(keys.into_iter().any(|key| RESTRICTS_ACCESS.find(translation, key) != Some(false)))
+    Ok(keys
+        .into_iter()
+        .any(|key| RESTRICTS_ACCESS.find(translation, key) != Some(false)))
 }
 
 fn status_entry(given: &Value, settings: &GatewaySettings) -> Value {
-    let mut reference = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
+    let mut reference = Map::from_iter([
+        ("group".to_owned(), GROUP.into()),
+        ("kind".to_owned(), "Gateway".into()),
+    ]);
     reference.extend(read::<Map<String, Value>>("spec.parentRefs", given).unwrap_or_default());
     json!({ "parentRef": reference, "controllerName": settings.controller })
 }
@@ -286,17 +357,29 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
     for rule in rules {
         let host = rule["host"].as_str().unwrap_or_default();
         let paths = items(&rule["http"]["paths"]).iter().map(|path| &path["path"]);
-        let challenges = if spec["defaultBackend"].is_null() { challenge_paths(paths) } else { Vec::new() };
+        let challenges = if spec["defaultBackend"].is_null() {
+            challenge_paths(paths)
+        } else {
+            Vec::new()
+        };
         names.extend(claimed_names(host, &challenges));
         if options["www-redirect"] == true && !host.is_empty() && challenges.is_empty() {
             names.extend(claimed_names(
-                &host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned),
+                &host
+                    .strip_prefix("www.")
+                    .map_or_else(|| format!("www.{host}"), str::to_owned),
                 &[],
             ));
         }
     }
-    let others = ["host-aliases", "redirect-from"].into_iter().flat_map(|name| items(&options[name]));
-    names.extend(others.filter_map(Value::as_str).flat_map(|host| claimed_names(host, &[])));
+    let others = ["host-aliases", "redirect-from"]
+        .into_iter()
+        .flat_map(|name| items(&options[name]));
+    names.extend(
+        others
+            .filter_map(Value::as_str)
+            .flat_map(|host| claimed_names(host, &[])),
+    );
     names
 }
 
@@ -304,12 +387,18 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
 fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSet<&'a str> {
     let is_alias = |name: &str| items(&spec["rules"]).iter().all(|rule| rule["host"] != name);
     let mut names = BTreeSet::new();
-    for tls in
-        items(&spec["tls"]).iter().filter(|tls| tls["secretName"].as_str().is_some_and(|secret| !secret.is_empty()))
+    for tls in items(&spec["tls"])
+        .iter()
+        .filter(|tls| tls["secretName"].as_str().is_some_and(|secret| !secret.is_empty()))
     {
         let hosts = items(&tls["hosts"]);
         names.extend(hosts.iter().filter_map(Value::as_str));
-        names.extend(served.iter().map(String::as_str).filter(|name| hosts.is_empty() || is_alias(name)));
+        names.extend(
+            served
+                .iter()
+                .map(String::as_str)
+                .filter(|name| hosts.is_empty() || is_alias(name)),
+        );
     }
     names
 }
@@ -317,7 +406,10 @@ fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSe
 /// Returns the paths if all of them are those of ACME challenges.
 fn challenge_paths<'a>(paths: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
     let syntax = regex!(r"^/\.well-known/acme-challenge/[A-Za-z0-9_-]{1,128}$");
-    paths.map(|path| path.as_str().filter(|path| syntax.is_match(path))).collect::<Option<_>>().unwrap_or_default()
+    paths
+        .map(|path| path.as_str().filter(|path| syntax.is_match(path)))
+        .collect::<Option<_>>()
+        .unwrap_or_default()
 }
 
 pub(super) fn claimed_names(host: &str, challenges: &[&str]) -> Vec<String> {

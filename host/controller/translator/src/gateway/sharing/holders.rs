@@ -33,7 +33,9 @@ const INGRESSES: &str = "-";
 /// namespace wins even if it is newer, unless [`displaces_older_routes`] is true for it.
 pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
-    let Some(route) = ROUTE_CLAIMS.first(translation, (&name,))? else { return Ok(()) };
+    let Some(route) = ROUTE_CLAIMS.first(translation, (&name,))? else {
+        return Ok(());
+    };
 
     let host_owner = winning_ingress(translation, &name, &route)?.unwrap_or(route);
     if let Some(gateway) = &host_owner.gateway {
@@ -56,7 +58,9 @@ fn winning_ingress(translation: &mut Translation, name: &str, route: &HostClaim)
         return Ok(Some(same_host));
     }
 
-    let Some(wildcard) = parent_wildcard(name) else { return Ok(None) };
+    let Some(wildcard) = parent_wildcard(name) else {
+        return Ok(None);
+    };
     let wider = oldest_ingress_claim(translation, &wildcard, "protected")?;
     Ok(wider.filter(|wider| wider.created <= route.created))
 }
@@ -66,7 +70,10 @@ fn winning_ingress(translation: &mut Translation, name: &str, route: &HostClaim)
 fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &HostClaim) -> Result<bool> {
     let mut claims = Vec::from_iter(PROTECTED_CLAIMS.first(translation, (name,))?);
     let keys = TENANT_CLAIMS.keys(translation, (name,))?;
-    for key in keys.into_iter().filter(|(_, namespace)| *namespace != ingress.namespace) {
+    for key in keys
+        .into_iter()
+        .filter(|(_, namespace)| *namespace != ingress.namespace)
+    {
         claims.extend(TENANT_CLAIMS.first(translation, key)?);
     }
     Ok(claims.iter().any(|claim| claim.created < ingress.created))
@@ -81,7 +88,12 @@ pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput
     }
 
     for name in names {
-        if let Some(HostClaim { object, gateway: Some(gateway), .. }) = find_host_owner(translation, &name)? {
+        if let Some(HostClaim {
+            object,
+            gateway: Some(gateway),
+            ..
+        }) = find_host_owner(translation, &name)?
+        {
             let message = format!("host {name} is not served, because the older {object} has it on Gateway {gateway}");
             let hint = "remove the host from the Ingress, or from the route to move it back";
             translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
@@ -95,7 +107,9 @@ pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput
 
 /// Returns the names that an Ingress owns without serving them, and that the wildcard of another namespace's route covers.
 fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[String]) -> Result<Vec<String>> {
-    let claimed = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?.unwrap_or_default();
+    let claimed = CLAIMED_HOSTS
+        .first(translation, (&metadata.namespace, &metadata.name))?
+        .unwrap_or_default();
     let mut exposed = Vec::new();
     for name in claimed
         .iter()
@@ -119,15 +133,28 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
     let parents = ROUTE_NAMES.first(translation, (object,))?.unwrap_or_default();
     let mut gateway_owned = Vec::new();
     let mut ingress_owned = Vec::new();
-    for ParentNames { mut entry, gateway, names, takes_any_host, .. } in parents {
-        ingress_owned.extend(takes_any_host.then(|| GatewayHost { name: String::new(), gateway: gateway.clone() }));
+    for ParentNames {
+        mut entry,
+        gateway,
+        names,
+        takes_any_host,
+        ..
+    } in parents
+    {
+        ingress_owned.extend(takes_any_host.then(|| GatewayHost {
+            name: String::new(),
+            gateway: gateway.clone(),
+        }));
         let mut conflicts = Vec::new();
         for name in names {
             if !name.contains('/')
                 && other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, &name).is_none()
                 && find_host_owner(translation, &name)?.is_some_and(|host_owner| host_owner.gateway.is_none())
             {
-                ingress_owned.push(GatewayHost { name: name.clone(), gateway: gateway.clone() });
+                ingress_owned.push(GatewayHost {
+                    name: name.clone(),
+                    gateway: gateway.clone(),
+                });
             }
             match conflict(translation, &input, &metadata, &gateway, &name)? {
                 Some(message) => conflicts.push(message),
@@ -139,7 +166,10 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
         }
         if !conflicts.is_empty() {
             let mut conditions = Conditions::default();
-            conditions.add(PROGRAMMED, Some(&Problem(Reason::HostnameConflict, conflicts.join("; "))));
+            conditions.add(
+                PROGRAMMED,
+                Some(&Problem(Reason::HostnameConflict, conflicts.join("; "))),
+            );
             entry["conditions"] = json!(conditions);
             translation.status(Phase::Rendered, json!({ "parents": [entry] }));
         }
@@ -172,31 +202,48 @@ fn conflict(
     name: &str,
 ) -> Result<Option<String>> {
     if let Some(owner) = other_owning_namespace(translation, input.settings.untrusted_tenants, metadata, name) {
-        return Ok(Some(format!("host {name} belongs to the older namespace {owner}; use another host")));
+        return Ok(Some(format!(
+            "host {name} belongs to the older namespace {owner}; use another host"
+        )));
     }
-    Ok(find_host_owner(translation, name)?.filter(|host_owner| host_owner.gateway.as_deref() != Some(own)).map(
-        |host_owner| {
-            let HostClaim { object, gateway, is_protected, .. } = host_owner;
+    Ok(find_host_owner(translation, name)?
+        .filter(|host_owner| host_owner.gateway.as_deref() != Some(own))
+        .map(|host_owner| {
+            let HostClaim {
+                object,
+                gateway,
+                is_protected,
+                ..
+            } = host_owner;
             let detail = match gateway {
                 Some(gateway) => format!(" on Gateway {gateway}"),
                 None if is_protected => ", which has access control".to_owned(),
                 None => String::new(),
             };
             format!("host {name} stays with {object}{detail}; remove the host there to move it")
-        },
-    ))
+        }))
 }
 
 /// Warns if Ingresses have names that are wider or narrower than a name that the route's Gateway owns.
 fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
     let wider =
         parent_wildcard(name).map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "any"))?;
-    for (claim, rules) in
-        [(wider, "the wildcard"), (oldest_ingress_claim(translation, "", "protected")?, "the rules without a host")]
-    {
-        if let Some(HostClaim { object, is_protected, .. }) = claim {
-            let hint =
-                if is_protected { "its access control does not apply to the route; use a RoutePolicy" } else { "" };
+    for (claim, rules) in [
+        (wider, "the wildcard"),
+        (
+            oldest_ingress_claim(translation, "", "protected")?,
+            "the rules without a host",
+        ),
+    ] {
+        if let Some(HostClaim {
+            object, is_protected, ..
+        }) = claim
+        {
+            let hint = if is_protected {
+                "its access control does not apply to the route; use a RoutePolicy"
+            } else {
+                ""
+            };
             let message = format!("the route takes host {name} from {rules} of {object}");
             translation
                 .warn(&Finding::warning(Reason::RouteConflict, message, hint).with_detail(Detail::IngressOverlap));
@@ -207,8 +254,12 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
     {
         let message = format!("the hosts of Ingresses under {name}, such as {host}, stay with them");
         translation.warn(
-            &Finding::warning(Reason::RouteConflict, message, "remove a host from its Ingress to move it")
-                .with_detail(Detail::IngressOverlap),
+            &Finding::warning(
+                Reason::RouteConflict,
+                message,
+                "remove a host from its Ingress to move it",
+            )
+            .with_detail(Detail::IngressOverlap),
         );
     }
     Ok(())
@@ -218,7 +269,11 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
 /// newer Ingress cannot take the name from it.
 fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<HostClaim>> {
     let host_owner = HOST_OWNERS.first(translation, (&name,))?;
-    if name.contains('/') || host_owner.as_ref().is_some_and(|host_owner| host_owner.gateway.is_some()) {
+    if name.contains('/')
+        || host_owner
+            .as_ref()
+            .is_some_and(|host_owner| host_owner.gateway.is_some())
+    {
         return Ok(host_owner);
     }
     let mut routes = Vec::new();
@@ -230,9 +285,16 @@ fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<H
     };
     let wider =
         parent_wildcard(name).map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "any"))?;
-    let oldest =
-        oldest_ingress_claim(translation, name, "any")?.into_iter().chain(wider).map(|claim| claim.created).min();
-    Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { host_owner })
+    let oldest = oldest_ingress_claim(translation, name, "any")?
+        .into_iter()
+        .chain(wider)
+        .map(|claim| claim.created)
+        .min();
+    Ok(if oldest.is_some_and(|oldest| route.created < oldest) {
+        Some(route)
+    } else {
+        host_owner
+    })
 }
 
 /// Looks up a name and its wildcards, the narrowest first, and returns the ones that a Gateway owns.
@@ -240,8 +302,11 @@ fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<
     let mut holders = Vec::new();
     for name in with_wildcards(name) {
         let host_owner = HOST_OWNERS.first(translation, (&name,))?;
-        holders
-            .extend(host_owner.filter(|host_owner| host_owner.gateway.is_some()).map(|host_owner| (name, host_owner)));
+        holders.extend(
+            host_owner
+                .filter(|host_owner| host_owner.gateway.is_some())
+                .map(|host_owner| (name, host_owner)),
+        );
     }
     Ok(holders)
 }
@@ -253,13 +318,19 @@ fn oldest_ingress_claim(translation: &mut Translation, name: &str, which: &str) 
 
 /// Returns the wildcard with which an Ingress covers a host.
 pub(super) fn parent_wildcard(name: &str) -> Option<String> {
-    name.split_once('.').filter(|_| !name.contains(['*', '/'])).map(|(_, domain)| format!("*.{domain}"))
+    name.split_once('.')
+        .filter(|_| !name.contains(['*', '/']))
+        .map(|(_, domain)| format!("*.{domain}"))
 }
 
 /// Declares the entry that records the owner of a name.
 fn declare_owner(translation: &mut Translation, name: &str, host_owner: &str) {
     // The wildcard of an Ingress stands for one label, and that of a route for any number.
-    let domains = if host_owner == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
+    let domains = if host_owner == INGRESSES {
+        "shared-parents.map"
+    } else {
+        "shared-domains.map"
+    };
     match name.strip_prefix("*.") {
         Some(domain) => translation.map_entry(domains, domain, host_owner),
         None => translation.map_entry("shared-hosts.map", name, host_owner),

@@ -74,7 +74,10 @@ pub(super) fn protect_paths(translation: &mut Translation, name: &str, spec: &Va
     let rules = items(&spec["rules"]);
     let has_name = |rule: &Value| rule["host"].as_str().unwrap_or_default() == name;
     let is_alias = !rules.iter().any(has_name);
-    let paths = rules.iter().filter(|rule| is_alias || has_name(rule)).flat_map(|rule| items(&rule["http"]["paths"]));
+    let paths = rules
+        .iter()
+        .filter(|rule| is_alias || has_name(rule))
+        .flat_map(|rule| items(&rule["http"]["paths"]));
     let mut matches: Vec<_> = paths.map(ingress_match).collect();
     matches.extend(spec["defaultBackend"].is_object().then(Match::default));
     PROTECTED_INGRESS_PATHS.emit(translation, (name,), &matches);
@@ -88,7 +91,11 @@ fn ingress_match(path: &Value) -> Match {
         _ => PathType::Regex,
     };
     let text = path["path"].as_str().filter(|text| !text.is_empty()).unwrap_or("/");
-    Match { kind, path: text.to_owned(), ..Match::default() }
+    Match {
+        kind,
+        path: text.to_owned(),
+        ..Match::default()
+    }
 }
 
 /// Emits the hosts on which a route may serve paths although the Ingresses own them, and the route's protected matches
@@ -112,7 +119,12 @@ pub(super) fn publish_moving_hosts(
     for host in &hosts {
         let GatewayHost { name, gateway } = host;
         let has_ingress = host.has_ingress(translation, &metadata.namespace);
-        for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.is_guarded) {
+        for MovedPath {
+            matching,
+            unconditional,
+            ..
+        } in paths.iter().filter(|path| path.is_guarded)
+        {
             GUARDED_MATCHES.insert(translation, (name, gateway, match_key(matching)));
             if has_ingress && *unconditional == Some(RuleAccess::Own) {
                 PROTECTED_ROUTE_PATHS.emit(translation, (name, gateway, literal_start(&matching.path)), matching);
@@ -138,18 +150,30 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<route_model::Route>> {
     let metadata = input.metadata()?;
     let kind = input.kind();
-    let hosts = MOVING_ROUTES.first(translation, route_key(input, &metadata))?.unwrap_or_default();
+    let hosts = MOVING_ROUTES
+        .first(translation, route_key(input, &metadata))?
+        .unwrap_or_default();
     let paths = paths(translation, input, &metadata)?;
     let mut routes = Vec::new();
     for host in &hosts {
         // The frontend's rules extract the Gateway from this name. `_` is a safe separator, because no object name has
         // one.
-        let name = format!("{}/{}_{kind}_{}", metadata.namespace, host.gateway.replace('/', "_"), metadata.name);
+        let name = format!(
+            "{}/{}_{kind}_{}",
+            metadata.namespace,
+            host.gateway.replace('/', "_"),
+            metadata.name
+        );
         let mut claims = BTreeSet::new();
         // A route's access control replaces that of an Ingress only if the route's namespace has an Ingress on this
         // host.
         let has_ingress = host.has_ingress(translation, &metadata.namespace);
-        for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.unconditional.is_some()) {
+        for MovedPath {
+            matching,
+            unconditional,
+            ..
+        } in paths.iter().filter(|path| path.unconditional.is_some())
+        {
             let is_protected = has_ingress && *unconditional == Some(RuleAccess::Own);
             if !is_protected && (host.name.is_empty() || host.bypasses_access_control(translation, matching)?) {
                 continue;
@@ -157,7 +181,10 @@ pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) 
             // Only the oldest route with this match gets the entry, so `guard` is set if any of the routes protects it.
             let key = (&host.name, &host.gateway, match_key(matching));
             let guard = GUARDED_MATCHES.contains(translation, key);
-            let target = route_model::Target { guard, ..route_model::Target::new(MOVED_BACKEND) };
+            let target = route_model::Target {
+                guard,
+                ..route_model::Target::new(MOVED_BACKEND)
+            };
             let mut claimed = matching.lookup().claims();
             claimed.retain(|claim| !claims.insert(claim.clone()));
             routes.push(route_model::Route {
@@ -183,16 +210,29 @@ pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) 
 fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
     let mut rules = RULES.all(translation, route_key(input, metadata))?;
     if rules.is_empty() {
-        let kind = if input.kind() == "GRPCRoute" { RouteKind::Grpc } else { RouteKind::Http };
-        let matches = items(&input.item["spec"]["rules"]).iter().flat_map(|rule| parse_matches(rule, kind));
-        rules.push(SharedRule { matches: matches.flatten().collect(), access: RuleAccess::Own });
+        let kind = if input.kind() == "GRPCRoute" {
+            RouteKind::Grpc
+        } else {
+            RouteKind::Http
+        };
+        let matches = items(&input.item["spec"]["rules"])
+            .iter()
+            .flat_map(|rule| parse_matches(rule, kind));
+        rules.push(SharedRule {
+            matches: matches.flatten().collect(),
+            access: RuleAccess::Own,
+        });
     }
     let mut paths = BTreeMap::new();
     for SharedRule { matches, access } in rules {
         for given in matches {
             let matching = to_ingress_match(&given);
             let path = paths.entry(match_key(&matching));
-            let path = path.or_insert(MovedPath { matching, is_guarded: false, unconditional: None });
+            let path = path.or_insert(MovedPath {
+                matching,
+                is_guarded: false,
+                unconditional: None,
+            });
             path.is_guarded |= access != RuleAccess::Open;
             if given.tests.iter().all(|test| test.0 == Subject::Path) {
                 path.unconditional = Some(path.unconditional.map_or(access, |other| other.min(access)));
@@ -204,7 +244,12 @@ fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadat
 
 /// Returns the match for the same paths in the maps of the Ingresses, whose patterns are anchored only at the start.
 fn to_ingress_match(matching: &Match) -> Match {
-    let Some(whole) = matching.path_pattern() else { return Match { tests: Vec::new(), ..matching.clone() } };
+    let Some(whole) = matching.path_pattern() else {
+        return Match {
+            tests: Vec::new(),
+            ..matching.clone()
+        };
+    };
     let without_flag = whole.strip_prefix("(?i)");
     let ignore_case = without_flag.is_some();
     let text = without_flag.unwrap_or(whole);
@@ -217,15 +262,28 @@ fn to_ingress_match(matching: &Match) -> Match {
     } else {
         format!("{text}$")
     };
-    let converted = Match { kind: PathType::Regex, path, ignore_case, tests: Vec::new() };
+    let converted = Match {
+        kind: PathType::Regex,
+        path,
+        ignore_case,
+        tests: Vec::new(),
+    };
     // The Gateway gets all requests that an overlong pattern may match.
-    let wider = |_| Match { kind: PathType::Begin, path: converted.lookup().path, ..Match::default() };
+    let wider = |_| Match {
+        kind: PathType::Begin,
+        path: converted.lookup().path,
+        ..Match::default()
+    };
     converted.validate().map_or_else(wider, |()| converted.clone())
 }
 
 /// Returns the text with which all requests for a path start, in lower case, even if the path is a pattern.
 fn literal_start(path: &str) -> String {
-    let as_pattern = Match { kind: PathType::Regex, path: path.to_ascii_lowercase(), ..Match::default() };
+    let as_pattern = Match {
+        kind: PathType::Regex,
+        path: path.to_ascii_lowercase(),
+        ..Match::default()
+    };
     as_pattern.lookup().path.trim_end_matches('/').to_owned()
 }
 
@@ -235,7 +293,11 @@ fn covers(route: &Match, ingress: &Match) -> bool {
         return route.may_take(&ingress.path);
     }
     let lookup = ingress.lookup();
-    let stem = if lookup.kind == PathType::Regex { &ingress.path } else { &lookup.path };
+    let stem = if lookup.kind == PathType::Regex {
+        &ingress.path
+    } else {
+        &lookup.path
+    };
     // `Begin` itself is the widened form of an overlong pattern.
     let is_prefix = route.kind != PathType::Begin && matches!(route.lookup().kind, PathType::Prefix | PathType::Begin);
     if is_prefix && route.may_take(stem) {
@@ -248,7 +310,11 @@ fn covers(route: &Match, ingress: &Match) -> bool {
 }
 
 fn match_key(matching: &Match) -> String {
-    let path = if matching.kind == PathType::Prefix { matching.path.trim_end_matches('/') } else { &matching.path };
+    let path = if matching.kind == PathType::Prefix {
+        matching.path.trim_end_matches('/')
+    } else {
+        &matching.path
+    };
     format!("{:?}:{}:{path}", matching.kind, matching.ignore_case)
 }
 
@@ -266,8 +332,16 @@ impl SharedRule {
             true => RuleAccess::Inherited,
             false => RuleAccess::Open,
         };
-        let access = targets.iter().flatten().map(target_access).max().unwrap_or(RuleAccess::Open);
-        Self { matches: matches.to_vec(), access }
+        let access = targets
+            .iter()
+            .flatten()
+            .map(target_access)
+            .max()
+            .unwrap_or(RuleAccess::Open);
+        Self {
+            matches: matches.to_vec(),
+            access,
+        }
     }
 
     /// Records that the rule's access control comes from the route itself, and not only from its Gateway or the
@@ -311,7 +385,9 @@ impl GatewayHost {
     /// wildcard.
     fn ingress_owned_name(&self, translation: &mut Translation) -> String {
         let is_named = INGRESS_CLAIMS.contains(translation, (&self.name, "any"));
-        parent_wildcard(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
+        parent_wildcard(&self.name)
+            .filter(|_| !is_named)
+            .unwrap_or_else(|| self.name.clone())
     }
 
     fn has_ingress(&self, translation: &mut Translation, namespace: &str) -> bool {

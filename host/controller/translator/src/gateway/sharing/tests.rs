@@ -41,9 +41,11 @@ fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
 
 #[test]
 fn a_newer_protected_ingress_wins_only_in_the_namespace_of_the_route() {
-    for (namespace, created, expected) in
-        [("shop", "2025", "Ingress"), ("other", "2025", "HTTPRoute"), ("other", "2019", "Ingress")]
-    {
+    for (namespace, created, expected) in [
+        ("shop", "2025", "Ingress"),
+        ("other", "2025", "HTTPRoute"),
+        ("other", "2019", "Ingress"),
+    ] {
         let mut world = with_route("a.test");
         add_ingress(&mut world, namespace, created, "a.test");
         let host_owner = world["first _gateway-holders a.test"]["object"].as_str().unwrap();
@@ -58,9 +60,16 @@ fn a_wildcard_certificate_excludes_the_hosts_of_ingresses_up_to_a_limit() {
         json!([{ "secret": ["tls", "shop", "wide"], "path": "wide.pem", "names": ["*.test"] }]);
     for index in 0..=MAX_EXCLUSIONS {
         add_ingress(&mut world, "other", "2019", &format!("h{index}.test"));
-        let route = run(holders::route_entries, &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
+        let route = run(
+            holders::route_entries,
+            &json!({ "metadata": { "namespace": "shop", "name": "web" } }),
+            &world,
+        );
         let filters = route.calls("crt_list_entry")[0].1["sni"].as_array().unwrap().clone();
-        let is_beyond = route.calls("warn").iter().any(|(message, _)| message.to_string().contains("can replace"));
+        let is_beyond = route
+            .calls("warn")
+            .iter()
+            .any(|(message, _)| message.to_string().contains("can replace"));
         assert_eq!(is_beyond, index == MAX_EXCLUSIONS);
         assert_eq!(filters.contains(&json!(format!("!h{index}.test"))), !is_beyond);
     }
@@ -77,8 +86,15 @@ fn a_wildcard_certificate_excludes_the_hosts_of_other_listeners() {
         world[format!("first _gateway-route-claims {host}")] = world["first _gateway-route-claims *.test"].clone();
         run(holders::assign_host, &json!([host]), &world).publish(&mut world);
     }
-    let route = run(holders::route_entries, &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
-    assert_eq!(route.calls("crt_list_entry")[0].1["sni"], json!(["*.test", "!own.test"]));
+    let route = run(
+        holders::route_entries,
+        &json!({ "metadata": { "namespace": "shop", "name": "web" } }),
+        &world,
+    );
+    assert_eq!(
+        route.calls("crt_list_entry")[0].1["sni"],
+        json!(["*.test", "!own.test"])
+    );
 }
 
 /// Returns the lookup results for a host that belongs to an older Ingress in `namespace`, which has one path.
@@ -96,7 +112,9 @@ fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
 
 /// Returns the paths that the route `shop/web` takes from the Ingresses. Each rule is a match and its access.
 fn moved_paths(mut world: Value, rules: &[(Value, &str)]) -> Value {
-    let rules = rules.iter().map(|(matching, access)| json!({ "matches": [matching], "access": access }));
+    let rules = rules
+        .iter()
+        .map(|(matching, access)| json!({ "matches": [matching], "access": access }));
     world["collected _gateway-shared-rules HTTPRoute shop web"] = rules.collect();
     let route = json!({ "metadata": { "namespace": "shop", "name": "web" } });
     run(holders::route_entries, &route, &world).publish(&mut world);
@@ -123,19 +141,40 @@ fn a_namespace_without_an_ingress_takes_paths_only_if_the_holder_is_moving_too()
 
 #[test]
 fn an_open_match_waits_for_a_protected_route_that_replaces_the_ingress() {
-    for (access, expected) in [("Open", json!([])), ("Inherited", json!([])), ("Own", json!(["/a", "/a/public"]))] {
-        let rules = [(json!({ "path": "/a" }), access), (json!({ "path": "/a/public" }), "Open")];
-        assert_eq!(moved_paths(half_moved("shop", "/a", true), &rules), expected, "{access}");
+    for (access, expected) in [
+        ("Open", json!([])),
+        ("Inherited", json!([])),
+        ("Own", json!(["/a", "/a/public"])),
+    ] {
+        let rules = [
+            (json!({ "path": "/a" }), access),
+            (json!({ "path": "/a/public" }), "Open"),
+        ];
+        assert_eq!(
+            moved_paths(half_moved("shop", "/a", true), &rules),
+            expected,
+            "{access}"
+        );
     }
 }
 
 #[test]
 fn a_moved_pattern_matches_whole_paths_and_a_header_test_moves_nothing() {
     let tested = |subject: &str, text: &str| [(json!({ "tests": [[subject, "", "matches", text]] }), "Own")];
-    for (whole, expected) in [("/a/[0-9]+", "/a/[0-9]+$"), ("(?i)/a.*", "/a.*"), ("/a|/b", "/{0}(?:/a|/b)$")] {
-        assert_eq!(moved_paths(half_moved("shop", "/", false), &tested("path", whole)), json!([expected]));
+    for (whole, expected) in [
+        ("/a/[0-9]+", "/a/[0-9]+$"),
+        ("(?i)/a.*", "/a.*"),
+        ("/a|/b", "/{0}(?:/a|/b)$"),
+    ] {
+        assert_eq!(
+            moved_paths(half_moved("shop", "/", false), &tested("path", whole)),
+            json!([expected])
+        );
     }
-    assert_eq!(moved_paths(half_moved("shop", "/", false), &tested("header", "canary")), json!([]));
+    assert_eq!(
+        moved_paths(half_moved("shop", "/", false), &tested("header", "canary")),
+        json!([])
+    );
 }
 
 #[test]
@@ -153,7 +192,11 @@ fn only_an_unconditional_match_that_covers_a_protected_path_replaces_it() {
     ] {
         let rules = [(protected.clone(), "Own"), (json!({ "path": open }), "Open")];
         let paths = moved_paths(half_moved("shop", "/admin", true), &rules);
-        assert_eq!(paths.as_array().unwrap().contains(&json!(open)), is_moved, "{protected} {open}");
+        assert_eq!(
+            paths.as_array().unwrap().contains(&json!(open)),
+            is_moved,
+            "{protected} {open}"
+        );
     }
 }
 

@@ -43,15 +43,32 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
         GATEWAYS.emit(translation, (metadata.id(),), &allowed);
         (metadata.id(), ListenerOwner::from_gateway(&metadata))
     };
-    let listeners: Vec<_> =
-        spec.listeners.iter().filter(|listener| has_hosts(listener)).map(ParentListener::from_listener).collect();
+    let listeners: Vec<_> = spec
+        .listeners
+        .iter()
+        .filter(|listener| has_hosts(listener))
+        .map(ParentListener::from_listener)
+        .collect();
     for listener in &listeners {
-        ClaimPhase::EARLY.for_gateway(&gateway).add_listener(translation, &metadata.namespace, listener);
-        if let Some(wildcard) = wider_wildcards(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
-            OWN_HOSTS.emit(translation, (&gateway, listener.port.to_string(), wildcard), &listener.host);
+        ClaimPhase::EARLY
+            .for_gateway(&gateway)
+            .add_listener(translation, &metadata.namespace, listener);
+        if let Some(wildcard) = wider_wildcards(&listener.host)
+            .next()
+            .filter(|_| !listener.host.starts_with('*'))
+        {
+            OWN_HOSTS.emit(
+                translation,
+                (&gateway, listener.port.to_string(), wildcard),
+                &listener.host,
+            );
         }
     }
-    let parent = RouteParent { gateway, client: String::new(), listeners };
+    let parent = RouteParent {
+        gateway,
+        client: String::new(),
+        listeners,
+    };
     ClaimPhase::EARLY.parents.emit(translation, owner.key(), &parent);
     Ok(())
 }
@@ -68,10 +85,16 @@ pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInp
     let gateway = parent(translation, &metadata, &spec).filter(|gateway| is_tenant(gateway, &metadata.namespace));
     let Some(gateway) = gateway else { return Ok(()) };
     let gateway_claims = ClaimPhase::EARLY.for_gateway(&gateway);
-    for Listener { hostname, port, .. } in
-        spec.listeners.iter().filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
+    for Listener { hostname, port, .. } in spec
+        .listeners
+        .iter()
+        .filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
     {
-        if gateway_claims.listeners(translation, hostname)?.iter().any(|other| other.port == *port) {
+        if gateway_claims
+            .listeners(translation, hostname)?
+            .iter()
+            .any(|other| other.port == *port)
+        {
             continue;
         }
         if hostname.starts_with('*') {
@@ -92,7 +115,9 @@ pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: Ga
     let mut wider_claims = Vec::new();
     for wildcard in wider_wildcards(&name) {
         wider_claims.extend(
-            wildcard_claims(translation, gateway_claims, &wildcard)?.into_iter().map(|claim| (wildcard.clone(), claim)),
+            wildcard_claims(translation, gateway_claims, &wildcard)?
+                .into_iter()
+                .map(|claim| (wildcard.clone(), claim)),
         );
     }
     if wider_claims.is_empty() {
@@ -104,9 +129,12 @@ pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: Ga
     if name.starts_with('*') {
         claims.extend(wildcard_claims(translation, gateway_claims, &name)?);
     }
-    let Some(winner) = gateway_claims.select_winner(translation, &name, claims)? else { return Ok(()) };
-    for (wildcard, NamespaceClaim { namespace, .. }) in
-        wider_claims.iter().filter(|(_, wider_claim)| wider_claim.namespace != winner.namespace)
+    let Some(winner) = gateway_claims.select_winner(translation, &name, claims)? else {
+        return Ok(());
+    };
+    for (wildcard, NamespaceClaim { namespace, .. }) in wider_claims
+        .iter()
+        .filter(|(_, wider_claim)| wider_claim.namespace != winner.namespace)
     {
         // Compare with the wildcard's claim as it was emitted. A listener for the name itself may not allow that
         // namespace, but such a listener keeps the name's requests anyway.
@@ -179,7 +207,10 @@ fn host_conflict(
         Some(best) if best.namespace == namespace => String::new(),
         Some(best) => format!("the namespace {} has the name {host}; {NEXT_STEP}", best.namespace),
         None => {
-            format!("an earlier listener of Gateway {} has this port and host name; change it", gateway_claims.gateway)
+            format!(
+                "an earlier listener of Gateway {} has this port and host name; change it",
+                gateway_claims.gateway
+            )
         }
     })
 }

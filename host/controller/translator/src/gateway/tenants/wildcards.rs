@@ -28,7 +28,14 @@ pub(super) fn publish_wide_route(
     namespace: &str,
 ) {
     if is_wide(name) {
-        let key = (gateway, name, namespace, &listener.id, listener.mode, u8::from(listener.shared));
+        let key = (
+            gateway,
+            name,
+            namespace,
+            &listener.id,
+            listener.mode,
+            u8::from(listener.shared),
+        );
         WIDE_ROUTES.insert(translation, key);
     }
 }
@@ -39,20 +46,36 @@ pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -
     let (gateway, name): (String, String) = parse(&input.item)?;
     let mut seen = BTreeSet::new();
     for wildcard in wider_wildcards(&name).chain((!name.is_empty()).then(String::new)) {
-        if ClaimPhase::FINAL.for_gateway(&gateway).first_claim(translation, &wildcard)?.is_none() {
+        if ClaimPhase::FINAL
+            .for_gateway(&gateway)
+            .first_claim(translation, &wildcard)?
+            .is_none()
+        {
             continue;
         }
-        for is_shared in
-            [false, true].into_iter().filter(|is_shared| !is_shared || input.settings.sharing.includes(&gateway))
+        for is_shared in [false, true]
+            .into_iter()
+            .filter(|is_shared| !is_shared || input.settings.sharing.includes(&gateway))
         {
             let own = owner(translation, &gateway, &name, is_shared)?;
-            let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else { continue };
+            let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else {
+                continue;
+            };
             let routes = WIDE_ROUTES.keys(translation, (&gateway, &wildcard, &other))?;
             for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u64::from(is_shared)) {
                 if seen.insert(listener.clone()) && other != own && is_tenant(&gateway, &other) {
                     let is_http = matches!(mode, ListenerMode::Http | ListenerMode::Https);
-                    end_search(translation, &listener, &name, if is_http { "haptic-default||" } else { "none||" });
-                    WITHHELD.emit(translation, (&gateway, &wildcard, &name), &OwnedName(name.clone(), own.clone()));
+                    end_search(
+                        translation,
+                        &listener,
+                        &name,
+                        if is_http { "haptic-default||" } else { "none||" },
+                    );
+                    WITHHELD.emit(
+                        translation,
+                        (&gateway, &wildcard, &name),
+                        &OwnedName(name.clone(), own.clone()),
+                    );
                 }
             }
         }
@@ -81,19 +104,34 @@ pub(super) fn check_wide_route(
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    if !is_wide(name) || !ClaimPhase::FINAL.for_gateway(gateway).receives_requests(translation, listener, name)? {
+    if !is_wide(name)
+        || !ClaimPhase::FINAL
+            .for_gateway(gateway)
+            .receives_requests(translation, listener, name)?
+    {
         return Ok(true);
     }
     // If the unit that claims the route's names has failed, the hosts of other namespaces are not isolated from it.
     if !WIDE_ROUTES.contains(translation, (gateway, name, namespace, &listener.id)) {
-        let message = format!("host {} is skipped, because the route's names cannot be claimed", or_default(name, "*"));
-        translation.warn(&Finding::error(Reason::RouteConflict, message, "use fewer host names and parents"));
+        let message = format!(
+            "host {} is skipped, because the route's names cannot be claimed",
+            or_default(name, "*")
+        );
+        translation.warn(&Finding::error(
+            Reason::RouteConflict,
+            message,
+            "use fewer host names and parents",
+        ));
         return Ok(false);
     }
     if let Some(OwnedName(host, owner)) = WITHHELD.first(translation, (gateway, name))? {
         let message =
             format!("the route gets no requests for the hosts of other namespaces, such as {host} of {owner}");
-        translation.warn(&Finding::warning(Reason::RouteConflict, message, "list the route's own hosts"));
+        translation.warn(&Finding::warning(
+            Reason::RouteConflict,
+            message,
+            "list the route's own hosts",
+        ));
     }
     Ok(true)
 }

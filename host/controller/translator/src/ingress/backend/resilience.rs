@@ -30,16 +30,34 @@ pub(crate) fn check(given: Resilience) -> Result<Value, String> {
     let limits: [(&str, Option<u64>, RangeInclusive<u64>, &str); 3] = [
         ("slow-start", given.slow_start, 0..=HOUR, "at most 1h"),
         ("outlier-errors", given.outlier_errors, 0..=1000, "at most 1000"),
-        ("outlier-ejection-time", given.outlier_ejection_time, 1000..=HOUR, "from 1s to 1h"),
+        (
+            "outlier-ejection-time",
+            given.outlier_ejection_time,
+            1000..=HOUR,
+            "from 1s to 1h",
+        ),
     ];
-    if let Some((name, .., expected)) =
-        limits.iter().find(|(_, limit, range, _)| limit.is_some_and(|limit| !range.contains(&limit)))
+    if let Some((name, .., expected)) = limits
+        .iter()
+        .find(|(_, limit, range, _)| limit.is_some_and(|limit| !range.contains(&limit)))
     {
         return Err(format!("the option {name} must be {expected}"));
     }
-    let Resilience { slow_start, outlier_errors, outlier_ejection_time } = given;
+    let Resilience {
+        slow_start,
+        outlier_errors,
+        outlier_ejection_time,
+    } = given;
     let mut keywords = json!({});
-    add_keywords(&Options { slow_start, outlier_errors, outlier_ejection_time, ..Options::default() }, &mut keywords);
+    add_keywords(
+        &Options {
+            slow_start,
+            outlier_errors,
+            outlier_ejection_time,
+            ..Options::default()
+        },
+        &mut keywords,
+    );
     Ok(without_nulls(keywords))
 }
 
@@ -47,7 +65,9 @@ pub(crate) fn check(given: Resilience) -> Result<Value, String> {
 pub(super) fn add_keywords(options: &Options, keywords: &mut Value) {
     keywords["slowstart"] = json!(positive(options.slow_start));
     // With `service-upstream`, the cluster IP is the only server, so it must never be ejected.
-    let Some(errors) = positive(options.outlier_errors).filter(|_| !is_on(options.service_upstream)) else { return };
+    let Some(errors) = positive(options.outlier_errors).filter(|_| !is_on(options.service_upstream)) else {
+        return;
+    };
     let time = options.outlier_ejection_time.unwrap_or(DEFAULT_EJECTION_TIME);
     keywords["observe"] = "layer7".into();
     keywords["error_limit"] = errors.into();
@@ -76,7 +96,11 @@ mod tests {
 
     #[test]
     fn health_checks_end_an_ejection_no_earlier_than_its_time() {
-        let options = Options { outlier_errors: Some(5), check_interval: Some(7000), ..Options::default() };
+        let options = Options {
+            outlier_errors: Some(5),
+            check_interval: Some(7000),
+            ..Options::default()
+        };
         let mut keywords = json!({ "check": true, "inter": 7000 });
         add_keywords(&options, &mut keywords);
         assert_eq!((&keywords["inter"], &keywords["rise"]), (&json!(7000), &json!(6)));
@@ -85,7 +109,11 @@ mod tests {
     #[test]
     fn an_ejection_lasts_its_time_if_the_first_health_check_follows_at_once() {
         for (time, interval) in [(1000, 100), (1001, 101), (HOUR, 360_000)] {
-            let options = Options { outlier_errors: Some(5), outlier_ejection_time: Some(time), ..Options::default() };
+            let options = Options {
+                outlier_errors: Some(5),
+                outlier_ejection_time: Some(time),
+                ..Options::default()
+            };
             let mut keywords = json!({});
             add_keywords(&options, &mut keywords);
             let actual = ["downinter", "fastinter", "rise"].map(|keyword| keywords[keyword].as_u64());
@@ -95,7 +123,11 @@ mod tests {
 
     #[test]
     fn the_address_of_a_service_is_never_ejected() {
-        let options = Options { outlier_errors: Some(5), service_upstream: Some(true), ..Options::default() };
+        let options = Options {
+            outlier_errors: Some(5),
+            service_upstream: Some(true),
+            ..Options::default()
+        };
         let mut keywords = json!({});
         add_keywords(&options, &mut keywords);
         assert_eq!(without_nulls(keywords), json!({}));
@@ -103,7 +135,10 @@ mod tests {
 
     #[test]
     fn rejects_an_ejection_time_below_a_second() {
-        let given = Resilience { outlier_ejection_time: Some(30), ..Resilience::default() };
+        let given = Resilience {
+            outlier_ejection_time: Some(30),
+            ..Resilience::default()
+        };
         assert!(check(given).is_err());
     }
 }

@@ -72,7 +72,14 @@ impl<'a> IngressAnnotations<'a> {
         if summary.has(|options| options.like_nginx) {
             marks = HostMarks::read(translation, &metadata.namespace, ingress.spec)?;
         }
-        Ok(Self { summary: IngressSummary { policies: policies.named.clone(), ..summary }, policies, marks })
+        Ok(Self {
+            summary: IngressSummary {
+                policies: policies.named.clone(),
+                ..summary
+            },
+            policies,
+            marks,
+        })
     }
 
     pub(super) fn apply(
@@ -81,7 +88,11 @@ impl<'a> IngressAnnotations<'a> {
         path_closer: &IngressPathCloser<'_>,
         allowed: AllowedFeatures,
     ) -> Result<AppliedAnnotations> {
-        let Self { summary, policies, marks } = self;
+        let Self {
+            summary,
+            policies,
+            marks,
+        } = self;
         let annotations = path_closer.annotations;
         translation.option_fields.clone_from(&summary.fields);
         // This comes first, so that a protected Ingress is closed if any later step fails.
@@ -94,7 +105,11 @@ impl<'a> IngressAnnotations<'a> {
 
         let mut is_closed = summary.closed || policies.is_closed;
         is_closed |= unhandled::report(translation, annotations, &summary.handled)?;
-        let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
+        let basic = if is_closed {
+            None
+        } else {
+            read_or_close(translation, annotations, &summary, allowed)?
+        };
         let is_closed = basic.is_none();
         let mut backend = basic.unwrap_or_default();
         backend.secret_fields = secret_fields(&summary, annotations);
@@ -132,7 +147,15 @@ impl<'a> IngressAnnotations<'a> {
             marks,
             keeps_options: false,
         });
-        Ok(AppliedAnnotations { context, is_closed, is_canary, is_like_nginx, backend, passthrough, haproxy })
+        Ok(AppliedAnnotations {
+            context,
+            is_closed,
+            is_canary,
+            is_like_nginx,
+            backend,
+            passthrough,
+            haproxy,
+        })
     }
 }
 
@@ -161,13 +184,17 @@ fn read_or_close(
     match read_basic(translation, annotations, allowed) {
         result if !summary.protected || summary.passthrough.is_some() => result.map(Some).map_err(Stop::Failed),
         Err(finding) => {
-            translation.warn(&Finding { message: format!("{FIELD} is skipped: {}", finding.message), ..finding });
+            translation.warn(&Finding {
+                message: format!("{FIELD} is skipped: {}", finding.message),
+                ..finding
+            });
             Ok(None)
         }
         Ok(backend) => {
             let rules = BackendRules::for_backend(&backend, HaproxyVersion::default());
-            let printed =
-                translation.try_part(PartLabel::new(FIELD), |translation| check_printable(translation, &rules))?;
+            let printed = translation.try_part(PartLabel::new(FIELD), |translation| {
+                check_printable(translation, &rules)
+            })?;
             Ok(printed.map(|()| backend))
         }
     }
@@ -192,19 +219,29 @@ fn read_basic(
     }
     let read = basic::parse(annotations);
     read.warnings.iter().for_each(|finding| translation.warn(finding));
-    let given =
-        |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|value| !value.is_null() && *value != "");
+    let given = |name: &str| {
+        annotations
+            .get(&format!("haptic.rs/{name}"))
+            .filter(|value| !value.is_null() && *value != "")
+    };
     if let Some(error) = read.policy_error {
         return Err(error);
     } else if read.policy.contains_key("passthrough") && !allowed.passthrough {
         let hint = "load the library ssl and set extraContext.tls_passthrough";
-        return Err(Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint)
-            .at_annotation("haptic.rs/tls-passthrough"));
+        return Err(
+            Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint)
+                .at_annotation("haptic.rs/tls-passthrough"),
+        );
     } else if given("backend-snippet").is_some() && !allowed.directives {
         let message = "the setting untrusted_tenants does not allow haptic.rs/backend-snippet";
         return Err(Finding::invalid(message, "remove the annotation").at_annotation("haptic.rs/backend-snippet"));
     }
-    let timeout = |kind| read.timeouts.iter().find(|(known, _)| *known == kind).map(|(_, time)| time.clone());
+    let timeout = |kind| {
+        read.timeouts
+            .iter()
+            .find(|(known, _)| *known == kind)
+            .map(|(_, time)| time.clone())
+    };
     let rules = Options {
         timeout_server: timeout("server"),
         timeout_connect: timeout("connect"),
@@ -214,8 +251,16 @@ fn read_basic(
     };
     Ok(Backend {
         balance: Some(read.balance),
-        policy: read.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect(),
-        keywords: read.has_check.then(|| ("check".to_owned(), true.into())).into_iter().collect(),
+        policy: read
+            .policy
+            .into_iter()
+            .map(|(field, text)| (field.to_owned(), text.into()))
+            .collect(),
+        keywords: read
+            .has_check
+            .then(|| ("check".to_owned(), true.into()))
+            .into_iter()
+            .collect(),
         rules: (!rules.is_empty()).then(|| Box::new(rules)),
         ..Backend::default()
     })

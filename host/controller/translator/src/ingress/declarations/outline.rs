@@ -21,8 +21,14 @@ pub(super) fn build(
 ) -> Result<Value> {
     let defaults: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     let route_defaults = ingress_defaults::all(translation)?;
-    let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([own]);
-    let roles = used.flat_map(Options::names).filter_map(|name| Some((option_role(&name)?, name)));
+    let used = plan
+        .paths
+        .iter()
+        .filter_map(|path| path.target.as_ref()?.options.as_ref())
+        .chain([own]);
+    let roles = used
+        .flat_map(Options::names)
+        .filter_map(|name| Some((option_role(&name)?, name)));
     Ok(json!({
         "plan": plan,
         "plain": own,

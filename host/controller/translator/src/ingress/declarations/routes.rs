@@ -90,30 +90,65 @@ fn encode(
     route: &PartialRoute,
     target: Target,
 ) -> std::result::Result<Vec<EntryGroup>, Finding> {
-    let PartialRoute { name, hosts, matching, claimed, yields } = route.clone();
+    let PartialRoute {
+        name,
+        hosts,
+        matching,
+        claimed,
+        yields,
+    } = route.clone();
     let targets = vec![target];
     let checks = Vec::new();
-    let mut route = Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields };
-    encoder.groups(translation, &mut route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))
+    let mut route = Route {
+        name,
+        hosts,
+        listener: None,
+        matching,
+        targets,
+        checks,
+        shared: false,
+        claimed,
+        yields,
+    };
+    encoder
+        .groups(translation, &mut route)
+        .map_err(|problem| Finding::invalid(problem, FIX_ROUTE))
 }
 
 // === impl RouteBuilder ===
 
 impl<'a> RouteBuilder<'a> {
     pub(super) fn new(metadata: &'a Metadata, applied: &'a AppliedAnnotations, encoder: Encoder) -> Self {
-        Self { metadata, applied, encoder, positions: BTreeMap::new(), backends: Vec::new(), parts: Vec::new() }
+        Self {
+            metadata,
+            applied,
+            encoder,
+            positions: BTreeMap::new(),
+            backends: Vec::new(),
+            parts: Vec::new(),
+        }
     }
 
     pub(super) fn add_plan(&mut self, translation: &mut Translation, Plan { paths, annotated }: Plan) -> Result<()> {
         let mut bytes = 0;
         for path in paths {
             let routed = self.route(translation, &path, annotated.as_ref());
-            bytes += routed.iter().flat_map(|(_, groups)| groups).map(EntryGroup::value_bytes).sum::<usize>();
+            bytes += routed
+                .iter()
+                .flat_map(|(_, groups)| groups)
+                .map(EntryGroup::value_bytes)
+                .sum::<usize>();
             if bytes > MAX_BYTES {
                 let message = format!("the settings of all paths need more than {MAX_BYTES} bytes");
                 return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
             }
-            let PlannedPath { field, route, path, target, .. } = path;
+            let PlannedPath {
+                field,
+                route,
+                path,
+                target,
+                ..
+            } = path;
             let closing = target.map(|target| ClosedFallback {
                 route,
                 path,
@@ -129,7 +164,11 @@ impl<'a> RouteBuilder<'a> {
         for route in annotated.routes {
             let entries = self.encoder.groups_or_closed(translation, &route.to_string())?;
             let field = format!("the implicit route for {}", to_text(&route["hosts"][0]));
-            self.parts.push(Part { field, entries, ..Part::default() });
+            self.parts.push(Part {
+                field,
+                entries,
+                ..Part::default()
+            });
         }
         Ok(())
     }
@@ -156,10 +195,17 @@ impl<'a> RouteBuilder<'a> {
     /// Declares each backend and each part alone. A part is skipped if one of its backends has failed.
     pub(super) fn declare(self, translation: &mut Translation) -> Result<()> {
         let mut is_declared = Vec::new();
-        for UsedBackend { backend, field, service_field, .. } in self.backends {
+        for UsedBackend {
+            backend,
+            field,
+            service_field,
+            ..
+        } in self.backends
+        {
             let label = PartLabel::new(field).at(service_field);
-            let declared = translation
-                .try_part(label, |translation| declaration::declare(translation, backend, BackendOwner::Ingress))?;
+            let declared = translation.try_part(label, |translation| {
+                declaration::declare(translation, backend, BackendOwner::Ingress)
+            })?;
             is_declared.push(declared.is_some());
         }
 
@@ -179,7 +225,11 @@ impl<'a> RouteBuilder<'a> {
     fn add_backend_settings(&self, translation: &mut Translation) {
         for UsedBackend { backend, .. } in &self.backends {
             let given = |field| backend.policy.get(field).and_then(Value::as_str);
-            let redirect = if backend.kind == BackendKind::Misdirected { Some("true") } else { given("redirect") };
+            let redirect = if backend.kind == BackendKind::Misdirected {
+                Some("true")
+            } else {
+                given("redirect")
+            };
             for (map, value) in [("https-redirect.map", redirect), ("hsts.map", given("hsts"))] {
                 if let Some(value) = value {
                     translation.map_entry(map, &backend.name, value);
@@ -191,20 +241,38 @@ impl<'a> RouteBuilder<'a> {
     fn add_part(&mut self, field: String, routed: PartResult, closing: Option<ClosedFallback>) {
         let part = match routed {
             Ok((backends, entries)) => {
-                let backends = backends.into_iter().map(|backend| self.backend_position(backend, &field)).collect();
-                Part { backends, entries, ..Part::default() }
+                let backends = backends
+                    .into_iter()
+                    .map(|backend| self.backend_position(backend, &field))
+                    .collect();
+                Part {
+                    backends,
+                    entries,
+                    ..Part::default()
+                }
             }
-            Err(problem) => Part { problem: Some(problem), ..Part::default() },
+            Err(problem) => Part {
+                problem: Some(problem),
+                ..Part::default()
+            },
         };
         self.parts.push(Part { field, closing, ..part });
     }
 
     fn backend_position(&mut self, backend: Backend, field: &str) -> usize {
-        let position = *self.positions.entry(backend.name.clone()).or_insert(self.backends.len());
+        let position = *self
+            .positions
+            .entry(backend.name.clone())
+            .or_insert(self.backends.len());
         match self.backends.get_mut(position) {
             None => {
                 let service_field = service_field(field, backend.kind);
-                self.backends.push(UsedBackend { backend, field: field.to_owned(), service_field, is_shared: false });
+                self.backends.push(UsedBackend {
+                    backend,
+                    field: field.to_owned(),
+                    service_field,
+                    is_shared: false,
+                });
             }
             Some(used) if !used.is_shared && used.field != field => {
                 used.field.push_str(", like each other path with its backend,");
@@ -238,11 +306,10 @@ impl<'a> RouteBuilder<'a> {
         let service = ServiceRef::parse(&path.backend)
             .ok_or_else(|| Finding::invalid("a backend of an Ingress must be a Service", "set backend.service"))?;
         let Some((own, annotated, index)) = planned else {
-            let misdirected = self
-                .applied
-                .passthrough
-                .as_ref()
-                .map(|_| Backend { kind: BackendKind::Misdirected, ..Backend::default() });
+            let misdirected = self.applied.passthrough.as_ref().map(|_| Backend {
+                kind: BackendKind::Misdirected,
+                ..Backend::default()
+            });
             let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.applied.backend.clone()));
             return Ok((Target::new(&backend.name), vec![backend]));
         };
@@ -251,7 +318,9 @@ impl<'a> RouteBuilder<'a> {
         };
         let mut target = annotated.targets[index].clone();
         let mut backends = vec![with_variant(&service, own.variant)];
-        target.backend.clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
+        target
+            .backend
+            .clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
         if let Some(((service, variant), canary)) = own.canary.as_ref().zip(target.policy.canary.as_mut()) {
             backends.push(with_variant(service, *variant));
             canary.backend.clone_from(&backends[1].name);
@@ -261,8 +330,21 @@ impl<'a> RouteBuilder<'a> {
 
     /// Returns a backend of an Ingress with options. Its settings cannot change at run time, so they are part of its name.
     fn with_variant(&self, service: &ServiceRef, variant: Option<&BackendVariant>) -> Backend {
-        let mut backend = self.backend(service, Backend { policy: OptionMap::new(), ..self.applied.backend.clone() });
-        let Some(BackendVariant { balance, policy, keywords, rules, directives, is_upstream }) = variant.cloned()
+        let mut backend = self.backend(
+            service,
+            Backend {
+                policy: OptionMap::new(),
+                ..self.applied.backend.clone()
+            },
+        );
+        let Some(BackendVariant {
+            balance,
+            policy,
+            keywords,
+            rules,
+            directives,
+            is_upstream,
+        }) = variant.cloned()
         else {
             return backend;
         };
@@ -273,7 +355,14 @@ impl<'a> RouteBuilder<'a> {
         let kind = BackendKind::Timed;
         let balance = Some(balance);
         let policy = into_map(policy);
-        let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
+        let mut backend = Backend {
+            kind,
+            balance,
+            policy,
+            directives,
+            is_upstream,
+            ..backend
+        };
         let rules = BackendRules::for_backend(&backend, self.applied.haproxy);
         let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);
         backend.name.extend([":", &text::digest(&settings.to_string(), 4)[..3]]);
@@ -281,9 +370,16 @@ impl<'a> RouteBuilder<'a> {
     }
 
     fn backend(&self, service: &ServiceRef, settings: Backend) -> Backend {
-        let Metadata { namespace, name: ingress, .. } = self.metadata;
-        let port =
-            service.port.get("name").filter(|name| !name.is_null() && *name != "").unwrap_or(&service.port["number"]);
+        let Metadata {
+            namespace,
+            name: ingress,
+            ..
+        } = self.metadata;
+        let port = service
+            .port
+            .get("name")
+            .filter(|name| !name.is_null() && *name != "")
+            .unwrap_or(&service.port["number"]);
         let name_with = |ingress: &str| [namespace, ingress, &service.name, &to_text(port)].join("_");
         let mut name = name_with(ingress);
         if name.len() > MAX_NAME {
@@ -294,7 +390,13 @@ impl<'a> RouteBuilder<'a> {
                 text::digest(ingress, 32)
             )));
         }
-        Backend { name, namespace: namespace.clone(), service: service.name.clone(), port: port.clone(), ..settings }
+        Backend {
+            name,
+            namespace: namespace.clone(),
+            service: service.name.clone(),
+            port: port.clone(),
+            ..settings
+        }
     }
 }
 
@@ -330,7 +432,11 @@ impl ClosedFallback {
         // The path's match is unknown, so everything below its literal start is closed.
         if self.is_guarded && !self.route.hosts.is_empty() {
             for host in &self.route.hosts {
-                close_route(translation, namespace, ClosedRequests::Prefix { host, path: &self.path });
+                close_route(
+                    translation,
+                    namespace,
+                    ClosedRequests::Prefix { host, path: &self.path },
+                );
                 guard_all_spellings(translation, host);
             }
             translation.warn(&closed_routes());

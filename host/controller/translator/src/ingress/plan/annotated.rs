@@ -68,23 +68,39 @@ pub(super) fn translate(
     let mut main = ScopedOptions::new(summary.options.unwrap_or(summary.own));
     main.options.default_backend_for_all.take_if(|_| !shares_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
-    let wanted = main.options.host_aliases.iter().flatten().filter(|alias| !own_hosts.contains(alias)).cloned();
+    let wanted = main
+        .options
+        .host_aliases
+        .iter()
+        .flatten()
+        .filter(|alias| !own_hosts.contains(alias))
+        .cloned();
     let aliases = if own_hosts.iter().any(|host| !host.is_empty()) {
         hosts.filter_available(translation, wanted)?
     } else {
         Vec::new()
     };
-    let references = References { namespace: &metadata.namespace };
+    let references = References {
+        namespace: &metadata.namespace,
+    };
     let names = [&*own_hosts, &aliases].concat();
     let is_closed = summary.closed || context.is_closed;
-    let checks =
-        if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.options)? };
+    let checks = if is_closed {
+        None
+    } else {
+        IngressChecks::declare(translation, metadata, &summary.policies, &main.options)?
+    };
     let mut resolve = |scope: &mut ScopedOptions, is_closed: bool| -> Result<()> {
-        let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
+        let Some(checks) = checks.as_ref().filter(|_| !is_closed) else {
+            return Ok(());
+        };
         checks.protect_headers(translation, &mut scope.options);
         let resolved = references.resolve(translation, &scope.options, &names)?;
         if !resolved.is_closed && scope.store_lists(translation, references)? {
-            scope.resolved = Some(ResolvedReferences { checks: checks.own.clone(), ..resolved });
+            scope.resolved = Some(ResolvedReferences {
+                checks: checks.own.clone(),
+                ..resolved
+            });
             scope.copy_steps = crate::translation::copy_steps(spec.paths().count() + own_hosts.len(), &scope.options);
         }
         Ok(())
@@ -116,7 +132,10 @@ pub(super) fn translate(
     translation.spend_comparisons(path_count, compared)?;
 
     let listed = paths::list(spec, Some(&main.options), &context.marks);
-    let matches: Vec<_> = listed.iter().filter_map(|path| Some((path.host.as_deref()?, &path.matching))).collect();
+    let matches: Vec<_> = listed
+        .iter()
+        .filter_map(|path| Some((path.host.as_deref()?, &path.matching)))
+        .collect();
     if checks.own.iter().any(|check| check.callback.is_some()) {
         translation.spend_patterns(matches.iter().map(|(_, matching)| *matching))?;
     }
@@ -135,7 +154,10 @@ pub(super) fn translate(
         translation.warn(&guards::closed_routes());
     }
     planner.finish(translation, &main)?;
-    Ok(Plan { paths, annotated: Some(planner.annotated) })
+    Ok(Plan {
+        paths,
+        annotated: Some(planner.annotated),
+    })
 }
 
 /// Returns the position of an item, and appends it unless it is among the last eight. That is enough, because paths
@@ -152,15 +174,26 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 
 impl ScopedOptions {
     fn new(options: Options) -> Self {
-        Self { options, written_lists: Options::default(), resolved: None, copy_steps: 0 }
+        Self {
+            options,
+            written_lists: Options::default(),
+            resolved: None,
+            copy_steps: 0,
+        }
     }
 
     /// Replaces address lists with references, once for all paths. Returns false after a finding if one is unusable.
     fn store_lists(&mut self, translation: &mut Translation, references: References<'_>) -> Result<bool> {
-        let Some(replaced) = address_lists::store_long(translation, &mut self.options)? else { return Ok(false) };
+        let Some(replaced) = address_lists::store_long(translation, &mut self.options)? else {
+            return Ok(false);
+        };
         self.written_lists = replaced;
-        self.written_lists.allow_list_config_map.clone_from(&self.options.allow_list_config_map);
-        self.written_lists.deny_list_config_map.clone_from(&self.options.deny_list_config_map);
+        self.written_lists
+            .allow_list_config_map
+            .clone_from(&self.options.allow_list_config_map);
+        self.written_lists
+            .deny_list_config_map
+            .clone_from(&self.options.deny_list_config_map);
         config_maps::resolve(translation, references, &mut self.options, Loader::SharedUnit)
     }
 
@@ -199,7 +232,10 @@ impl Planner<'_> {
         }
         target.is_guarded =
             self.is_protected || scope.resolved.is_none() || self.marks.has_snippet(path.host.as_deref());
-        let mut planned = PlannedPath { target: Some(target), ..PlannedPath::new(translation, path) };
+        let mut planned = PlannedPath {
+            target: Some(target),
+            ..PlannedPath::new(translation, path)
+        };
         planned.route.name = self.metadata.id();
         planned.route.hosts = names;
         Ok(planned)
@@ -237,13 +273,23 @@ impl Planner<'_> {
         };
         if is_on(options.like_nginx) && canary_path.is_some_and(|canary_path| is_down(&canary_path.service)) {
             // The canary keeps its backend, so that its first pod needs no reload.
-            canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
+            canary = Some(Options {
+                canary_affinity: Some(false),
+                ..Options::default()
+            });
         }
-        let fallback = resolved.fallback.clone().filter(|_| service.as_ref().is_some_and(is_down));
+        let fallback = resolved
+            .fallback
+            .clone()
+            .filter(|_| service.as_ref().is_some_and(is_down));
         let (mut target, findings) = target::build_for_path(&target::TargetInput {
             options,
             references: resolved,
-            path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
+            path: target::Path {
+                text: &path.text,
+                matching: &path.matching,
+                is_prefix: path.path_type == "Prefix",
+            },
             service: service.as_ref(),
             canary: canary.as_ref(),
             is_protected: self.is_protected,
@@ -271,7 +317,13 @@ impl Planner<'_> {
         let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));
         let options = self.keeps_options.then(|| scope.as_written(options));
-        let mut planned = PathTarget { index, variant, fallback, options, ..PathTarget::default() };
+        let mut planned = PathTarget {
+            index,
+            variant,
+            fallback,
+            options,
+            ..PathTarget::default()
+        };
         if let Some(canary_path) = canary_path {
             let mut options = scope.options.clone();
             options.overlay(canary_path.options.only(|name| BALANCE_OPTIONS.contains(&name)));

@@ -19,7 +19,10 @@ pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
     let matching = &mut path.matching;
     let is_plain =
         matches!(matching.kind, PathType::Prefix | PathType::Begin | PathType::Exact) && !matching.ignore_case;
-    let stem = matching.path.strip_suffix('/').filter(|stem| is_plain && !stem.is_empty() && !stem.ends_with('/'));
+    let stem = matching
+        .path
+        .strip_suffix('/')
+        .filter(|stem| is_plain && !stem.is_empty() && !stem.ends_with('/'));
     let stem = text::encode_path(stem.filter(|_| path.problem.is_none())?);
     if matching.kind == PathType::Prefix {
         matching.kind = PathType::Begin;
@@ -30,8 +33,15 @@ pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
 /// Returns the route that redirects `stem` to `stem/`. `path_target` is the target of the path with the slash.
 pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, path_target: &Target) -> Value {
     let text = format!("{}/$is_args$args", stem.replace('$', "$$"));
-    let policy = Policy { rules: vec![Rule::Return { status: 301, text }], ..Policy::default() };
-    let mut target = Target { policy, guard: path_target.restricts_access(), ..Target::new(NO_BACKEND) };
+    let policy = Policy {
+        rules: vec![Rule::Return { status: 301, text }],
+        ..Policy::default()
+    };
+    let mut target = Target {
+        policy,
+        guard: path_target.restricts_access(),
+        ..Target::new(NO_BACKEND)
+    };
     target.filters.hsts.clone_from(&path_target.filters.hsts);
     target.filters.nginx.clone_from(&path_target.filters.nginx);
     // An exact path would win over the prefixes of other Ingresses. This is a prefix without the paths below it.

@@ -31,7 +31,10 @@ impl KeyErrors {
             let source = Digest::from_bytes(source);
             let error = match (previous.remove(&source), error) {
                 (Some(known), _) if known.since.elapsed() < UPDATE_INTERVAL => Some(known),
-                (_, Some(message)) => Some(KeyError { message, since: Instant::now() }),
+                (_, Some(message)) => Some(KeyError {
+                    message,
+                    since: Instant::now(),
+                }),
                 (known, None) => known,
             };
             self.0.extend(error.map(|error| (source, error)));

@@ -44,7 +44,11 @@ fn invalid() -> io::Error {
 async fn read_line(input: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     input.take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await?;
-    if line.ends_with(b"\r\n") { Ok(line) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    if line.ends_with(b"\r\n") {
+        Ok(line)
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
 }
 
 fn header<'a>(head: &'a [u8], name: &str) -> Option<&'a str> {
@@ -67,9 +71,13 @@ impl BufferedRequest {
             head.extend(read_line(input).await?);
         }
         let instructions: Vec<_> = header(&head, INSTRUCTIONS).unwrap_or_default().split('|').collect();
-        let [limit, tenant, ticket, socket] = instructions[..] else { return Err(invalid().into()) };
+        let [limit, tenant, ticket, socket] = instructions[..] else {
+            return Err(invalid().into());
+        };
         let limit: usize = limit.parse().map_err(|_| invalid())?;
-        let length = header(&head, "content-length").map_or(Ok(0), str::parse::<u64>).map_err(|_| invalid())?;
+        let length = header(&head, "content-length")
+            .map_or(Ok(0), str::parse::<u64>)
+            .map_err(|_| invalid())?;
         let mut request = Self {
             ticket: ticket.to_owned(),
             return_socket: socket.to_owned(),
@@ -88,7 +96,9 @@ impl BufferedRequest {
         }
         while request.is_chunked && !request.is_complete && request.body.len() <= limit {
             let line = read_line(input).await?;
-            let size = str::from_utf8(line.trim_ascii()).ok().and_then(|size| usize::from_str_radix(size, 16).ok());
+            let size = str::from_utf8(line.trim_ascii())
+                .ok()
+                .and_then(|size| usize::from_str_radix(size, 16).ok());
             let size = size.ok_or_else(invalid)?;
             request.is_complete = size == 0;
             let wanted = size.min(limit + 1 - request.body.len());
@@ -180,9 +190,21 @@ mod tests {
         for (framing, sent, body, is_complete, relayed) in [
             (&*format!("{length}: 4"), "abcd", "abcd", true, "abcd"),
             (&format!("{length}: 5"), "abcde", "abcd", false, "abcde"),
-            (chunked, "1\r\na\r\n6\r\nbcdefg\r\n0\r\n\r\n", "abcde", false, "7\r\nabcdefg\r\n0\r\n\r\n"),
+            (
+                chunked,
+                "1\r\na\r\n6\r\nbcdefg\r\n0\r\n\r\n",
+                "abcde",
+                false,
+                "7\r\nabcdefg\r\n0\r\n\r\n",
+            ),
             (chunked, "0\r\n\r\n", "", true, "0\r\n\r\n"),
-            (chunked, "1\r\na\r\n3\r\nbcd\r\n0\r\nt: 1\r\n\r\n", "abcd", true, "4\r\nabcd\r\n0\r\nt: 1\r\n\r\n"),
+            (
+                chunked,
+                "1\r\na\r\n3\r\nbcd\r\n0\r\nt: 1\r\n\r\n",
+                "abcd",
+                true,
+                "4\r\nabcd\r\n0\r\nt: 1\r\n\r\n",
+            ),
             (
                 chunked,
                 "4\r\nabcd\r\n1\r\ne\r\n1\r\nf\r\n0\r\n\r\n",
@@ -195,10 +217,19 @@ mod tests {
             let text = format!("{head}{sent}");
             let mut output = Vec::new();
             let mut input = text.as_bytes();
-            let mut request = BufferedRequest::read(&mut input, &FairBudget::new(1 << 20)).await.unwrap();
-            assert_eq!((&request.body[..], request.is_complete), (body.as_bytes(), is_complete), "{sent}");
+            let mut request = BufferedRequest::read(&mut input, &FairBudget::new(1 << 20))
+                .await
+                .unwrap();
+            assert_eq!(
+                (&request.body[..], request.is_complete),
+                (body.as_bytes(), is_complete),
+                "{sent}"
+            );
             request.write(&mut output).await.unwrap();
-            assert_eq!(String::from_utf8([&output, input].concat()).unwrap(), format!("{head}{relayed}"));
+            assert_eq!(
+                String::from_utf8([&output, input].concat()).unwrap(),
+                format!("{head}{relayed}")
+            );
         }
     }
 }

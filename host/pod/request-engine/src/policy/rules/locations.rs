@@ -35,7 +35,9 @@ impl<'a> PolicyEvaluation<'a> {
                 chain.push(location);
             }
             for depth in (settled..=chain.len() - usize::from(chain.last().is_some_and(is_exact))).rev() {
-                let is_final = chain.get(depth).is_some_and(|location| location.matching != LocationMatch::Prefix);
+                let is_final = chain
+                    .get(depth)
+                    .is_some_and(|location| location.matching != LocationMatch::Prefix);
                 if !is_final && let Some(location) = self.first_pattern(parent(&chain[..depth]))? {
                     chain.truncate(depth);
                     chain.push(location);

@@ -49,8 +49,16 @@ pub(super) fn confine(root: &Path, directory: &Path, limits: &ConfigCheckLimits)
         (Resource::Fsize, 0),
         (Resource::Core, 0),
     ] {
-        let maximum = rustix::process::getrlimit(resource).maximum.map_or(maximum, |hard| hard.min(maximum));
-        setrlimit(resource, Rlimit { current: Some(maximum), maximum: Some(maximum) })?;
+        let maximum = rustix::process::getrlimit(resource)
+            .maximum
+            .map_or(maximum, |hard| hard.min(maximum));
+        setrlimit(
+            resource,
+            Rlimit {
+                current: Some(maximum),
+                maximum: Some(maximum),
+            },
+        )?;
     }
     Ok(())
 }
@@ -76,7 +84,10 @@ fn denied_calls() -> Rules {
     };
     let rule = |conditions| vec![SeccompRule::new(conditions).expect("the rule has a condition")];
     let families = [libc::AF_UNIX, libc::AF_INET, libc::AF_INET6];
-    rules.insert(libc::SYS_socket, rule(families.map(|family| first_argument(SeccompCmpOp::Ne, family)).to_vec()));
+    rules.insert(
+        libc::SYS_socket,
+        rule(families.map(|family| first_argument(SeccompCmpOp::Ne, family)).to_vec()),
+    );
     let thread = SeccompCmpOp::MaskedEq(u64::from(libc::CLONE_THREAD.cast_unsigned()));
     rules.insert(libc::SYS_clone, rule(vec![first_argument(thread, 0)]));
     #[cfg(target_arch = "x86_64")]

@@ -22,7 +22,12 @@ const AF_INET6: u8 = 10;
 pub(super) fn configure(addresses: impl IntoIterator<Item = IpAddr>) -> io::Result<()> {
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, None)?;
     // `struct ifinfomsg`: the family and type, the index, the flags and the mask of the flags to change.
-    request(&socket, RTM_NEWLINK, 0, &[0, INDEX, IFF_UP, IFF_UP].map(u32::to_ne_bytes).concat())?;
+    request(
+        &socket,
+        RTM_NEWLINK,
+        0,
+        &[0, INDEX, IFF_UP, IFF_UP].map(u32::to_ne_bytes).concat(),
+    )?;
     for address in addresses.into_iter().map(|address| address.to_canonical()) {
         let (family, length, octets) = match address {
             _ if address.is_loopback() => continue,

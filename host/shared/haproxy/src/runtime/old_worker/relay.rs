@@ -32,16 +32,29 @@ pub(super) struct Relay {
 /// A change to one entry.
 #[derive(Clone, Copy)]
 pub(super) enum Edit<'a> {
-    Add { map: &'a FilePath, key: &'a str, value: &'a str },
-    Set { map: &'a FilePath, key: &'a str, value: &'a str },
-    Delete { map: &'a FilePath, key: &'a str },
+    Add {
+        map: &'a FilePath,
+        key: &'a str,
+        value: &'a str,
+    },
+    Set {
+        map: &'a FilePath,
+        key: &'a str,
+        value: &'a str,
+    },
+    Delete {
+        map: &'a FilePath,
+        key: &'a str,
+    },
 }
 
 // === impl Relay ===
 
 impl Relay {
     pub(super) async fn loaded_maps(&self) -> Result<Vec<FilePath>, RuntimeError> {
-        Ok(response::names_in_parentheses(&self.query("show map".to_owned(), "# id").await?))
+        Ok(response::names_in_parentheses(
+            &self.query("show map".to_owned(), "# id").await?,
+        ))
     }
 
     /// Returns the entries of a map, each on a line as `ADDRESS KEY VALUE`.
@@ -112,12 +125,22 @@ impl Relay {
         };
         timeout(self.timeout, exchange)
             .await
-            .map_err(|_| RuntimeError::Timeout { socket: self.socket.clone(), limit: self.timeout })?
-            .map_err(|source| RuntimeError::Socket { socket: self.socket.clone(), source })?;
+            .map_err(|_| RuntimeError::Timeout {
+                socket: self.socket.clone(),
+                limit: self.timeout,
+            })?
+            .map_err(|source| RuntimeError::Socket {
+                socket: self.socket.clone(),
+                source,
+            })?;
         let responses = response::frames(&String::from_utf8_lossy(&text));
         if responses.len() != commands.len() {
             let first = response::without_entry(&commands[0]).to_owned();
-            return Err(RuntimeError::Unframed { expected: commands.len(), got: responses.len(), first });
+            return Err(RuntimeError::Unframed {
+                expected: commands.len(),
+                got: responses.len(),
+                first,
+            });
         }
         Ok(responses)
     }

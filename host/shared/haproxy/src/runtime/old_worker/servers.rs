@@ -31,13 +31,20 @@ struct Changes {
 ///
 /// A rejected command is only logged. Stopping the worker instead would close the streams of all other backends.
 pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(), RuntimeError> {
-    let mut queries: Vec<_> = wanted.keys().filter_map(|name| check_token(name).ok()).map(show_servers).collect();
+    let mut queries: Vec<_> = wanted
+        .keys()
+        .filter_map(|name| check_token(name).ok())
+        .map(show_servers)
+        .collect();
     if queries.is_empty() {
         return Ok(());
     }
     queries.push(SET_SERVER.to_owned());
     let mut responses = relay.attempt(&queries).await?;
-    if !responses.pop().is_some_and(|response| response.text.starts_with("usage:")) {
+    if !responses
+        .pop()
+        .is_some_and(|response| response.text.starts_with("usage:"))
+    {
         warn!(
             worker = relay.pid,
             "an old worker keeps its servers, because it lacks Lua or an earlier agent started HAProxy"
@@ -45,14 +52,24 @@ pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(),
         return Ok(());
     }
     // The response for a missing backend has another format.
-    let queried = wanted.iter().filter(|(name, _)| check_token(name).is_ok()).zip(&responses);
+    let queried = wanted
+        .iter()
+        .filter(|(name, _)| check_token(name).is_ok())
+        .zip(&responses);
     let known = queried.filter_map(|(backend, response)| Some((backend, parse_state(&response.text)?)));
-    let changes: Vec<_> = known.map(|((backend, servers), held)| Changes::between(backend, &held, servers)).collect();
+    let changes: Vec<_> = known
+        .map(|((backend, servers), held)| Changes::between(backend, &held, servers))
+        .collect();
     let additions: Vec<_> = changes.iter().flat_map(|change| change.additions.clone()).collect();
     let mut responses = relay.attempt(&additions).await?;
     let mut rest = responses.as_slice();
     let mut removals = Vec::new();
-    for Changes { additions, removals: own, is_served } in changes {
+    for Changes {
+        additions,
+        removals: own,
+        is_served,
+    } in changes
+    {
         let (results, later) = rest.split_at(additions.len());
         rest = later;
         // Servers that the worker cannot replace, for example for lack of their CA, are better than none.
@@ -61,10 +78,15 @@ pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(),
         }
     }
     responses.extend(relay.attempt(&removals).await?);
-    if let Some(response) =
-        responses.iter().find(|response| !response.is_empty() && !response.text.ends_with("New server registered."))
+    if let Some(response) = responses
+        .iter()
+        .find(|response| !response.is_empty() && !response.text.ends_with("New server registered."))
     {
-        warn!(worker = relay.pid, response = response.text, "an old worker rejected a change of its servers");
+        warn!(
+            worker = relay.pid,
+            response = response.text,
+            "an old worker rejected a change of its servers"
+        );
     }
     Ok(())
 }
@@ -80,13 +102,24 @@ impl Changes {
         let set = |name: &str, weight, state: ServerState| format!("{SET_SERVER} {backend} {name} {weight} {state}");
         let mut unused = HashMap::<_, Vec<_>>::new();
         for (_, server) in held {
-            unused.entry((server.address.map(|address| address.to_canonical()), server.port)).or_default().push(server);
+            unused
+                .entry((server.address.map(|address| address.to_canonical()), server.port))
+                .or_default()
+                .push(server);
         }
         // The worker deletes no servers, so their number makes a name unique.
         let mut changes = Self::default();
         let mut count = held.len();
         for server in wanted {
-            let ServerRecord { address: ServerAddress::Ip(address), port, weight, .. } = *server else { continue };
+            let ServerRecord {
+                address: ServerAddress::Ip(address),
+                port,
+                weight,
+                ..
+            } = *server
+            else {
+                continue;
+            };
             match unused.get_mut(&(Some(address.to_canonical()), port)).and_then(Vec::pop) {
                 Some(known) if (known.weight, known.state) == (weight, ServerState::Ready) => changes.is_served = true,
                 Some(known) => changes.additions.push(set(&known.name, weight, ServerState::Ready)),
@@ -103,13 +136,22 @@ impl Changes {
                         keywords,
                     };
                     // A server that no command can express is reported as missing by the second one.
-                    changes.additions.extend(simple(&add).into_iter().flatten().flatten().map(|command| command.line));
-                    changes.additions.push(set(check_token(&name).unwrap_or("-"), weight, ServerState::Ready));
+                    changes
+                        .additions
+                        .extend(simple(&add).into_iter().flatten().flatten().map(|command| command.line));
+                    changes
+                        .additions
+                        .push(set(check_token(&name).unwrap_or("-"), weight, ServerState::Ready));
                 }
             }
         }
-        let removed = unused.into_values().flatten().filter(|server| server.state != ServerState::Maint);
-        changes.removals = removed.map(|server| set(&server.name, server.weight, ServerState::Maint)).collect();
+        let removed = unused
+            .into_values()
+            .flatten()
+            .filter(|server| server.state != ServerState::Maint);
+        changes.removals = removed
+            .map(|server| set(&server.name, server.weight, ServerState::Maint))
+            .collect();
         changes
     }
 }

@@ -28,7 +28,9 @@ const CLOSED: u16 = 403;
 fn configured(object: &mut Value) {
     enable_webhook(object);
     if object["kind"] == "HAProxyTemplateConfig" {
-        let libraries = object["spec"]["libraryRefs"].as_array_mut().expect("the example has libraries");
+        let libraries = object["spec"]["libraryRefs"]
+            .as_array_mut()
+            .expect("the example has libraries");
         libraries.push(json!({ "name": "annotations", "bundled": true }));
     }
     if object["kind"] == "Deployment" && object["metadata"]["name"] == "haproxy" {
@@ -56,11 +58,24 @@ async fn routes_stay_protected_without_their_policies() -> Result<()> {
 
     // The installation has never had the CRD, and the Ingress comes first, as with Helm.
     stack.wait_for_condition("Degraded", &["False "]).await?;
-    webhook.register(&env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?, "Fail").await?;
-    let naming = |policy: &str| env.manifest(&ingress("named", "named.localhost", "/", &[(ANNOTATION, policy)], "web"));
+    webhook
+        .register(&env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?, "Fail")
+        .await?;
+    let naming = |policy: &str| {
+        env.manifest(&ingress(
+            "named",
+            "named.localhost",
+            "/",
+            &[(ANNOTATION, policy)],
+            "web",
+        ))
+    };
     webhook.wait_until_enforced(&naming("Not a name")?[0]).await?;
     let written = webhook.kubectl(&["create"], &naming("named")?).await?;
-    ensure!(written.accepted && written.text.contains("does not exist"), "{written:?}");
+    ensure!(
+        written.accepted && written.text.contains("does not exist"),
+        "{written:?}"
+    );
     wait_for_status(address, "named", CLOSED).await;
     // The controllers restart below, and the webhook would deny writes meanwhile.
     webhook.unregister().await?;
@@ -74,13 +89,20 @@ async fn routes_stay_protected_without_their_policies() -> Result<()> {
     for name in ["named", "targeted", "deleted", "released"] {
         apply_policy(&stack, name).await?;
         if name != "named" {
-            env.apply_text(&ingress(name, &format!("{name}.localhost"), "/", &[], "web")).await?;
+            env.apply_text(&ingress(name, &format!("{name}.localhost"), "/", &[], "web"))
+                .await?;
         }
         wait_for_status(address, name, PROTECTED).await;
     }
     let lists_ingress =
         |policy: &Value| (policy["status"]["ancestors"][0]["ancestorRef"]["name"] == "named").then_some(());
-    env.objects.until((ROUTE_POLICY, env.shop(), "named"), "the Ingress as an ancestor", lists_ingress).await?;
+    env.objects
+        .until(
+            (ROUTE_POLICY, env.shop(), "named"),
+            "the Ingress as an ancestor",
+            lists_ingress,
+        )
+        .await?;
     env.objects.delete(ROUTE_POLICY, env.shop(), "deleted").await?;
     wait_for_status(address, "deleted", 200).await;
 
@@ -110,7 +132,11 @@ async fn lose_and_restore(stack: &Stack, address: SocketAddr, definition: &Value
     let lease = env.watch_lease(LEASE_NAME);
     let leader = lease.until("a leader", |state| state.holder.clone()).await?;
     env.signal(&leader, "haptic", Signal::TERM).await?;
-    lease.until("another leader", |state| state.holder.clone().filter(|holder| *holder != leader)).await?;
+    lease
+        .until("another leader", |state| {
+            state.holder.clone().filter(|holder| *holder != leader)
+        })
+        .await?;
     stack.add_route("failover", "failover.localhost").await?;
     for replicas in [0, 1] {
         env.scale("haptic", replicas).await?;
@@ -124,9 +150,13 @@ async fn lose_and_restore(stack: &Stack, address: SocketAddr, definition: &Value
     for name in ["named", "targeted"] {
         apply_policy(stack, name).await?;
     }
-    stack.wait_for_condition("Degraded", &["True WatchFailing", "(1, ", "/released", "are stored in"]).await?;
+    stack
+        .wait_for_condition("Degraded", &["True WatchFailing", "(1, ", "/released", "are stored in"])
+        .await?;
     assert_eq!(get(address, "released.localhost", "/").await?.status, PROTECTED);
-    env.objects.delete(SECRET, env.system(), "shop-retained-objects").await?;
+    env.objects
+        .delete(SECRET, env.system(), "shop-retained-objects")
+        .await?;
     wait_for_status(address, "released", 200).await;
     stack.wait_for_condition("Degraded", &["False "]).await
 }
@@ -145,7 +175,12 @@ async fn stay_protected(address: SocketAddr, is_done: &AtomicBool) -> Result<()>
 
 async fn install(stack: &Stack, definition: &Value) -> Result<()> {
     stack.env.objects.apply(definition).await?;
-    stack.env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", DEFINITION]).await.map(drop)
+    stack
+        .env
+        .cluster()
+        .kubectl(&["wait", "--for=condition=Established", "crd", DEFINITION])
+        .await
+        .map(drop)
 }
 
 /// Creates a policy for the Ingress of the same name. Only the policy `named` has no target.
@@ -162,6 +197,11 @@ async fn apply_policy(stack: &Stack, name: &str) -> Result<()> {
 
 async fn wait_for_status(address: SocketAddr, name: &str, status: u16) {
     let host = format!("{name}.localhost");
-    let has_status = async || get(address, &host, "/").await.ok().filter(|response| response.status == status);
+    let has_status = async || {
+        get(address, &host, "/")
+            .await
+            .ok()
+            .filter(|response| response.status == status)
+    };
     eventually(&format!("{status} from {host}"), has_status).await;
 }

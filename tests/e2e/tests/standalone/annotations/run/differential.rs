@@ -52,14 +52,27 @@ type Observations = BTreeMap<Subject, String>;
 /// The values that a race decides in both versions.
 const RACES: &[Race] = &[
     // With TLS 1.3, a backend can reject a missing client certificate before or after HAProxy has sent the request.
-    Race { case: "ingress-nginx-backends.yaml:backend-tls", aspect: "status", values: ["{502}", "{503}"] },
+    Race {
+        case: "ingress-nginx-backends.yaml:backend-tls",
+        aspect: "status",
+        values: ["{502}", "{503}"],
+    },
     // The 413 has HAProxy's page if the hop responds, and a text if it resets the stream first.
-    Race { case: "", aspect: "page of 413", values: ["text/html 106 no-cache", "text/plain 52 "] },
+    Race {
+        case: "",
+        aspect: "page of 413",
+        values: ["text/html 106 no-cache", "text/plain 52 "],
+    },
 ];
 /// The headers that describe a page of HAProxy.
 const PAGE_HEADERS: [&str; 3] = ["content-type", "content-length", "cache-control"];
 /// The files that run without a long run or `HAPTIC_CASES`.
-const SAMPLE: [&str; 4] = ["native-access", "native-routing", "ingress-nginx-paths", "ingress-nginx-headers"];
+const SAMPLE: [&str; 4] = [
+    "native-access",
+    "native-routing",
+    "ingress-nginx-paths",
+    "ingress-nginx-headers",
+];
 /// The headers whose values depend on the time or the request.
 const IGNORED_HEADERS: [&str; 5] = [ID_HEADER, "date", "retry-after", "ratelimit-reset", "x-ratelimit-reset"];
 /// The words of the cases in which chance selects the endpoint. Only their statuses are compared.
@@ -96,7 +109,11 @@ async fn compare_cases(hooks: Hooks) -> Result<()> {
         }
     }
     ensure!(count > 0, "HAPTIC_CASES={} selects no case", selection());
-    ensure!(differences.is_empty(), "these results differ from those of the release:\n{}", differences.join("\n"));
+    ensure!(
+        differences.is_empty(),
+        "these results differ from those of the release:\n{}",
+        differences.join("\n")
+    );
     Ok(())
 }
 
@@ -129,11 +146,21 @@ async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks
     stage.shop.use_bundled_libraries()?;
 
     let mut results = Vec::new();
-    for (binary, options) in [("the checkout", RunOptions::default()), ("the release", RunOptions::previous_release())]
-    {
+    for (binary, options) in [
+        ("the checkout", RunOptions::default()),
+        ("the release", RunOptions::previous_release()),
+    ] {
         let haptic = Haptic::start(&stage.shop, haproxy, options)?;
-        let mut run = Run { stage, haptic, cases, variants, plan: Value::Null };
-        run.wait_for(Step::All).await.with_context(|| format!("deploy with the binary of {binary}"))?;
+        let mut run = Run {
+            stage,
+            haptic,
+            cases,
+            variants,
+            plan: Value::Null,
+        };
+        run.wait_for(Step::All)
+            .await
+            .with_context(|| format!("deploy with the binary of {binary}"))?;
         results.push(run.observe().await);
         run.haptic.stop().await;
         drop(run.haptic);
@@ -149,18 +176,28 @@ fn differences(current: &Observations, released: &Observations) -> Vec<String> {
     for subject in current.keys().chain(released.keys()).collect::<BTreeSet<_>>() {
         let Subject { case, request, aspect } = subject;
         let [now, before] = [current, released].map(|all| all.get(subject).map_or("absent", String::as_str));
-        let mut races = RACES.iter().filter(|race| case.starts_with(race.case) && aspect == race.aspect);
+        let mut races = RACES
+            .iter()
+            .filter(|race| case.starts_with(race.case) && aspect == race.aspect);
         let is_race = races.any(|race| race.values.contains(&now) && race.values.contains(&before));
         if now != before && !is_race {
-            differences.push(format!("{case}: {request}: {aspect} was {before:.200}, and is {now:.200}"));
+            differences.push(format!(
+                "{case}: {request}: {aspect} was {before:.200}, and is {now:.200}"
+            ));
         }
     }
     differences
 }
 
 fn headers(side: &str, message: &Message) -> Vec<(String, String)> {
-    let names = message.headers.iter().map(|(name, _)| name.as_str()).filter(|name| !IGNORED_HEADERS.contains(name));
-    names.map(|name| (format!("{side} {name}"), message.header(name).unwrap_or_default())).collect()
+    let names = message
+        .headers
+        .iter()
+        .map(|(name, _)| name.as_str())
+        .filter(|name| !IGNORED_HEADERS.contains(name));
+    names
+        .map(|name| (format!("{side} {name}"), message.header(name).unwrap_or_default()))
+        .collect()
 }
 
 // === impl Run ===
@@ -168,7 +205,12 @@ fn headers(side: &str, message: &Message) -> Vec<(String, String)> {
 impl Run<'_> {
     async fn observe(&self) -> Observations {
         let cases = self.cases.iter().map(|prepared| self.observe_case(prepared));
-        stream::iter(cases).buffer_unordered(PARALLEL_CASES).concat().await.into_iter().collect()
+        stream::iter(cases)
+            .buffer_unordered(PARALLEL_CASES)
+            .concat()
+            .await
+            .into_iter()
+            .collect()
     }
 
     async fn observe_case(&self, prepared: &Prepared<'_>) -> Vec<(Subject, String)> {
@@ -185,7 +227,13 @@ impl Run<'_> {
                 let host = request.host.as_deref().unwrap_or(&default_host);
                 for path in request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice) {
                     for variant in wanted.apply(request, path) {
-                        let call = Call { request, variant, host, path, namespace: &source.namespace };
+                        let call = Call {
+                            request,
+                            variant,
+                            host,
+                            path,
+                            namespace: &source.namespace,
+                        };
                         let exchanges = self.send(&call, prepared.proxy, &mut client).await;
                         let statuses: BTreeSet<_> = exchanges.iter().map(|exchange| exchange.status).collect();
                         let mut aspects = vec![("status".to_owned(), format!("{statuses:?}"))];
@@ -194,7 +242,11 @@ impl Run<'_> {
                         }
                         let name = format!("round {round}, request {number} ({variant} {path:.200})");
                         observations.extend(aspects.into_iter().map(|(aspect, value)| {
-                            let subject = Subject { case: source.label.clone(), request: name.clone(), aspect };
+                            let subject = Subject {
+                                case: source.label.clone(),
+                                request: name.clone(),
+                                aspect,
+                            };
                             (subject, VARYING.replace_all(&value, "<varies>").into_owned())
                         }));
                     }
@@ -217,7 +269,10 @@ impl Run<'_> {
             let is_original =
                 |seen: &Seen| role == Role::Auth || seen.request.header("user-agent").as_deref() != Some("HAProxy");
             if let Some(seen) = exchange.seen(&self.stage, role).into_iter().max_by_key(is_original) {
-                aspects.push((format!("{side} request"), format!("{} at {}", seen.request.start_line, seen.server)));
+                aspects.push((
+                    format!("{side} request"),
+                    format!("{} at {}", seen.request.start_line, seen.server),
+                ));
                 aspects.push((format!("{side} body"), format!("{} bytes", seen.body_bytes)));
                 aspects.extend(headers(side, &seen.request));
             }

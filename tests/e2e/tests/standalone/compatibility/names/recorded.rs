@@ -28,7 +28,9 @@ fn checkout() -> PathBuf {
 
 fn check(list: &str, current: BTreeSet<String>) -> Result<()> {
     assert_kept(list, &current);
-    let Some(directory) = env::var_os(RECORD_TO) else { return Ok(()) };
+    let Some(directory) = env::var_os(RECORD_TO) else {
+        return Ok(());
+    };
     let text: String = current.iter().map(|name| format!("{name}\n")).collect();
     fs::write(PathBuf::from(directory).join(list), text).with_context(|| format!("write {list}"))
 }
@@ -37,7 +39,9 @@ fn check(list: &str, current: BTreeSet<String>) -> Result<()> {
 fn field_names(prefix: &str, schema: &Value) -> Vec<String> {
     let mut names = Vec::new();
     for field in schema::fields(schema) {
-        let values = strings(&field.schema["enum"]).map(str::to_owned).chain(words_in_any_case(field.schema));
+        let values = strings(&field.schema["enum"])
+            .map(str::to_owned)
+            .chain(words_in_any_case(field.schema));
         names.extend(values.map(|value| format!("{prefix} {}={value}", field.path)));
         names.push(format!("{prefix} {}", field.path));
     }
@@ -46,11 +50,18 @@ fn field_names(prefix: &str, schema: &Value) -> Vec<String> {
 
 /// Returns the words of a field whose only rule accepts them in any letter case.
 fn words_in_any_case(schema: &Value) -> Vec<String> {
-    let rules = schema["x-kubernetes-validations"].as_array().filter(|rules| rules.len() == 1);
+    let rules = schema["x-kubernetes-validations"]
+        .as_array()
+        .filter(|rules| rules.len() == 1);
     let words = rules.and_then(|rules| text(&rules[0]["rule"]).strip_prefix(r"self.matches(r'''^\s*(?:(?i:"));
     let words = words.and_then(|words| words.strip_suffix(r"))\s*$''')"));
-    let words = words.into_iter().flat_map(|words| words.split('|')).map(|word| word.replace('\\', ""));
-    words.flat_map(|word| [word.to_uppercase(), word[..1].to_uppercase() + &word[1..], word]).collect()
+    let words = words
+        .into_iter()
+        .flat_map(|words| words.split('|'))
+        .map(|word| word.replace('\\', ""));
+    words
+        .flat_map(|word| [word.to_uppercase(), word[..1].to_uppercase() + &word[1..], word])
+        .collect()
 }
 
 #[test]
@@ -59,7 +70,10 @@ fn commands_and_flags_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     for command in help::commands(&binary())? {
         for argument in &command.arguments {
-            let flags: Vec<_> = argument.flags().map(|flag| format!("{} {flag}", command.name)).collect();
+            let flags: Vec<_> = argument
+                .flags()
+                .map(|flag| format!("{} {flag}", command.name))
+                .collect();
             let owner = flags.last().unwrap_or(&command.name);
             names.extend(argument.values.iter().map(|(value, _)| format!("{owner} {value}")));
             names.extend(flags);
@@ -101,8 +115,14 @@ fn chart_values_are_kept() -> Result<()> {
 #[ignore = "make test-proxy, core"]
 fn template_functions_are_kept() -> Result<()> {
     let found = templates::names()?;
-    let kinds = [("global", found.globals), ("filter", found.filters), ("test", found.tests)];
-    let names = kinds.iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name}")));
+    let kinds = [
+        ("global", found.globals),
+        ("filter", found.filters),
+        ("test", found.tests),
+    ];
+    let names = kinds
+        .iter()
+        .flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name}")));
     check("templates.txt", names.collect())
 }
 
@@ -129,9 +149,15 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
             // A setting without a default is only in the schema.
             let schema = &spec["extraContextSchema"][setting];
             let declared = schema["properties"].as_object().into_iter().flat_map(Map::keys);
-            names.extend(keys.chain(declared).map(|key| format!("{name} setting {setting}.{key}")));
+            names.extend(
+                keys.chain(declared)
+                    .map(|key| format!("{name} setting {setting}.{key}")),
+            );
         }
-        for vocabulary in spec["extraContext"]["annotation_vocabularies"].as_object().into_iter().flat_map(Map::values)
+        for vocabulary in spec["extraContext"]["annotation_vocabularies"]
+            .as_object()
+            .into_iter()
+            .flat_map(Map::values)
         {
             for prefix in strings(&vocabulary["prefixes"]) {
                 let keys = vocabulary["keys"].as_object().into_iter().flat_map(Map::keys);
@@ -142,14 +168,27 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     }
 
     let public = public_names(&checkout())?;
-    names.extend(public.replaceable.iter().chain(&public.includable).map(|name| format!("public {name}")));
+    names.extend(
+        public
+            .replaceable
+            .iter()
+            .chain(&public.includable)
+            .map(|name| format!("public {name}")),
+    );
 
     // A hook counts only if a snippet that is added to it reaches haproxy.cfg.
     hooks.retain(|hook| !hook.starts_with('_'));
     let marker = |hook: &str| format!("# added to {hook}\n");
-    let snippets = hooks.iter().map(|hook| (format!("{hook}/99-test"), json!({ "template": marker(hook) })));
+    let snippets = hooks
+        .iter()
+        .map(|hook| (format!("{hook}/99-test"), json!({ "template": marker(hook) })));
     let output = render(&checkout(), snippets.collect(), &[])?;
-    names.extend(hooks.iter().filter(|hook| output.contains(&marker(hook))).map(|hook| format!("hook {hook}")));
+    names.extend(
+        hooks
+            .iter()
+            .filter(|hook| output.contains(&marker(hook)))
+            .map(|hook| format!("hook {hook}")),
+    );
     check("libraries.txt", names)
 }
 
@@ -159,10 +198,17 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
 fn annotations_keep_their_effect() -> Result<()> {
     let plain = render(&checkout(), json!({}), &[])?;
     for (_, line) in releases::names("annotations.txt") {
-        let (annotation, effect) = line.split_once(" => ").with_context(|| format!("`{line}` has no effect"))?;
-        let annotation = annotation.split_once(": ").with_context(|| format!("`{line}` has no value"))?;
+        let (annotation, effect) = line
+            .split_once(" => ")
+            .with_context(|| format!("`{line}` has no effect"))?;
+        let annotation = annotation
+            .split_once(": ")
+            .with_context(|| format!("`{line}` has no value"))?;
         let output = render(&checkout(), json!({}), &[annotation])?;
-        assert!(output.matches(effect).count() > plain.matches(effect).count(), "{line}\n{output}");
+        assert!(
+            output.matches(effect).count() > plain.matches(effect).count(),
+            "{line}\n{output}"
+        );
     }
     Ok(())
 }
@@ -189,15 +235,24 @@ async fn metric_label_values_are_kept() -> Result<()> {
 async fn http_routes_are_kept() -> Result<()> {
     let listeners = Listeners::start().await?;
     for (_, line) in releases::names("routes.txt") {
-        let [listener, method, path] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("invalid route: {line}") };
+        let [listener, method, path] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("invalid route: {line}")
+        };
         // Without this check, a listener that responds to every path would pass.
-        assert_eq!(listeners.get(listener, "/no-such-route").await?.status, 404, "{listener}");
+        assert_eq!(
+            listeners.get(listener, "/no-such-route").await?.status,
+            404,
+            "{listener}"
+        );
         let response = listeners.get(listener, path).await.with_context(|| line.clone())?;
         if method == "GET" {
             assert!(![404, 405].contains(&response.status), "{line}: {response:?}");
         } else {
             // The response to a GET request lists the methods that the route accepts.
-            assert!(response.header("allow").is_some_and(|allowed| allowed.contains(method)), "{line}: {response:?}");
+            assert!(
+                response.header("allow").is_some_and(|allowed| allowed.contains(method)),
+                "{line}: {response:?}"
+            );
         }
     }
     Ok(())

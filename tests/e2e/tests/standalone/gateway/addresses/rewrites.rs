@@ -35,9 +35,15 @@ async fn only_moved_paths_get_the_guards_of_ingresses(haproxy: HaproxyBuild) -> 
         let guarded = format!("{prefix}/admin");
         assert_eq!(result(&shop, "half.test", &open).await?, "new-1", "{open}");
         assert_eq!(result(&shop, "half.test", &guarded).await?, "403", "{guarded}");
-        let over_http2 = shop.curl_tls("half.test", &guarded).arguments(&["--http2"]).send().await?;
+        let over_http2 = shop
+            .curl_tls("half.test", &guarded)
+            .arguments(&["--http2"])
+            .send()
+            .await?;
         assert_eq!(over_http2.status, 403, "{guarded}");
-        let on_own_address = Curl::new(address(&shop, PORT), &format!("http://half.test{guarded}")).send().await?;
+        let on_own_address = Curl::new(address(&shop, PORT), &format!("http://half.test{guarded}"))
+            .send()
+            .await?;
         assert_eq!(on_own_address.served_by(), Some("new-1"), "{guarded}");
     }
     Ok(())

@@ -54,7 +54,11 @@ impl Scripted {
     /// Returns the requests for a path, once all of them have ended.
     pub(super) async fn finished(&self, path: &str) -> Vec<Attempt> {
         eventually(&format!("the end of all requests for {path}"), async || {
-            self.attempts.lock().get(path).filter(|all| all.iter().all(|attempt| !attempt.is_open)).cloned()
+            self.attempts
+                .lock()
+                .get(path)
+                .filter(|all| all.iter().all(|attempt| !attempt.is_open))
+                .cloned()
         })
         .await
     }
@@ -66,11 +70,18 @@ async fn serve(mut stream: BufReader<TcpStream>, attempts: Attempts) -> Result<(
     let index = {
         let mut attempts = attempts.lock();
         let earlier = attempts.entry(path.clone()).or_default();
-        earlier.push(Attempt { time: Instant::now(), head: head.clone(), is_open: true });
+        earlier.push(Attempt {
+            time: Instant::now(),
+            head: head.clone(),
+            is_open: true,
+        });
         earlier.len() - 1
     };
-    let step =
-        path.rsplit('/').next().and_then(|script| script.split(',').take(index + 1).last()).context("no step")?;
+    let step = path
+        .rsplit('/')
+        .next()
+        .and_then(|script| script.split(',').take(index + 1).last())
+        .context("no step")?;
     let result = respond(stream, &head, step).await;
     attempts.lock().entry(path).and_modify(|all| all[index].is_open = false);
     result
@@ -83,7 +94,10 @@ async fn respond(mut stream: BufReader<TcpStream>, head: &str, step: &str) -> Re
         read_until(&mut stream, "0\r\n\r\n").await?;
     }
     let complete = |status, body: &str| {
-        format!("HTTP/1.1 {status} \r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+        format!(
+            "HTTP/1.1 {status} \r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
     };
     let response = match step {
         "reset" => return Ok(()),

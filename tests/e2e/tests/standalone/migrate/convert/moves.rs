@@ -17,7 +17,10 @@ fn document(objects: &[Value], arguments: &[&str]) -> Result<Value> {
 }
 
 fn converted_objects(document: &Value) -> Vec<Value> {
-    items(&document["converted"]).flat_map(|converted| items(&converted["objects"])).cloned().collect()
+    items(&document["converted"])
+        .flat_map(|converted| items(&converted["objects"]))
+        .cloned()
+        .collect()
 }
 
 fn sources(document: &Value) -> Vec<&str> {
@@ -42,9 +45,21 @@ fn the_ingresses_of_another_class_are_converted_only_on_request() -> Result<()> 
         ingress_with_class("wiki", "internal"),
     ];
     assert_eq!(sources(&document(&objects, &[])?), ["Ingress shop/web"]);
-    assert_eq!(sources(&document(&objects, &["--class", "internal"])?), ["Ingress shop/payroll", "Ingress shop/wiki"]);
-    let ambiguous = convert(&[ingress_with_class("web", "public"), ingress_with_class("payroll", "internal")], &[])?;
-    assert!(ambiguous.code == 2 && ambiguous.err.contains("--class"), "{ambiguous:?}");
+    assert_eq!(
+        sources(&document(&objects, &["--class", "internal"])?),
+        ["Ingress shop/payroll", "Ingress shop/wiki"]
+    );
+    let ambiguous = convert(
+        &[
+            ingress_with_class("web", "public"),
+            ingress_with_class("payroll", "internal"),
+        ],
+        &[],
+    )?;
+    assert!(
+        ambiguous.code == 2 && ambiguous.err.contains("--class"),
+        "{ambiguous:?}"
+    );
     Ok(())
 }
 
@@ -65,8 +80,21 @@ fn an_ingress_that_a_controller_owns_is_skipped() -> Result<()> {
 fn partial_input_is_not_called_exact() -> Result<()> {
     let output = convert(&[with_tls(on_own_host("web", &[]), "web.example")], &[])?;
     assert!(output.code == 0 && !output.err.contains("exactly"), "{output:?}");
-    for part in ["ConfigMap", "RoutePolicies", "IngressClass", "routes", "shop/tls", "shop/web"] {
-        assert!(output.out.lines().any(|line| line.starts_with("# NOT CHECKED") && line.contains(part)), "{part}");
+    for part in [
+        "ConfigMap",
+        "RoutePolicies",
+        "IngressClass",
+        "routes",
+        "shop/tls",
+        "shop/web",
+    ] {
+        assert!(
+            output
+                .out
+                .lines()
+                .any(|line| line.starts_with("# NOT CHECKED") && line.contains(part)),
+            "{part}"
+        );
     }
     Ok(())
 }
@@ -104,9 +132,15 @@ fn namespaces_with_one_wildcard_certificate_move_one_after_the_other() -> Result
     let mut blog = with_tls(ingress("web", "blog.corp.example", "/", &[]), "*.corp.example");
     blog["metadata"]["namespace"] = json!("blog");
     let mut objects = converted_objects(&document(&[blog], &[])?);
-    objects.push(with_tls(ingress("web", "shop.corp.example", "/", &[]), "*.corp.example"));
+    objects.push(with_tls(
+        ingress("web", "shop.corp.example", "/", &[]),
+        "*.corp.example",
+    ));
     let result = result_for("web", &objects, 0)?;
-    assert_eq!(written(&result, "ListenerSet")["spec"]["listeners"][0]["hostname"], "shop.corp.example");
+    assert_eq!(
+        written(&result, "ListenerSet")["spec"]["listeners"][0]["hostname"],
+        "shop.corp.example"
+    );
     Ok(())
 }
 
@@ -116,20 +150,36 @@ fn the_header_of_a_canary_does_not_win_over_a_protected_pattern() -> Result<()> 
     let rewrite = ("rewrite-target", "/$1");
     let objects = [
         ingress("api", "shop.example", "/api/(.*)", &[rewrite]),
-        ingress("next", "shop.example", "/api/(.*)", &[("canary", "true"), ("canary-by-header", "X-Canary")]),
+        ingress(
+            "next",
+            "shop.example",
+            "/api/(.*)",
+            &[("canary", "true"), ("canary-by-header", "X-Canary")],
+        ),
         ingress("admin", "shop.example", "/api/(admin.*)", &[rewrite, OFFICE]),
     ];
     let request = |path| ("http://shop.example".to_owned(), path, Some("x-canary: always"));
     let routes = converted_objects(&document(&objects, &[])?);
-    assert_eq!(Installation::new()?.forwards(&routes, &[request("/api/a"), request("/api/admin/a")])?, [true, false]);
+    assert_eq!(
+        Installation::new()?.forwards(&routes, &[request("/api/a"), request("/api/admin/a")])?,
+        [true, false]
+    );
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy"]
 fn an_exception_from_the_global_address_list_keeps_its_ingress() -> Result<()> {
-    let settings = config_map("edge", "ingress-nginx-controller", json!({ "whitelist-source-range": OFFICE.1 }));
-    let objects = [on_own_host("web", &[(OFFICE.0, "0.0.0.0/0")]), on_own_host("wiki", &[]), settings];
+    let settings = config_map(
+        "edge",
+        "ingress-nginx-controller",
+        json!({ "whitelist-source-range": OFFICE.1 }),
+    );
+    let objects = [
+        on_own_host("web", &[(OFFICE.0, "0.0.0.0/0")]),
+        on_own_host("wiki", &[]),
+        settings,
+    ];
     assert!(is_kept(&result_for("web", &objects, 1)?));
     assert!(!is_kept(&result_for("wiki", &objects, 1)?));
     Ok(())
@@ -138,7 +188,10 @@ fn an_exception_from_the_global_address_list_keeps_its_ingress() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn an_ingress_stays_while_one_with_a_weaker_login_repeats_its_path() -> Result<()> {
-    let token = [("haptic.rs/jwt-issuer", "https://id.example"), ("haptic.rs/jwt-audiences", "shop")];
+    let token = [
+        ("haptic.rs/jwt-issuer", "https://id.example"),
+        ("haptic.rs/jwt-audiences", "shop"),
+    ];
     let admin_token = [&token[..], &[("haptic.rs/jwt-required-claims", "groups=admins")]].concat();
     let mut objects = Installation::new()?.objects;
     objects.extend([
@@ -157,7 +210,10 @@ fn an_ingress_stays_while_one_with_a_weaker_login_repeats_its_path() -> Result<(
 fn an_ingress_stays_while_one_that_denies_less_repeats_its_path() -> Result<()> {
     let against_bots = ("configuration-snippet", "if ($http_x_bot) { return 403; }");
     for (strict, lax) in [(against_bots, &[][..]), ((OFFICE.0, "10.0.0.0/24"), &[OFFICE])] {
-        let objects = [ingress("a-strict", "shop.example", "/", &[strict]), ingress("b-lax", "shop.example", "/", lax)];
+        let objects = [
+            ingress("a-strict", "shop.example", "/", &[strict]),
+            ingress("b-lax", "shop.example", "/", lax),
+        ];
         assert!(is_kept(&result_for("a-strict", &objects, 1)?), "{strict:?}");
         assert!(!is_kept(&result_for("a-strict", &objects[..1], 0)?), "{strict:?}");
     }
@@ -169,7 +225,10 @@ fn an_ingress_stays_while_one_that_denies_less_repeats_its_path() -> Result<()> 
 #[ignore = "make test-proxy"]
 fn a_host_that_is_safe_in_only_one_order_needs_the_flag() -> Result<()> {
     let snippet = ("server-snippet", "location ^~ /api/metrics { deny all; }");
-    let objects = [ingress("api", "shop.example", "/api", &[]), ingress("web", "shop.example", "/", &[snippet])];
+    let objects = [
+        ingress("api", "shop.example", "/api", &[]),
+        ingress("web", "shop.example", "/", &[snippet]),
+    ];
     assert!(!is_kept(&result_for("api", &objects, 1)?) && is_kept(&result_for("web", &objects, 1)?));
     let ordered = document(&objects, &["--ordered"])?;
     let is_last =

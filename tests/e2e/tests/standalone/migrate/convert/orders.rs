@@ -49,8 +49,17 @@ const ACCESS: [Annotations<'static>; 8] = [
     &[("configuration-snippet", "if ($http_x_bot) { return 403; }")],
     &[("server-snippet", "location ^~ /admin/metrics { deny all; }")],
 ];
-const REQUEST_PATHS: [&str; 9] =
-    ["/", "/admin", "/adminx", "/admin/docs/a", "/admin/metrics", "/api", "/api/a", "/api/admin/users", "/API/ADMIN"];
+const REQUEST_PATHS: [&str; 9] = [
+    "/",
+    "/admin",
+    "/adminx",
+    "/admin/docs/a",
+    "/admin/metrics",
+    "/api",
+    "/api/a",
+    "/api/admin/users",
+    "/API/ADMIN",
+];
 const HEADERS: [Option<&str>; 3] = [None, Some("x-canary: always"), Some("x-bot: 1")];
 const MAX_INGRESSES: usize = 4;
 
@@ -76,18 +85,27 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
 
     let output = convert(&[&installation.objects[..], &ingresses].concat(), &["--output", "json"])?;
     let document: Value = serde_json::from_str(&output.out).context(output.err)?;
-    let mut routes: Vec<_> =
-        items(&document["converted"]).flat_map(|converted| items(&converted["objects"])).cloned().collect();
+    let mut routes: Vec<_> = items(&document["converted"])
+        .flat_map(|converted| items(&converted["objects"]))
+        .cloned()
+        .collect();
     let is_converted = |ingress: &Value| {
         let name = |field: &str| ingress["metadata"][field].as_str().unwrap_or_default();
         let source = format!("Ingress {}/{}", name("namespace"), name("name"));
         items(&document["converted"]).any(|converted| converted["source"] == source && converted["kept"] == false)
     };
     let count = ingresses.iter().filter(|ingress| is_converted(ingress)).count();
-    assert!(count * 3 > ingresses.len() && denied.len() > host_count, "{count} converted, {} denied", denied.len());
+    assert!(
+        count * 3 > ingresses.len() && denied.len() > host_count,
+        "{count} converted, {} denied",
+        denied.len()
+    );
 
     let expect_closed = |objects: &[Value]| -> Result<()> {
-        let passed = denied.iter().zip(installation.forwards(objects, &denied)?).find(|(_, passes)| *passes);
+        let passed = denied
+            .iter()
+            .zip(installation.forwards(objects, &denied)?)
+            .find(|(_, passes)| *passes);
         let state = |host: &str| {
             let names = [host.to_owned(), host.replace(".example", "-")];
             objects
@@ -96,8 +114,13 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
                 .cloned()
                 .collect::<Value>()
         };
-        let Some(((url, path, header), _)) = passed else { return Ok(()) };
-        panic!("{url}{path} with {header:?} passes in {}", state(url.rsplit('/').next().unwrap_or_default()));
+        let Some(((url, path, header), _)) = passed else {
+            return Ok(());
+        };
+        panic!(
+            "{url}{path} with {header:?} passes in {}",
+            state(url.rsplit('/').next().unwrap_or_default())
+        );
     };
     for _ in 0..order_count {
         // The order of applying decides the age of the routes.
@@ -121,7 +144,10 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
         }
         let moved = [remaining.concat(), routes.clone()].concat();
         expect_closed(&moved)?;
-        let lost = served.iter().zip(installation.forwards(&moved, &served)?).find(|(_, passes)| !passes);
+        let lost = served
+            .iter()
+            .zip(installation.forwards(&moved, &served)?)
+            .find(|(_, passes)| !passes);
         assert_eq!(lost, None, "a request that the Ingresses served fails after the move");
     }
     Ok(())
@@ -139,7 +165,12 @@ fn generate(host: &str, rng: &mut Rng) -> Vec<Value> {
         annotations.extend(path.contains('(').then_some(("rewrite-target", "/$1")));
         let namespace = NAMESPACES[usize::from(is_mixed && rng.bool())];
         let create = |suffix: &str, annotations: Annotations<'_>| {
-            let mut object = ingress(&host.replace(".example", &format!("-{number}{suffix}")), host, path, annotations);
+            let mut object = ingress(
+                &host.replace(".example", &format!("-{number}{suffix}")),
+                host,
+                path,
+                annotations,
+            );
             object["metadata"]["namespace"] = json!(namespace);
             object["metadata"]["creationTimestamp"] = json!(format!("2026-01-01T00:00:0{number}Z"));
             object["spec"]["rules"][0]["http"]["paths"][0]["pathType"] = json!(path_type);
@@ -147,7 +178,10 @@ fn generate(host: &str, rng: &mut Rng) -> Vec<Value> {
         };
         all.push(create("", &annotations));
         if number == count - 1 && rng.u8(..3) == 0 {
-            all.push(create("-canary", &[("canary", "true"), ("canary-by-header", "X-Canary")]));
+            all.push(create(
+                "-canary",
+                &[("canary", "true"), ("canary-by-header", "X-Canary")],
+            ));
         }
     }
     all
@@ -177,8 +211,17 @@ impl Installation {
         let class = |group: &str, kind: &str, name: &str, spec: Value| json!({ "apiVersion": format!("{group}/v1"), "kind": kind, "metadata": { "name": name }, "spec": spec });
         let mut objects = vec![
             own("HAProxyTemplateConfig", "haptic", config),
-            own("HAProxyPlugin", "nginx", json!({ "module": { "builtin": { "name": "nginx" } } })),
-            class("networking.k8s.io", "IngressClass", "nginx", json!({ "controller": "haptic.rs/ingress" })),
+            own(
+                "HAProxyPlugin",
+                "nginx",
+                json!({ "module": { "builtin": { "name": "nginx" } } }),
+            ),
+            class(
+                "networking.k8s.io",
+                "IngressClass",
+                "nginx",
+                json!({ "controller": "haptic.rs/ingress" }),
+            ),
             class(
                 "gateway.networking.k8s.io",
                 "GatewayClass",
@@ -197,20 +240,39 @@ impl Installation {
         }
         // The first render registers the built-in plugins.
         render_objects(&objects)?;
-        Ok(Self { objects, tracer: RouteTracer::new(&haptic_command::offline::plugin_loader()?) })
+        Ok(Self {
+            objects,
+            tracer: RouteTracer::new(&haptic_command::offline::plugin_loader()?),
+        })
     }
 
     /// Returns for each request whether it goes to the backend of a Service.
     pub(super) fn forwards(&self, objects: &[Value], requests: &[Request]) -> Result<Vec<bool>> {
-        Ok(self.decide(objects, requests)?.iter().map(Decision::reaches_service).collect())
+        Ok(self
+            .decide(objects, requests)?
+            .iter()
+            .map(Decision::reaches_service)
+            .collect())
     }
 
     fn decide(&self, objects: &[Value], requests: &[Request]) -> Result<Vec<Decision>> {
-        let OfflineRender { loaded, prepared, rendered } = &render_objects(&[&self.objects, objects].concat())?;
+        let OfflineRender {
+            loaded,
+            prepared,
+            rendered,
+        } = &render_objects(&[&self.objects, objects].concat())?;
         let snapshot = &prepared.store.snapshot();
         let sources = &loaded.candidate.sources;
-        let explainer = Explainer { rendered, snapshot, renderer: &prepared.renderer, sources };
-        let batches = requests.chunks(16).map(|batch| batch.iter().map(probe).collect()).collect();
+        let explainer = Explainer {
+            rendered,
+            snapshot,
+            renderer: &prepared.renderer,
+            sources,
+        };
+        let batches = requests
+            .chunks(16)
+            .map(|batch| batch.iter().map(probe).collect())
+            .collect();
         // A cold render and an empty cache keep this result independent of the converter's shortcuts.
         let effects = explainer.effects(&self.tracer, batches, &mut EffectCache::default())?;
         Ok(serde_json::from_value(effects.into())?)
@@ -239,6 +301,9 @@ fn probe((url, path, header): &Request) -> Value {
 
 fn render_objects(objects: &[Value]) -> Result<OfflineRender> {
     let file = tempfile::Builder::new().suffix(".json").tempfile()?;
-    fs::write(&file, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
+    fs::write(
+        &file,
+        json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string(),
+    )?;
     render(vec![file.path().to_owned()])
 }

@@ -29,11 +29,24 @@ const ENGINE: Setup = Setup {
 };
 const SETUPS: [Setup; 5] = [
     ENGINE,
-    Setup { raw_urls: true, ..ENGINE },
-    Setup { snippet: Some(("routing-path/90-own", "http-request set-var(txn.own) int(1)")), ..ENGINE },
-    Setup { snippet: Some(("global/50-own", "tune.bufsize 20480")), buffer_bytes: 20_480, ..ENGINE },
+    Setup {
+        raw_urls: true,
+        ..ENGINE
+    },
+    Setup {
+        snippet: Some(("routing-path/90-own", "http-request set-var(txn.own) int(1)")),
+        ..ENGINE
+    },
+    Setup {
+        snippet: Some(("global/50-own", "tune.bufsize 20480")),
+        buffer_bytes: 20_480,
+        ..ENGINE
+    },
     // The routes are closed, because no library enforces their address lists.
-    Setup { libraries: &[], ..ENGINE },
+    Setup {
+        libraries: &[],
+        ..ENGINE
+    },
 ];
 
 on_haproxy!(targets_stay_guarded:
@@ -45,7 +58,10 @@ async fn targets_stay_guarded(haproxy: HaproxyBuild) -> Result<()> {
     for setup in SETUPS {
         let shop = setup.open_shop().await?;
         let _haptic = Haptic::serve(&shop, &haproxy).await?;
-        ensure!(status(&Request::get(HOST, "/other").send(shop.http()).await?) == 200, "nothing is served");
+        ensure!(
+            status(&Request::get(HOST, "/other").send(shop.http()).await?) == 200,
+            "nothing is served"
+        );
 
         for request in forms().into_iter().chain(long_requests(setup.buffer_bytes)) {
             expect_rejection(shop.http(), &request).await?;
@@ -53,7 +69,12 @@ async fn targets_stay_guarded(haproxy: HaproxyBuild) -> Result<()> {
 
         let escaped_too_long = Request::get(HOST, &format!("/admin/{}", "ä".repeat(setup.buffer_bytes / 6 + 1)));
         let expected = if setup.libraries.is_empty() { 403 } else { 414 };
-        assert_eq!(status(&escaped_too_long.send_http2(shop.http()).await?), expected, "{:?}", setup.snippet);
+        assert_eq!(
+            status(&escaped_too_long.send_http2(shop.http()).await?),
+            expected,
+            "{:?}",
+            setup.snippet
+        );
     }
     Ok(())
 }
@@ -71,13 +92,26 @@ fn forms() -> Vec<Request> {
         format!(r"http://a\admin\@{HOST}/other"),
     ];
     let authority = format!("{HOST}:80");
-    let tunnel = Request { method: "CONNECT", ..Request::get(&authority, &authority) };
-    targets.iter().map(|target| Request::get(HOST, target)).chain([tunnel]).collect()
+    let tunnel = Request {
+        method: "CONNECT",
+        ..Request::get(&authority, &authority)
+    };
+    targets
+        .iter()
+        .map(|target| Request::get(HOST, target))
+        .chain([tunnel])
+        .collect()
 }
 
 /// Returns requests whose size is near a limit, as they are sent or with their escapes.
 fn long_requests(buffer_bytes: usize) -> Vec<Request> {
-    let limits = [4096, MAX_HEADER_BYTES + 4096, buffer_bytes - RESERVE_BYTES, buffer_bytes / 2, buffer_bytes];
+    let limits = [
+        4096,
+        MAX_HEADER_BYTES + 4096,
+        buffer_bytes - RESERVE_BYTES,
+        buffer_bytes / 2,
+        buffer_bytes,
+    ];
     let mut requests = Vec::new();
     for bytes in limits.into_iter().flat_map(|limit| (limit - 96..limit + 24).step_by(6)) {
         let letters = "a".repeat(bytes);
@@ -100,7 +134,12 @@ async fn expect_rejection(address: SocketAddr, request: &Request) -> Result<()> 
     for response in responses.into_iter().flatten() {
         let Request { method, target, .. } = request;
         let is_rejected = status(&response) >= 400 && response.header("x-served-by").is_none();
-        ensure!(is_rejected, "{method} {target:.60} with {} bytes got {}", target.len(), response.start_line);
+        ensure!(
+            is_rejected,
+            "{method} {target:.60} with {} bytes got {}",
+            target.len(),
+            response.start_line
+        );
     }
     Ok(())
 }

@@ -53,12 +53,18 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
     shop.apply("tokens", &[route("first", "/keys")])?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     let stored = shop.state().join("agent/provider-keys");
-    eventually("the keys to be stored without a request", async || stored.read_dir().ok()?.next()).await?;
+    eventually("the keys to be stored without a request", async || {
+        stored.read_dir().ok()?.next()
+    })
+    .await?;
 
     provider.state.send_replace(State::Down);
     let host = find_request_host(haptic.pid()).context("no host runs")?;
     signal(host, Signal::KILL)?;
-    eventually("a new host", async || find_request_host(haptic.pid()).filter(|new| *new != host)).await;
+    eventually("a new host", async || {
+        find_request_host(haptic.pid()).filter(|new| *new != host)
+    })
+    .await;
     curl("first").until(200).await;
     assert!(haptic.stop().await.success());
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -67,14 +73,26 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
     let plan = haptic.wait_until_deployed(None).await;
     shop.apply("tokens", &[route("renamed", "/keys"), route("keyless", "/other")])?;
     haptic.wait_until_deployed(Some(&plan)).await;
-    assert_eq!((curl("renamed").send().await?.status, curl("keyless").send().await?.status), (200, 503));
+    assert_eq!(
+        (
+            curl("renamed").send().await?.status,
+            curl("keyless").send().await?.status
+        ),
+        (200, 503)
+    );
     let reported = || {
         let objects = haptic.status("objects").unwrap_or_default();
-        let failed =
-            objects.as_object().into_iter().flatten().filter(|(_, object)| object.to_string().contains("FetchFailed"));
+        let failed = objects
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|(_, object)| object.to_string().contains("FetchFailed"));
         failed.map(|(object, _)| object.clone()).collect::<Vec<_>>()
     };
-    eventually("the finding", async || (reported() == ["Ingress shop/keyless"]).then_some(())).await;
+    eventually("the finding", async || {
+        (reported() == ["Ingress shop/keyless"]).then_some(())
+    })
+    .await;
     assert!(haptic.status_text("config").contains("AllPodsServe"));
 
     provider.state.send_replace(State::Up);
@@ -117,14 +135,23 @@ async fn only_the_first_readiness_waits_for_keys_and_not_for_long() -> Result<()
     checked.pod.kill_agent().await?;
     checked.pod.restart(&[]).await?;
     wait_until_ready(&checked).await;
-    eventually("the stored keys to work", async || request.send().await.ok().filter(|response| response.body == "403"))
-        .await;
+    eventually("the stored keys to work", async || {
+        request.send().await.ok().filter(|response| response.body == "403")
+    })
+    .await;
     Ok(())
 }
 
 async fn wait_until_ready(checked: &CheckedPod) {
-    eventually("readiness", async || checked.pod.probe("/readyz").await.ok().filter(|response| response.status == 200))
-        .await;
+    eventually("readiness", async || {
+        checked
+            .pod
+            .probe("/readyz")
+            .await
+            .ok()
+            .filter(|response| response.status == 200)
+    })
+    .await;
 }
 
 fn authorization() -> String {
@@ -151,8 +178,14 @@ async fn respond(stream: TcpStream, mut states: watch::Receiver<State>) -> Resul
     let mut stream = BufReader::new(stream);
     while stream.read_line(&mut String::new()).await? > "\r\n".len() {}
     let state = *states.wait_for(|state| *state != State::Hung).await?;
-    let (status, body) =
-        if state == State::Up { ("200 OK", key_set(&[1])) } else { ("502 Bad Gateway", String::new()) };
-    let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+    let (status, body) = if state == State::Up {
+        ("200 OK", key_set(&[1]))
+    } else {
+        ("502 Bad Gateway", String::new())
+    };
+    let head = format!(
+        "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+        body.len()
+    );
     Ok(stream.write_all((head + &body).as_bytes()).await?)
 }

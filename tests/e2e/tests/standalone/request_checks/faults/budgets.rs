@@ -22,7 +22,10 @@ const CONTINUE: &str = "guest=continue";
 async fn looping_tenant_starves_nobody_and_host_exits_with_its_agent() -> Result<()> {
     let mut host = Host::start(1 << 30)?;
     for id in ["a", "b", "c"] {
-        assert_eq!(host.set(id, "noisy", NEVER_MS, &json!({ "when": "/loop", "fault": "loop" }))?, "Done");
+        assert_eq!(
+            host.set(id, "noisy", NEVER_MS, &json!({ "when": "/loop", "fault": "loop" }))?,
+            "Done"
+        );
     }
     assert_eq!(host.set("quiet", "quiet", NEVER_MS, &json!({}))?, "Done");
     let mut spop = host.connect()?;
@@ -65,16 +68,28 @@ fn expensive_tokens_do_not_delay_another_tenant() -> Result<()> {
         "timeout_ms": NEVER_MS, "on_failure": "deny",
     });
     let mut host = Host::start(1 << 30)?;
-    assert_eq!(host.command(&json!({ "SetCheck": { "id": "jwt", "spec": spec } }), &[])?, "Done");
+    assert_eq!(
+        host.command(&json!({ "SetCheck": { "id": "jwt", "spec": spec } }), &[])?,
+        "Done"
+    );
     host.set("quiet", "quiet", NEVER_MS, &json!({}))?;
     let mut spop = host.connect()?;
 
-    let token = format!("Bearer {}.{}.{}", encode(br#"{"alg":"ES384"}"#), encode(b"{}"), encode(&[1; 96]));
+    let token = format!(
+        "Bearer {}.{}.{}",
+        encode(br#"{"alg":"ES384"}"#),
+        encode(b"{}"),
+        encode(&[1; 96])
+    );
     (0..TOKENS).try_for_each(|_| spop.send(2, "jwt", "/", &[("authorization", &token)]))?;
     spop.send(1, "quiet", "/", &[])?;
     let results = (0..=TOKENS).map(|_| spop.receive()).collect::<Result<Vec<_>>>()?;
     let logs: Vec<_> = results.iter().map(|(_, variables)| variables["log"].as_str()).collect();
-    assert_eq!(logs.iter().filter(|log| **log == "jwt=respond").count(), TOKENS, "{logs:?}");
+    assert_eq!(
+        logs.iter().filter(|log| **log == "jwt=respond").count(),
+        TOKENS,
+        "{logs:?}"
+    );
     assert!(logs[..TOKENS].contains(&CONTINUE), "{logs:?}");
     Ok(())
 }
@@ -101,13 +116,20 @@ fn leaking_tenant_loses_only_its_own_instances() -> Result<()> {
     assert_eq!(spop.outcome("large", "/")?, "guest=failed");
 
     spop.send(1, "quiet", "/", &[])?;
-    assert_eq!(spop.receive()?.1["request_add"], "\x07x-calls\x012\0\0", "the instance was replaced");
+    assert_eq!(
+        spop.receive()?.1["request_add"],
+        "\x07x-calls\x012\0\0",
+        "the instance was replaced"
+    );
 
     for id in ids.into_iter().chain(["quiet", "large"]) {
         host.command(&json!({ "RemoveCheck": { "id": id } }), &[])?;
     }
     let metrics = host.metrics()?;
-    assert!(metrics.contains("\nhaptic_request_plugin_memory_bytes 0\n") && !metrics.contains("leaky"), "{metrics}");
+    assert!(
+        metrics.contains("\nhaptic_request_plugin_memory_bytes 0\n") && !metrics.contains("leaky"),
+        "{metrics}"
+    );
     Ok(())
 }
 
@@ -119,7 +141,9 @@ fn confined_host_nets_edits_and_fails_closed() -> Result<()> {
     assert_eq!(fs::read_to_string(format!("{process}/oom_score_adj"))?, "1000\n");
     for thread in fs::read_dir(format!("{process}/task"))? {
         // The compiler's threads may be exiting.
-        let Ok(status) = fs::read_to_string(thread?.path().join("status")) else { continue };
+        let Ok(status) = fs::read_to_string(thread?.path().join("status")) else {
+            continue;
+        };
         for line in ["Seccomp:\t2", "NoNewPrivs:\t1", "CapPrm:\t0000000000000000"] {
             assert!(status.contains(line) || status.contains("\nThreads:\t0"), "{status}");
         }
@@ -130,9 +154,24 @@ fn confined_host_nets_edits_and_fails_closed() -> Result<()> {
         "response": [{ "add": ["set-cookie", "a=1"] }],
     });
     host.set("first", "shop", NEVER_MS, &first)?;
-    host.set("second", "shop", NEVER_MS, &json!({ "request": [{ "remove": "x-gone" }] }))?;
-    host.set("deny", "shop", NEVER_MS, &json!({ "respond": { "status": 401, "body": "no" } }))?;
-    host.set("large", "shop", NEVER_MS, &json!({ "response": [{ "add": ["x-large", "x".repeat(9000)] }] }))?;
+    host.set(
+        "second",
+        "shop",
+        NEVER_MS,
+        &json!({ "request": [{ "remove": "x-gone" }] }),
+    )?;
+    host.set(
+        "deny",
+        "shop",
+        NEVER_MS,
+        &json!({ "respond": { "status": 401, "body": "no" } }),
+    )?;
+    host.set(
+        "large",
+        "shop",
+        NEVER_MS,
+        &json!({ "response": [{ "add": ["x-large", "x".repeat(9000)] }] }),
+    )?;
     assert!(host.set("rejected", "shop", NEVER_MS, &json!({ "unknown": 1 }))?["Rejected"].is_string());
     let mut spop = host.connect()?;
     let mut run = |checks, headers| spop.send(300, checks, "/", headers).and_then(|()| spop.receive());
@@ -144,7 +183,16 @@ fn confined_host_nets_edits_and_fails_closed() -> Result<()> {
 
     let (_, denied) = run("first,deny,second", &[])?;
     let values = ["result", "status", "body", "response_add", "log"].map(|name| denied[name].as_str());
-    assert_eq!(values, ["respond", "401", "no", "\x0aset-cookie\x03a=1\0\0", "guest=continue,guest=respond"]);
+    assert_eq!(
+        values,
+        [
+            "respond",
+            "401",
+            "no",
+            "\x0aset-cookie\x03a=1\0\0",
+            "guest=continue,guest=respond"
+        ]
+    );
 
     for (checks, log) in [
         ("rejected", "guest=failed"),

@@ -47,8 +47,17 @@ impl Host {
             .stdout(OwnedFd::from(UnixListener::bind(directory.path().join("spop"))?))
             .spawn()?;
         let plugin = RequestPlugin::new("guest")?.spec;
-        let bytes = fs::read(plugin["module"]["file"]["path"].as_str().context("the guest has no path")?)?;
-        let mut host = Self { process, control: BufReader::new(control), module: plugin["sha256"].clone(), directory };
+        let bytes = fs::read(
+            plugin["module"]["file"]["path"]
+                .as_str()
+                .context("the guest has no path")?,
+        )?;
+        let mut host = Self {
+            process,
+            control: BufReader::new(control),
+            module: plugin["sha256"].clone(),
+            directory,
+        };
         let add = json!({ "AddModule": { "sha256": host.module, "bytes": bytes.len() } });
         ensure!(host.command(&add, &bytes)? == "Done");
         ensure!(host.command(&json!("Listen"), &[])? == "Done");
@@ -56,7 +65,9 @@ impl Host {
     }
 
     pub(super) fn command(&mut self, command: &Value, payload: &[u8]) -> Result<Value> {
-        self.control.get_mut().write_all(&[command.to_string().as_bytes(), b"\n", payload].concat())?;
+        self.control
+            .get_mut()
+            .write_all(&[command.to_string().as_bytes(), b"\n", payload].concat())?;
         let mut reply = String::new();
         self.control.read_line(&mut reply)?;
         serde_json::from_str(&reply).context("read the host's reply")
@@ -76,7 +87,10 @@ impl Host {
     }
 
     pub(super) fn metrics(&mut self) -> Result<String> {
-        Ok(self.command(&json!("Metrics"), &[])?["Metrics"].as_str().context("no metrics")?.to_owned())
+        Ok(self.command(&json!("Metrics"), &[])?["Metrics"]
+            .as_str()
+            .context("no metrics")?
+            .to_owned())
     }
 
     pub(super) fn connect(&self) -> Result<Spop> {
@@ -99,10 +113,17 @@ impl Drop for Host {
 
 impl Spop {
     pub(super) fn send(&mut self, stream: usize, checks: &str, target: &str, headers: &[(&str, &str)]) -> Result<()> {
-        let fields = headers.iter().chain(&[("", "")]).flat_map(|(name, value)| [name, value]);
+        let fields = headers
+            .iter()
+            .chain(&[("", "")])
+            .flat_map(|(name, value)| [name, value]);
         let block: Vec<u8> = fields.flat_map(|text| string(text.as_bytes())).collect();
         let mut payload = [string(b"check"), vec![3]].concat();
-        for (name, value) in [("checks", checks.as_bytes()), ("target", target.as_bytes()), ("headers", &block)] {
+        for (name, value) in [
+            ("checks", checks.as_bytes()),
+            ("target", target.as_bytes()),
+            ("headers", &block),
+        ] {
             payload.extend([string(name.as_bytes()), vec![8], string(value)].concat());
         }
         self.write(3, stream, &payload)
@@ -118,8 +139,14 @@ impl Spop {
         while rest.split_off(..3).is_some() {
             let name = take_string(&mut rest);
             let is_integer = rest.split_off_first() == Some(&3);
-            variables
-                .insert(name, if is_integer { take_integer(&mut rest).to_string() } else { take_string(&mut rest) });
+            variables.insert(
+                name,
+                if is_integer {
+                    take_integer(&mut rest).to_string()
+                } else {
+                    take_string(&mut rest)
+                },
+            );
         }
         Ok((stream, variables))
     }
@@ -127,12 +154,17 @@ impl Spop {
     /// Runs checks on a request without headers, and returns their outcomes.
     pub(super) fn outcome(&mut self, checks: &str, target: &str) -> Result<String> {
         self.send(1, checks, target, &[])?;
-        self.receive()?.1.remove("log").context("the acknowledgement has no log")
+        self.receive()?
+            .1
+            .remove("log")
+            .context("the acknowledgement has no log")
     }
 
     fn write(&mut self, kind: u8, stream: usize, payload: &[u8]) -> Result<()> {
         let frame = [&[kind, 0, 0, 0, 1], &integer(stream)[..], &[0], payload].concat();
-        Ok(self.0.write_all(&[&u32::try_from(frame.len())?.to_be_bytes(), &frame[..]].concat())?)
+        Ok(self
+            .0
+            .write_all(&[&u32::try_from(frame.len())?.to_be_bytes(), &frame[..]].concat())?)
     }
 
     fn read(&mut self) -> Result<Vec<u8>> {
@@ -148,7 +180,9 @@ fn integer(mut number: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     loop {
         let (limit, bits) = if bytes.is_empty() { (240, 4) } else { (128, 7) };
-        let Some(rest) = number.checked_sub(limit) else { return [bytes, vec![number.to_le_bytes()[0]]].concat() };
+        let Some(rest) = number.checked_sub(limit) else {
+            return [bytes, vec![number.to_le_bytes()[0]]].concat();
+        };
         bytes.push((number | limit).to_le_bytes()[0]);
         number = rest >> bits;
     }

@@ -46,7 +46,11 @@ impl Agent {
                 connections.spawn(serve(stream, Arc::clone(&shared)));
             }
         });
-        Ok(Self { address, messages, task })
+        Ok(Self {
+            address,
+            messages,
+            task,
+        })
     }
 
     pub(super) fn take_messages(&self) -> Vec<Message> {
@@ -83,13 +87,19 @@ async fn serve(mut stream: TcpStream, messages: Arc<Mutex<Vec<Message>>>) -> Res
             }
             _ => return Ok(()),
         }
-        stream.write_all(&[&u32::try_from(response.len())?.to_be_bytes()[..], &response].concat()).await?;
+        stream
+            .write_all(&[&u32::try_from(response.len())?.to_be_bytes()[..], &response].concat())
+            .await?;
     }
 }
 
 /// Accepts HAProxy's frame size, unless coraza-spoa would reject it.
 fn hello(payload: &[u8]) -> Result<Vec<u8>> {
-    let size = arguments(payload)?.into_iter().find(|(name, _)| name == "max-frame-size").unwrap_or_default().1;
+    let size = arguments(payload)?
+        .into_iter()
+        .find(|(name, _)| name == "max-frame-size")
+        .unwrap_or_default()
+        .1;
     let mut size = u32::from(size.parse::<u16>()?);
     let mut response = b"\x07version\x08\x032.0\x0ccapabilities\x08\x00\x0emax-frame-size\x03".to_vec();
     response.push(size.to_le_bytes()[0] | 0xf0);

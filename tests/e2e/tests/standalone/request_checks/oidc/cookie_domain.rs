@@ -51,23 +51,46 @@ async fn shares_one_session(haproxy: HaproxyBuild) -> Result<()> {
         application("wiki", &[("haptic.rs/oidc-post-logout-url", "/bye")]),
         application("admin", &[("haptic.rs/oidc-required-claims", "sub=root")]),
         ingress("www", "www.shop.test", "/", &[], "web"),
-        ingress("copy", "copy.shop.test", "/", &[("haptic.rs/rewrite-target", "/$http_cookie")], "web"),
+        ingress(
+            "copy",
+            "copy.shop.test",
+            "/",
+            &[("haptic.rs/rewrite-target", "/$http_cookie")],
+            "web",
+        ),
     ];
     shop.apply("login", &objects)?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
-    shop.curl("preview.shop.test", "/").header("Accept: text/html").until(303).await;
+    shop.curl("preview.shop.test", "/")
+        .header("Accept: text/html")
+        .until(303)
+        .await;
 
     let mut jar = Jar::default();
     let begun = jar.open(&shop, "preview", "/cart?item=1").await?;
     let location = begun.header("location").context("no login has begun")?;
     let parameters: BTreeMap<_, _> = location.split('&').filter_map(|pair| pair.split_once('=')).collect();
-    ensure!(parameters["redirect_uri"].starts_with("http%3A%2F%2Flogin.shop.test"), "{location}");
-    let callback = format!("/oauth2/callback?code={}&state={}", parameters["nonce"], parameters["state"]);
+    ensure!(
+        parameters["redirect_uri"].starts_with("http%3A%2F%2Flogin.shop.test"),
+        "{location}"
+    );
+    let callback = format!(
+        "/oauth2/callback?code={}&state={}",
+        parameters["nonce"], parameters["state"]
+    );
     let finished = jar.open(&shop, "login", &callback).await?;
-    assert_eq!(finished.header("location"), Some("http://preview.shop.test/cart?item=1"), "{finished:?}");
+    assert_eq!(
+        finished.header("location"),
+        Some("http://preview.shop.test/cart?item=1"),
+        "{finished:?}"
+    );
 
     for name in ["preview", "wiki", "www", "copy"] {
-        let seen = shop.curl(&format!("{name}.shop.test"), "/").header(&jar.header()).reflect().await?;
+        let seen = shop
+            .curl(&format!("{name}.shop.test"), "/")
+            .header(&jar.header())
+            .reflect()
+            .await?;
         assert_eq!(seen.header("cookie"), Some("region=eu"), "{name}");
         assert!(!seen.body.contains("haptic-"), "{}", seen.body);
     }
@@ -91,7 +114,10 @@ async fn respond(stream: TcpStream, issuer: String) -> Result<()> {
     let mut stream = BufReader::new(stream);
     let mut head = String::new();
     while stream.read_line(&mut head).await? > "\r\n".len() {}
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0");
+    let length = head
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length: "))
+        .unwrap_or("0");
     let mut form = String::new();
     (&mut stream).take(length.parse()?).read_to_string(&mut form).await?;
     let body = match head.split(' ').nth(1) {
@@ -106,7 +132,10 @@ async fn respond(stream: TcpStream, issuer: String) -> Result<()> {
                 .to_string()
         }
     };
-    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+    let head = format!(
+        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+        body.len()
+    );
     Ok(stream.write_all((head + &body).as_bytes()).await?)
 }
 
@@ -119,10 +148,16 @@ impl Jar {
     }
 
     async fn open(&mut self, shop: &Shop, name: &str, target: &str) -> Result<HttpResponse> {
-        let request = shop.curl(&format!("{name}.shop.test"), target).header("Accept: text/html");
+        let request = shop
+            .curl(&format!("{name}.shop.test"), target)
+            .header("Accept: text/html");
         let response = request.header(&self.header()).send().await?;
         for (_, line) in response.headers.iter().filter(|(name, _)| name == "set-cookie") {
-            let (name, value) = line.split(';').next().and_then(|pair| pair.split_once('=')).context("no cookie")?;
+            let (name, value) = line
+                .split(';')
+                .next()
+                .and_then(|pair| pair.split_once('='))
+                .context("no cookie")?;
             self.0.insert(name.to_owned(), value.to_owned());
         }
         self.0.retain(|_, value| !value.is_empty());

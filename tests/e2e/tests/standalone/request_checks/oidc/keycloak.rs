@@ -59,18 +59,33 @@ async fn run(has_store: bool) -> Result<()> {
     let mut instances = Vec::new();
     for (shop, haproxy) in shops.iter().zip(builds(&["3.4", "3.2"])) {
         protect(shop, &keycloak.issuer)?;
-        let environment =
-            has_store.then(|| ("HAPTIC_RATE_LIMIT_STORE", format!("redis://{store}"))).into_iter().collect();
-        let mut haptic = Haptic::start(shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
+        let environment = has_store
+            .then(|| ("HAPTIC_RATE_LIMIT_STORE", format!("redis://{store}")))
+            .into_iter()
+            .collect();
+        let mut haptic = Haptic::start(
+            shop,
+            &haproxy,
+            RunOptions {
+                environment,
+                ..RunOptions::default()
+            },
+        )?;
         haptic.wait_until_served(shop).await;
         shop.curl_tls(HOST, "/").until(401).await;
         instances.push(haptic);
     }
     let report = CommandOutput::capture(
-        std::process::Command::new(binary()).args(["doctor", "--providers"]).arg(shops[0].state()),
+        std::process::Command::new(binary())
+            .args(["doctor", "--providers"])
+            .arg(shops[0].state()),
     )?;
     let redirect_uri = format!("register the redirect URI https://{HOST}/oauth2/callback");
-    assert!(report.out.contains(&redirect_uri) && report.out.contains("warnings: 0, failed: 0"), "{}", report.out);
+    assert!(
+        report.out.contains(&redirect_uri) && report.out.contains("warnings: 0, failed: 0"),
+        "{}",
+        report.out
+    );
 
     // Two tabs show the login page. The login begins on one pod and finishes on the other.
     let browser = Browser::start(Scripts::On).await?;
@@ -84,9 +99,15 @@ async fn run(has_store: bool) -> Result<()> {
     pod.send(shops[1].https())?;
     log_in(&browser, &page).await?;
     let received = fetch(&browser, 1).await?;
-    let groups = received.lines().find_map(|line| line.strip_prefix("x-groups: ")).context("no groups")?;
+    let groups = received
+        .lines()
+        .find_map(|line| line.strip_prefix("x-groups: "))
+        .context("no groups")?;
     assert_eq!(groups.split(',').count(), GROUPS);
-    assert!(received.contains("x-department: sales\r\n"), "the claim from UserInfo is missing: {received}");
+    assert!(
+        received.contains("x-department: sales\r\n"),
+        "the claim from UserInfo is missing: {received}"
+    );
 
     browser.back().await?;
     wait_for_page(&browser, &format!("{origin}/cart")).await?;
@@ -135,13 +156,20 @@ fn protect(shop: &Shop, issuer: &str) -> Result<()> {
         ("haptic.rs/oidc-client-id", "shop"),
         ("haptic.rs/oidc-secret", "login"),
         ("haptic.rs/oidc-required-claims", &required),
-        ("haptic.rs/oidc-claim-headers", "X-Groups: groups\nX-Department: department"),
+        (
+            "haptic.rs/oidc-claim-headers",
+            "X-Groups: groups\nX-Department: department",
+        ),
         ("haptic.rs/oidc-forward-token", "true"),
         ("haptic.rs/oidc-post-logout-url", "/bye"),
     ];
     shop.apply(
         "login",
-        &[secret.to_string(), ingress("app", HOST, "/", &login, "web"), ingress("bye", HOST, "/bye", &[], "web")],
+        &[
+            secret.to_string(),
+            ingress("app", HOST, "/", &login, "web"),
+            ingress("bye", HOST, "/bye", &[], "web"),
+        ],
     )
 }
 
@@ -160,7 +188,11 @@ async fn log_in(browser: &Browser, page: &str) -> Result<()> {
 }
 
 async fn submit_password(browser: &Browser) -> Result<()> {
-    ensure!(browser.count("#username").await? == 1, "no login page: {}", browser.source().await?);
+    ensure!(
+        browser.count("#username").await? == 1,
+        "no login page: {}",
+        browser.source().await?
+    );
     browser.fill("#username", "ada").await?;
     browser.fill("#password", "an-invented-password").await?;
     browser.click("#kc-login").await
@@ -180,7 +212,11 @@ async fn wait_for_page(browser: &Browser, start: &str) -> Result<()> {
 impl Keycloak {
     async fn start(address: &str, origin: &str) -> Result<Self> {
         let script = tools::directory("keycloak").join("bin/kc.sh");
-        ensure!(script.exists(), "{} is missing: run `make test-logins`", script.display());
+        ensure!(
+            script.exists(),
+            "{} is missing: run `make test-logins`",
+            script.display()
+        );
         let directory = tempfile::tempdir()?;
         let groups = (0..GROUPS).map(group).collect::<Vec<_>>();
         let mapper = |kind: &str, config: Value| json!({ "name": kind, "protocol": "openid-connect", "protocolMapper": kind, "config": config });
@@ -204,15 +240,28 @@ impl Keycloak {
         fs::write(&file, realm.to_string())?;
         let import = "-Dkeycloak.migration.action=import -Dkeycloak.migration.provider=singleFile";
         let process = Command::new(script)
-            .args(["start", "--optimized", "--cache=local", "--http-enabled=true", "--hostname-strict=false"])
+            .args([
+                "start",
+                "--optimized",
+                "--cache=local",
+                "--http-enabled=true",
+                "--hostname-strict=false",
+            ])
             .arg(format!("--http-host={address}"))
             .env(
                 "JAVA_OPTS_APPEND",
-                format!("-XX:TieredStopAtLevel=1 {import} -Dkeycloak.migration.file={}", file.display()),
+                format!(
+                    "-XX:TieredStopAtLevel=1 {import} -Dkeycloak.migration.file={}",
+                    file.display()
+                ),
             )
             .stdout(Stdio::null())
             .spawn()?;
-        let keycloak = Self { issuer: format!("http://{address}:8080/realms/shop"), process, _directory: directory };
+        let keycloak = Self {
+            issuer: format!("http://{address}:8080/realms/shop"),
+            process,
+            _directory: directory,
+        };
         let request = Curl::new(format!("{address}:8080").parse()?, &keycloak.issuer);
         within(Duration::from_mins(4), "Keycloak", async || {
             request.send().await.ok().filter(|response| response.status == 200)

@@ -47,7 +47,10 @@ async fn serve(mut stream: BufReader<TcpStream>, requests: Arc<AtomicUsize>) -> 
         ensure!(stream.read_line(&mut head).await? > 0, "the connection is closed");
     }
     requests.fetch_add(1, Ordering::Relaxed);
-    let header = |name: &str| head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    let header = |name: &str| {
+        head.lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+    };
     let mut body = vec![0; header("content-length").unwrap_or("0").parse()?];
     stream.read_exact(&mut body).await?;
     while header("transfer-encoding").is_some() {
@@ -64,5 +67,7 @@ async fn serve(mut stream: BufReader<TcpStream>, requests: Arc<AtomicUsize>) -> 
     let received = super::summary(&body);
     let length = head.len();
     let fields = format!("x-received: {received}\r\ncontent-length: {length}\r\nconnection: close");
-    Ok(stream.write_all(format!("HTTP/1.1 {status} Status\r\n{fields}\r\n\r\n{head}").as_bytes()).await?)
+    Ok(stream
+        .write_all(format!("HTTP/1.1 {status} Status\r\n{fields}\r\n\r\n{head}").as_bytes())
+        .await?)
 }

@@ -33,7 +33,9 @@ async fn refreshed(haproxy: HaproxyBuild) -> Result<()> {
     wait_until_fetched_is(&haptic, "ServerError").await;
     assert_ne!(site.ingress("first", "/").source("127.0.0.2").send().await?.status, 200);
 
-    server.content.send_replace(Some(archive(&fs::read(repository_path(DATABASE))?)?));
+    server
+        .content
+        .send_replace(Some(archive(&fs::read(repository_path(DATABASE))?)?));
     assert_countries(&site, "first").await?;
     let failures = [
         (Some(archive(b"quota exceeded")?), "StartFailed"),
@@ -89,7 +91,11 @@ impl FileServer {
                 let _ = respond(BufReader::new(stream), content).await;
             }
         });
-        Ok(Self { address, content, _task: task })
+        Ok(Self {
+            address,
+            content,
+            _task: task,
+        })
     }
 }
 
@@ -103,7 +109,10 @@ async fn respond(mut stream: BufReader<TcpStream>, content: Option<Vec<u8>>) -> 
         Some(content) => ("200 OK", content),
         None => ("503 Service Unavailable", Vec::new()),
     };
-    let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = format!(
+        "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+        body.len()
+    );
     Ok(stream.write_all(&[head.into_bytes(), body].concat()).await?)
 }
 
@@ -117,13 +126,18 @@ fn install(site: &Site, server: &FileServer, mut file: Value) -> Result<()> {
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "token": TOKEN } });
     site.shop.apply("download", &[secret])?;
     let request = json!({ "timeout": "5s", "grants": { "counters": 500, "logFields": ["country"] }, "data": [file] });
-    site.shop
-        .add_plugin_with("country", &json!({ "module": { "builtin": { "name": "country" } }, "request": request }))?;
+    site.shop.add_plugin_with(
+        "country",
+        &json!({ "module": { "builtin": { "name": "country" } }, "request": request }),
+    )?;
     add_route(site, "first")
 }
 
 fn add_route(site: &Site, name: &str) -> Result<()> {
-    site.shop.apply(name, &[ingress_with(name, &select("country", &json!({ "allow": ["DE"] })), &[])])
+    site.shop.apply(
+        name,
+        &[ingress_with(name, &select("country", &json!({ "allow": ["DE"] })), &[])],
+    )
 }
 
 /// Returns a `.tar.gz` archive with the database in a directory.
@@ -131,7 +145,10 @@ fn archive(database: &[u8]) -> Result<Vec<u8>> {
     let directory = tempfile::tempdir()?;
     fs::create_dir(directory.path().join("2027"))?;
     fs::write(directory.path().join("2027/country.mmdb"), database)?;
-    let output = Command::new("tar").args(["-czf", "-", "2027"]).current_dir(directory.path()).output()?;
+    let output = Command::new("tar")
+        .args(["-czf", "-", "2027"])
+        .current_dir(directory.path())
+        .output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(output.stdout)
 }
@@ -153,7 +170,10 @@ async fn wait_until_fetched_is(haptic: &Haptic, reason: &str) {
     eventually(&format!("the reason {reason}"), async || {
         let plugins = haptic.status("plugins").ok()?;
         let plugin = plugins.as_array()?.iter().find(|plugin| plugin["name"] == "country")?;
-        let fetched = plugin["conditions"].as_array()?.iter().find(|condition| condition["type"] == "Fetched")?;
+        let fetched = plugin["conditions"]
+            .as_array()?
+            .iter()
+            .find(|condition| condition["type"] == "Fetched")?;
         (fetched["reason"] == reason).then_some(())
     })
     .await;

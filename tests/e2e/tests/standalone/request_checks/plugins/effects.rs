@@ -49,10 +49,18 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
         ingress("open", "moves.test", "/open", &[], "web"),
         route("admin", "/admin").replace("admin.test", "moves.test"),
         policy("admin", &["HTTPRoute/admin"], &json!({ "allowList": ["192.0.2.1"] })),
-        ingress_with("rewrites", &steps(json!([{ "query": "" }])), &[("haptic.rs/rewrite-target", "/new")]),
+        ingress_with(
+            "rewrites",
+            &steps(json!([{ "query": "" }])),
+            &[("haptic.rs/rewrite-target", "/new")],
+        ),
         ingress_with("one", &counts, &[]),
         ingress_with("two", &counts, &[]),
-        ingress_with("reports", &steps(json!([{ "count": ["seen", "$"] }, { "log": ["note", "a \"b\"&$"] }])), &[]),
+        ingress_with(
+            "reports",
+            &steps(json!([{ "count": ["seen", "$"] }, { "log": ["note", "a \"b\"&$"] }])),
+            &[],
+        ),
         ingress_with(
             "reads",
             &steps(json!([{ "size": "large" }, { "read": ["large", 2, 3] }, { "read": ["text", 1, 99] }])),
@@ -66,10 +74,16 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
 
     // The request stays on its route, also if another one has the new path.
     for request in site.every_way("moves", "/old?/open/a%20b") {
-        assert!(request.send().await?.body.starts_with("GET /open/a%20b?new=1 "), "{request:?}");
+        assert!(
+            request.send().await?.body.starts_with("GET /open/a%20b?new=1 "),
+            "{request:?}"
+        );
     }
     for path in ["/admin", "/admin/a", "/%61dmin", "/admin;a", "/./admin"] {
-        for request in [site.ingress("moves", &format!("/?{path}")), site.gateway("moves", &format!("/?{path}"))] {
+        for request in [
+            site.ingress("moves", &format!("/?{path}")),
+            site.gateway("moves", &format!("/?{path}")),
+        ] {
             assert_eq!(request.send().await?.status, 403, "{request:?}");
         }
     }
@@ -80,7 +94,13 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
             "{response:?}"
         );
     }
-    assert!(site.ingress("rewrites", "/old?a").send().await?.body.starts_with("GET /new "));
+    assert!(
+        site.ingress("rewrites", "/old?a")
+            .send()
+            .await?
+            .body
+            .starts_with("GET /new ")
+    );
 
     let result = async |name, path: &str| {
         let response = site.ingress(name, path).send().await.ok()?;
@@ -91,33 +111,65 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     }
     let denied = result("bare", "/").await.unwrap_or_default();
     assert!(
-        denied.split('|').filter(|line| line.starts_with("error: ") && line.contains("spec.request")).count() == 6,
+        denied
+            .split('|')
+            .filter(|line| line.starts_with("error: ") && line.contains("spec.request"))
+            .count()
+            == 6,
         "{denied}"
     );
 
     for label in ["a", "b", "a", "c", "d"] {
         assert_eq!(result("reports", &format!("/?{label}")).await.as_deref(), Some("ok|ok"));
     }
-    haptic.wait_for_message(0, &["reports.test", r#""plugin_note":"a \"b\"&d""#]).await;
-    let counted = async || Scrape::fetch(site.metrics()).await.ok().filter(|scrape| scrape.sum(EVENTS, &[]) >= 5.0);
+    haptic
+        .wait_for_message(0, &["reports.test", r#""plugin_note":"a \"b\"&d""#])
+        .await;
+    let counted = async || {
+        Scrape::fetch(site.metrics())
+            .await
+            .ok()
+            .filter(|scrape| scrape.sum(EVENTS, &[]) >= 5.0)
+    };
     let metrics = eventually("the counters", counted).await;
     let sums =
         [("label", "a"), ("label", "b"), ("event", "(other)")].map(|label| metrics.sum(EVENTS, &[label]).to_string());
-    assert_eq!((sums, metrics.samples(EVENTS).count()), (["2", "1", "2"].map(str::to_owned), 3));
-    assert_eq!(metrics.families[EVENTS].labels(), documented_for_request_host()?[EVENTS].labels);
+    assert_eq!(
+        (sums, metrics.samples(EVENTS).count()),
+        (["2", "1", "2"].map(str::to_owned), 3)
+    );
+    assert_eq!(
+        metrics.families[EVENTS].labels(),
+        documented_for_request_host()?[EVENTS].labels
+    );
 
     // A new data file needs no reload, and the policy keeps its state.
     assert_eq!(result("reads", "/").await.as_deref(), Some("5|rst|ello"));
     let reloads = haptic.processes()?.reloads;
-    let size = if haptic_e2e::is_long_run() { 100_000_000 } else { 3_000_000 };
+    let size = if haptic_e2e::is_long_run() {
+        100_000_000
+    } else {
+        3_000_000
+    };
     install(&vec![b'x'; size], "hello")?;
     let expected = format!("{size}|xxx|ello");
-    eventually("the new file", async || result("reads", "/").await.filter(|result| *result == expected)).await;
-    assert_eq!((result("one", "/").await.as_deref(), haptic.processes()?.reloads), (Some("3"), reloads));
+    eventually("the new file", async || {
+        result("reads", "/").await.filter(|result| *result == expected)
+    })
+    .await;
+    assert_eq!(
+        (result("one", "/").await.as_deref(), haptic.processes()?.reloads),
+        (Some("3"), reloads)
+    );
     // A file that does not match its pin is not used, and the last good version stays.
     install(b"first", "forged")?;
-    eventually("the other file", async || result("reads", "/").await.filter(|result| result == "5|rst|ello")).await;
-    haptic.wait_for_message(0, &["the data file `text`", "DigestMismatch"]).await;
+    eventually("the other file", async || {
+        result("reads", "/").await.filter(|result| result == "5|rst|ello")
+    })
+    .await;
+    haptic
+        .wait_for_message(0, &["the data file `text`", "DigestMismatch"])
+        .await;
     Ok(())
 }
 
@@ -134,8 +186,15 @@ async fn new_targets_respect_remaining_ingresses(haproxy: HaproxyBuild) -> Resul
     site.shop.configure(&json!({ "shared_gateways": ["shop/edge"] }))?;
     site.install("guest", &json!({ "bodyBytes": 200_000, "grants": { "target": true } }))?;
     let plugins = select("guest", &json!({ "steps": [{ "path": "$" }] }));
-    let admin = ingress("admin", "half.test", "/admin", &[("haptic.rs/allow-list", "192.0.2.1")], "app");
-    site.shop.apply("routes", &[route_with("half", &json!({ "plugins": plugins })), admin])?;
+    let admin = ingress(
+        "admin",
+        "half.test",
+        "/admin",
+        &[("haptic.rs/allow-list", "192.0.2.1")],
+        "app",
+    );
+    site.shop
+        .apply("routes", &[route_with("half", &json!({ "plugins": plugins })), admin])?;
     let _haptic = site.serve(&haproxy, Vec::new()).await?;
     site.ingress("half", "/?/open").until(200).await;
     assert_eq!(site.ingress("half", "/admin").send().await?.status, 403);

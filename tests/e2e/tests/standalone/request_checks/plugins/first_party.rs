@@ -23,9 +23,16 @@ on_haproxy!(first_party_plugins_work:
 
 async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     let site = Site::open().await?;
-    ["ban", "country", "webhook-signature"].into_iter().try_for_each(|name| install(&site, name))?;
+    ["ban", "country", "webhook-signature"]
+        .into_iter()
+        .try_for_each(|name| install(&site, name))?;
     let secret = |name, data: Value| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name, "namespace": "shop" }, "stringData": data });
-    let signed = |format| select("webhook-signature", &json!({ "format": format, "secret": "webhooks/key" }));
+    let signed = |format| {
+        select(
+            "webhook-signature",
+            &json!({ "format": format, "secret": "webhooks/key" }),
+        )
+    };
     let ban = select("ban", &json!({ "failures": 2 }));
     let objects = [
         secret("webhooks", json!({ "key": "open-sesame\n" })).to_string(),
@@ -54,35 +61,59 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     }
     // GitHub sends one payload to all of a repository's webhooks.
     for (path, expected) in [("/build", 200), ("/chat", 200), ("/build", 409)] {
-        let request = site.ingress("github", path).header(&format!("X-Hub-Signature-256: sha256={}", sign(b"{}")?));
+        let request = site
+            .ingress("github", path)
+            .header(&format!("X-Hub-Signature-256: sha256={}", sign(b"{}")?));
         assert_eq!(status(with_body(&site, request, b"{}")?).await?, expected, "{path}");
     }
     let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
     for (time, expected) in [(now, 200), (now, 409), (now - 600, 401)] {
-        let header = format!("Stripe-Signature: t={time},v1={}", sign(format!("{time}.{{}}").as_bytes())?);
-        assert_eq!(status(with_body(&site, site.ingress("stripe", "/").header(&header), b"{}")?).await?, expected);
+        let header = format!(
+            "Stripe-Signature: t={time},v1={}",
+            sign(format!("{time}.{{}}").as_bytes())?
+        );
+        assert_eq!(
+            status(with_body(&site, site.ingress("stripe", "/").header(&header), b"{}")?).await?,
+            expected
+        );
     }
 
     for request in site.every_way("country", "/") {
-        let seen = request.clone().source("127.0.0.2").header("X-Country: US").send().await?.body;
+        let seen = request
+            .clone()
+            .source("127.0.0.2")
+            .header("X-Country: US")
+            .send()
+            .await?
+            .body;
         assert!(seen.contains("x-country: DE") && !seen.contains("US"), "{seen}");
         assert_eq!(status(request.source("127.0.0.3")).await?, 403);
     }
-    let challenge = site.ingress("country", "/.well-known/acme-challenge/token").source("127.0.0.3");
+    let challenge = site
+        .ingress("country", "/.well-known/acme-challenge/token")
+        .source("127.0.0.3");
     assert_eq!(status(challenge).await?, 200);
-    haptic.wait_for_message(0, &["country=respond", r#""plugin_country":"US""#]).await;
+    haptic
+        .wait_for_message(0, &["country=respond", r#""plugin_country":"US""#])
+        .await;
 
     for (request, client) in site.every_way("ban", "/").into_iter().zip(70..) {
         let own = request.clone().source(&site.shop.address(client));
         for (sent, expected) in [(401, 401), (200, 200), (403, 403), (200, 403)] {
-            assert_eq!(status(own.clone().header(&format!("X-Status: {sent}"))).await?, expected);
+            assert_eq!(
+                status(own.clone().header(&format!("X-Status: {sent}"))).await?,
+                expected
+            );
         }
         assert_eq!(status(request).await?, 200);
     }
     // Git sends its password only after a challenge.
     for _ in 0..4 {
         assert_eq!(status(site.ingress("git", "/")).await?, 401);
-        assert_eq!(status(site.ingress("git", "/").arguments(&["--user", "ann:password"])).await?, 200);
+        assert_eq!(
+            status(site.ingress("git", "/").arguments(&["--user", "ann:password"])).await?,
+            200
+        );
     }
     // A banned client cannot tell a right password from a wrong one.
     let login = async |password| site.ingress("login", "/").arguments(&["--user", password]).send().await;
@@ -91,7 +122,10 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     }
     let right = login("ann:password").await?;
     let wrong = login("ann:c").await?;
-    assert_eq!((right.status, &right.headers, &right.body), (403, &wrong.headers, &wrong.body));
+    assert_eq!(
+        (right.status, &right.headers, &right.body),
+        (403, &wrong.headers, &wrong.body)
+    );
 
     let lifted = select("ban", &json!({ "failures": 2, "lift": { "0.0.0.0/0": 1 } }));
     let objects = objects.map(|object| {
@@ -102,7 +136,10 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
         }
     });
     site.shop.apply("routes", &objects)?;
-    site.ingress("login", "/").arguments(&["--user", "ann:password"]).until(200).await;
+    site.ingress("login", "/")
+        .arguments(&["--user", "ann:password"])
+        .until(200)
+        .await;
     Ok(())
 }
 
@@ -119,9 +156,25 @@ async fn signed_bodies_keep_their_status(haproxy: HaproxyBuild) -> Result<()> {
     let metadata = json!({ "name": "webhooks", "namespace": "shop" });
     let secret =
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "key": "open-sesame" } });
-    let signed = select("webhook-signature", &json!({ "format": "github", "secret": "webhooks/key" }));
-    let without_endpoints = ingress("down", "down.test", "/", &[("haptic.rs/plugins", &signed.to_string())], "missing");
-    site.shop.apply("routes", &[secret.to_string(), ingress_with("late", &signed, &[]), without_endpoints])?;
+    let signed = select(
+        "webhook-signature",
+        &json!({ "format": "github", "secret": "webhooks/key" }),
+    );
+    let without_endpoints = ingress(
+        "down",
+        "down.test",
+        "/",
+        &[("haptic.rs/plugins", &signed.to_string())],
+        "missing",
+    );
+    site.shop.apply(
+        "routes",
+        &[
+            secret.to_string(),
+            ingress_with("late", &signed, &[]),
+            without_endpoints,
+        ],
+    )?;
     let _haptic = site.serve(&haproxy, Vec::new()).await?;
     site.ingress("late", "/").until(401).await;
 
@@ -130,11 +183,24 @@ async fn signed_bodies_keep_their_status(haproxy: HaproxyBuild) -> Result<()> {
         ":method": "POST", ":authority": "late.test", "content-length": body.len(),
         "x-hub-signature-256": format!("sha256={}", sign(body.as_bytes())?),
     });
-    assert_eq!(http2_request(&site.shop, &headers, &["late", &body]).output().await?.stdout, b"200");
+    assert_eq!(
+        http2_request(&site.shop, &headers, &["late", &body])
+            .output()
+            .await?
+            .stdout,
+        b"200"
+    );
     for length in [2000, 100_000, 100_001, 100_002, 1_000_000] {
         let body = random_bytes(length);
-        let request = site.shop.curl("down.test", "/").header(&format!("X-Hub-Signature-256: sha256={}", sign(&body)?));
-        assert_eq!(with_body(&site, request, &body)?.send().await?.status, 503, "{length} bytes");
+        let request = site
+            .shop
+            .curl("down.test", "/")
+            .header(&format!("X-Hub-Signature-256: sha256={}", sign(&body)?));
+        assert_eq!(
+            with_body(&site, request, &body)?.send().await?.status,
+            503,
+            "{length} bytes"
+        );
     }
     Ok(())
 }
@@ -162,7 +228,10 @@ async fn pods_share_state_through_the_store() -> Result<()> {
         site.install("guest", &json!({ "grants": { "state": true } }))?;
         site.shop.apply("routes", &objects)?;
         let url = format!("redis://:{PASSWORD}@{}:6379/1", store.address);
-        pods.push(site.serve(&builds(&["3.4"])[0], vec![("HAPTIC_RATE_LIMIT_STORE", url)]).await?);
+        pods.push(
+            site.serve(&builds(&["3.4"])[0], vec![("HAPTIC_RATE_LIMIT_STORE", url)])
+                .await?,
+        );
         site.ingress("ban", "/").until(200).await;
         let is_up = async || {
             Scrape::fetch(site.metrics())
@@ -174,7 +243,10 @@ async fn pods_share_state_through_the_store() -> Result<()> {
     }
     let client = sites[0].shop.address(77);
     for (site, sent, expected) in [(0, 401, 401), (1, 401, 401), (0, 200, 403), (1, 200, 403)] {
-        let request = sites[site].ingress("ban", "/").source(&client).header(&format!("X-Status: {sent}"));
+        let request = sites[site]
+            .ingress("ban", "/")
+            .source(&client)
+            .header(&format!("X-Status: {sent}"));
         assert_eq!(request.send().await?.status, expected);
     }
     let result = async |name| {
@@ -184,8 +256,14 @@ async fn pods_share_state_through_the_store() -> Result<()> {
     let overflow = "error: the value is not a counter, or the counter would overflow";
     let expected = format!("none|ok|b|{overflow}|ok|{}|{overflow}|{}|ok", i64::MAX, i64::MAX - 1);
     assert_eq!(result("values").await, Some(expected.clone()));
-    eventually("a second count", async || result("brief").await.filter(|sum| sum != "1")).await;
-    eventually("the counter's expiry", async || result("brief").await.filter(|sum| sum == "1")).await;
+    eventually("a second count", async || {
+        result("brief").await.filter(|sum| sum != "1")
+    })
+    .await;
+    eventually("the counter's expiry", async || {
+        result("brief").await.filter(|sum| sum == "1")
+    })
+    .await;
     assert!(result("fills").await.is_some_and(|result| result.contains("is full")));
 
     // Without the store, a pod has its own state, which behaves in the same way.
@@ -205,10 +283,15 @@ fn install(site: &Site, name: &str) -> Result<()> {
         let sha256 = hex::encode(Sha256::digest(content));
         request["data"] = json!([{ "name": "country.mmdb", "sha256": sha256, "file": { "path": path } }]);
     }
-    site.shop.add_plugin_with(name, &json!({ "module": { "builtin": { "name": name } }, "request": request }))
+    site.shop.add_plugin_with(
+        name,
+        &json!({ "module": { "builtin": { "name": name } }, "request": request }),
+    )
 }
 
 fn sign(content: &[u8]) -> Result<String> {
-    let mac = Hmac::<Sha256>::new_from_slice(b"open-sesame").ok().context("invalid key")?;
+    let mac = Hmac::<Sha256>::new_from_slice(b"open-sesame")
+        .ok()
+        .context("invalid key")?;
     Ok(hex::encode(mac.chain_update(content).finalize().into_bytes()))
 }

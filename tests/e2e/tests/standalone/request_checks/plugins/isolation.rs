@@ -21,18 +21,31 @@ const MAX_GROWTH_KIB: u32 = 96 << 10;
 #[ignore = "make test-proxy"]
 async fn a_namespace_exhausts_only_its_own_budgets() -> Result<()> {
     let site = Site::open().await?;
-    site.install("guest", &json!({ "bodyBytes": LIMIT, "grants": { "state": true, "responses": true } }))?;
+    site.install(
+        "guest",
+        &json!({ "bodyBytes": LIMIT, "grants": { "state": true, "responses": true } }),
+    )?;
     site.install("hasty", &json!({ "timeout": "200ms", "grants": { "responses": true } }))?;
-    let uses_all = select("guest", &json!({ "steps": ["body", { "set": ["a", "b", 60] }], "on_response": {} }));
+    let uses_all = select(
+        "guest",
+        &json!({ "steps": ["body", { "set": ["a", "b", 60] }], "on_response": {} }),
+    );
     let quiet = [
         ingress_with("quiet", &uses_all, &[]),
         service("app", format!("{}:9000", site.shop.address(42)).parse()?, None),
     ];
-    site.shop.apply("quiet", &quiet.map(|object| object.replace(r#""namespace":"shop""#, r#""namespace":"quiet""#)))?;
+    site.shop.apply(
+        "quiet",
+        &quiet.map(|object| object.replace(r#""namespace":"shop""#, r#""namespace":"quiet""#)),
+    )?;
     let noisy = [
         ingress_with("uploads", &uses_all, &[]),
         ingress_with("fills", &select("guest", &json!({ "steps": [{ "fill": 2000 }] })), &[]),
-        ingress_with("loops", &select("hasty", &json!({ "on_response": { "fault": "loop" } })), &[]),
+        ingress_with(
+            "loops",
+            &select("hasty", &json!({ "on_response": { "fault": "loop" } })),
+            &[],
+        ),
     ];
     site.shop.apply("noisy", &noisy)?;
     let haptic = site.serve(&builds(&["3.4"])[0], Vec::new()).await?;
@@ -42,7 +55,12 @@ async fn a_namespace_exhausts_only_its_own_budgets() -> Result<()> {
     let before = memory()?;
 
     let filled = site.ingress("fills", "/").send().await?;
-    assert!(filled.header("x-steps").is_some_and(|result| result.contains("is full")), "{filled:?}");
+    assert!(
+        filled
+            .header("x-steps")
+            .is_some_and(|result| result.contains("is full")),
+        "{filled:?}"
+    );
     // Each upload lacks its last byte. The agent rejects those that exceed the budget, and holds the others.
     let body = random_bytes(LIMIT);
     let upload = async |_| {
@@ -60,20 +78,33 @@ async fn a_namespace_exhausts_only_its_own_budgets() -> Result<()> {
     let uploads = try_join_all((0..UPLOADS).map(upload)).await?;
     assert!(uploads.iter().any(Option::is_some) && site.backend.requests() == 2);
 
-    let looping = join_all(
-        (0..30).map(|_| async { site.ingress("loops", "/").send().await.map(|response| response.status).ok() }),
-    );
+    let looping = join_all((0..30).map(|_| async {
+        site.ingress("loops", "/")
+            .send()
+            .await
+            .map(|response| response.status)
+            .ok()
+    }));
     let request = with_body(&site, site.ingress("quiet", "/").header("Expect:"), &body)?;
     let (looping, quiet) = tokio::join!(looping, request.send());
     assert_eq!(looping, [Some(503); 30]);
     let quiet = quiet?;
-    assert_eq!(quiet.header("x-steps"), Some(&*format!("{} true|ok", summary(&body))), "{quiet:?}");
+    assert_eq!(
+        quiet.header("x-steps"),
+        Some(&*format!("{} true|ok", summary(&body))),
+        "{quiet:?}"
+    );
     assert!(quiet.header("x-seen").is_some());
     let after = memory()?;
-    assert!(after < before + MAX_GROWTH_KIB, "the agent and the host grew from {before} KiB to {after} KiB");
+    assert!(
+        after < before + MAX_GROWTH_KIB,
+        "the agent and the host grew from {before} KiB to {after} KiB"
+    );
     assert_eq!(host_pid(&haptic), Some(host));
 
     drop(uploads);
-    with_body(&site, site.ingress("uploads", "/").header("Expect:"), &body)?.until(200).await;
+    with_body(&site, site.ingress("uploads", "/").header("Expect:"), &body)?
+        .until(200)
+        .await;
     Ok(())
 }

@@ -15,10 +15,17 @@ on_haproxy!(plugins_see_responses:
 
 async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
     let site = Site::open().await?;
-    site.install("guest", &json!({ "bodyBytes": 1 << 20, "grants": { "responses": true } }))?;
+    site.install(
+        "guest",
+        &json!({ "bodyBytes": 1 << 20, "grants": { "responses": true } }),
+    )?;
     site.install("bare", &json!({}))?;
-    let phase =
-        |settings: Value| select("guest", &json!({ "steps": [{ "context": "kept" }], "on_response": settings }));
+    let phase = |settings: Value| {
+        select(
+            "guest",
+            &json!({ "steps": [{ "context": "kept" }], "on_response": settings }),
+        )
+    };
     let sees = phase(json!({ "response": [{ "remove": "x-received" }] }));
     let replaces = phase(json!({ "respond": { "status": 418, "headers": [["x-tea", "1"]], "body": "line\nbreak" } }));
     let mark =
@@ -36,7 +43,11 @@ async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
         ingress_with("edits", &replaces, &[own_header]),
         ingress_with("denied", &sees, &[("haptic.rs/allow-list", "192.0.2.1")]),
         ingress_with("redirect", &sees, &[("haptic.rs/redirect", "https://elsewhere.test/")]),
-        ingress_with("hidden", &replaces, &[("haptic.rs/allow-list", "192.0.2.1"), own_header]),
+        ingress_with(
+            "hidden",
+            &replaces,
+            &[("haptic.rs/allow-list", "192.0.2.1"), own_header],
+        ),
         ingress_with("down", &sees, &[]).replace(r#""app""#, r#""down""#),
         service("down", format!("{}:1", site.shop.address(42)).parse()?, None),
         ingress_with("trap", &phase(json!({ "fault": "trap" })), &[]),
@@ -56,12 +67,21 @@ async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
 
     let client = site.shop.address(77);
     let large = random_bytes(200_000);
-    for (request, scheme) in site.every_way("sees", "/a?b").into_iter().zip(["http", "https", "http", "http"]) {
+    for (request, scheme) in site
+        .every_way("sees", "/a?b")
+        .into_iter()
+        .zip(["http", "https", "http", "http"])
+    {
         let request = request.source(&client).header("X-Status: 404");
         for (request, method) in [(request.clone(), "GET"), (with_body(&site, request, &large)?, "POST")] {
             let response = request.send().await?;
             let expected = format!("404 {method} {scheme}://sees.test/a?b {client} [kept] x-received,");
-            assert!(response.header("x-seen").is_some_and(|seen| seen.starts_with(&expected)), "{response:?}");
+            assert!(
+                response
+                    .header("x-seen")
+                    .is_some_and(|seen| seen.starts_with(&expected)),
+                "{response:?}"
+            );
             assert!(
                 response.status == 404 && response.header("x-received").is_none() && response.body.starts_with(method)
             );
@@ -70,7 +90,12 @@ async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
     for request in site.every_way("replaces", "/") {
         for request in [request.clone(), with_body(&site, request, &large)?] {
             let response = request.send().await?;
-            let parts = (response.status, response.header("x-tea"), response.header("x-received"), &*response.body);
+            let parts = (
+                response.status,
+                response.header("x-tea"),
+                response.header("x-received"),
+                &*response.body,
+            );
             assert_eq!(parts, (418, Some("1"), None, "line\nbreak"));
         }
     }
@@ -103,14 +128,24 @@ async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(site.ingress(name, "/").send().await?.status, status, "{name}");
     }
     haptic.wait_for_message(0, &["shop/ungranted", "responses: true"]).await;
-    haptic.wait_for_message(0, &["trap.test", "guest=continue,guest:response=failed"]).await;
+    haptic
+        .wait_for_message(0, &["trap.test", "guest=continue,guest:response=failed"])
+        .await;
 
     // The outer plugin comes last, and the inner one does not see what the outer one has denied.
     for (path, expected) in [("/nested", &["route", "gateway"][..]), ("/nested/denied", &["gateway"])] {
         let response = site.gateway("nested", path).send().await?;
-        let order: Vec<_> =
-            response.headers.iter().filter(|(name, _)| name == "x-order").map(|header| &*header.1).collect();
-        assert_eq!((&order[..], response.header("x-last")), (expected, Some("gateway")), "{response:?}");
+        let order: Vec<_> = response
+            .headers
+            .iter()
+            .filter(|(name, _)| name == "x-order")
+            .map(|header| &*header.1)
+            .collect();
+        assert_eq!(
+            (&order[..], response.header("x-last")),
+            (expected, Some("gateway")),
+            "{response:?}"
+        );
     }
     Ok(())
 }

@@ -19,14 +19,20 @@ async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Resul
     install_country(&site, &repository_path("plugins/handlers/country/data/country.mmdb"))?;
     let ban = select("ban", &json!({}));
     let country = select("country", &json!({ "allow": ["DE"] }));
-    site.shop.apply("routes", &[ingress_with("ban", &ban, &[]), ingress_with("country", &country, &[])])?;
+    site.shop.apply(
+        "routes",
+        &[ingress_with("ban", &ban, &[]), ingress_with("country", &country, &[])],
+    )?;
     let mut haptic = site.serve(&haproxy, Vec::new()).await?;
     // A new route shows that the controller has rendered with the previous versions.
     let still_work = async |name: &str| {
         site.shop.apply(name, &[ingress_with(name, &ban, &[])])?;
         site.ingress(name, "/").until(200).await;
         for (client, expected) in [("127.0.0.2", 200), ("127.0.0.3", 403)] {
-            assert_eq!(site.ingress("country", "/").source(client).send().await?.status, expected);
+            assert_eq!(
+                site.ingress("country", "/").source(client).send().await?.status,
+                expected
+            );
         }
         anyhow::Ok(())
     };
@@ -40,7 +46,9 @@ async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Resul
     still_work("after-data").await?;
 
     install(&site, "ban", json!({ "grants": { "responses": true } }))?;
-    haptic.wait_for_message(seen, &["would close the route ban.test/", "the grant `state`"]).await;
+    haptic
+        .wait_for_message(seen, &["would close the route ban.test/", "the grant `state`"])
+        .await;
     still_work("after-grant").await?;
 
     haptic.stop().await;
@@ -49,10 +57,17 @@ async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Resul
     still_work("after-restart").await?;
 
     let mut validate = Command::new(binary());
-    validate.args(["validate", "--strict"]).arg(site.shop.manifests()).arg("--haproxy").arg(&haproxy.path);
+    validate
+        .args(["validate", "--strict"])
+        .arg(site.shop.manifests())
+        .arg("--haproxy")
+        .arg(&haproxy.path);
     let output = validate.output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    assert!(!output.status.success() && text.contains("`state`") && text.contains("`country`"), "{text}");
+    assert!(
+        !output.status.success() && text.contains("`state`") && text.contains("`country`"),
+        "{text}"
+    );
     Ok(())
 }
 
@@ -61,8 +76,15 @@ async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Resul
 async fn route_is_closed_while_its_handler_lacks_a_secret() -> Result<()> {
     let site = Site::open().await?;
     let grants = json!({ "secrets": ["webhooks"], "responses": true, "state": true });
-    install(&site, "webhook-signature", json!({ "bodyBytes": 1024, "grants": grants }))?;
-    let signed = select("webhook-signature", &json!({ "format": "github", "secret": "webhooks/github" }));
+    install(
+        &site,
+        "webhook-signature",
+        json!({ "bodyBytes": 1024, "grants": grants }),
+    )?;
+    let signed = select(
+        "webhook-signature",
+        &json!({ "format": "github", "secret": "webhooks/github" }),
+    );
     site.shop.apply("routes", &[ingress_with("hooks", &signed, &[])])?;
     let haptic = site.serve(&builds(&["3.4"])[0], Vec::new()).await?;
     haptic.wait_for_message(0, &["shop/hooks", "Secret `webhooks`"]).await;
@@ -77,7 +99,10 @@ async fn route_is_closed_while_its_handler_lacks_a_secret() -> Result<()> {
 
 fn install(site: &Site, name: &str, mut request: Value) -> Result<()> {
     request["timeout"] = json!("5s");
-    site.shop.add_plugin_with(name, &json!({ "module": { "builtin": { "name": name } }, "request": request }))
+    site.shop.add_plugin_with(
+        name,
+        &json!({ "module": { "builtin": { "name": name } }, "request": request }),
+    )
 }
 
 fn install_country(site: &Site, path: &Path) -> Result<()> {

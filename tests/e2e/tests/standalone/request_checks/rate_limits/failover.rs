@@ -33,10 +33,17 @@ async fn pods_follow_the_primary_of_a_sentinel() -> Result<()> {
     );
     servers.wait_for(6379, "info replication", "state=online").await;
     servers.start(26379, &monitor, &["--sentinel"])?;
-    servers.wait_for(26379, "sentinel replicas main", "master-link-status\nok").await;
+    servers
+        .wait_for(26379, "sentinel replicas main", "master-link-status\nok")
+        .await;
 
     // The first Sentinel is down.
-    let pods = servers.start_pods(shops, &format!("rediss://{address}:26380/1, rediss://{address}:26379/1")).await?;
+    let pods = servers
+        .start_pods(
+            shops,
+            &format!("rediss://{address}:26380/1, rediss://{address}:26379/1"),
+        )
+        .await?;
     assert_one_limit(admitted(&pods, "before", LIMIT).await?);
     servers.kill(6379).await?;
     servers.wait_for(6380, "role", "master").await;
@@ -60,14 +67,25 @@ async fn pods_follow_the_slots_of_a_cluster() -> Result<()> {
         servers.start(port, &server_settings(&cluster), &[])?;
         servers.wait_for(port, "ping", "PONG").await;
     }
-    let nodes = ports.clone().map(|port| format!("{address}:{port}")).collect::<Vec<_>>().join(" ");
-    servers.run(7001, &format!("--cluster create {nodes} --cluster-replicas 1 --cluster-yes")).await?;
+    let nodes = ports
+        .clone()
+        .map(|port| format!("{address}:{port}"))
+        .collect::<Vec<_>>()
+        .join(" ");
+    servers
+        .run(
+            7001,
+            &format!("--cluster create {nodes} --cluster-replicas 1 --cluster-yes"),
+        )
+        .await?;
     for port in ports {
         servers.wait_for(port, "cluster info", "cluster_state:ok").await;
     }
     servers.wait_for(7001, "info replication", "state=online").await;
 
-    let pods = servers.start_pods(shops, &format!("rediss://{address}:7001,rediss://{address}:7002")).await?;
+    let pods = servers
+        .start_pods(shops, &format!("rediss://{address}:7001,rediss://{address}:7002"))
+        .await?;
     assert_one_limit(admitted(&pods, "before", LIMIT).await?);
     servers.kill(7001).await?;
     servers.wait_for(7002, "cluster nodes", "master,fail ").await;
@@ -87,7 +105,11 @@ async fn assert_shared_again(pods: &[Pod]) -> Result<()> {
     let mut in_a_row = 0;
     let shared = async || {
         client += 1;
-        let is_shared = admitted(pods, &format!("after-{client}"), LIMIT).await.ok()?.abs_diff(LIMIT) <= LIMIT / 20;
+        let is_shared = admitted(pods, &format!("after-{client}"), LIMIT)
+            .await
+            .ok()?
+            .abs_diff(LIMIT)
+            <= LIMIT / 20;
         in_a_row = if is_shared { in_a_row + 1 } else { 0 };
         (in_a_row == 6).then_some(())
     };
@@ -102,7 +124,10 @@ async fn assert_shared_again(pods: &[Pod]) -> Result<()> {
 
 /// Returns Valkey's program if it is installed, and otherwise that of Redis.
 fn command(suffix: &str, directory: &Path) -> Command {
-    let has_valkey = std::process::Command::new("valkey-server").arg("--version").output().is_ok();
+    let has_valkey = std::process::Command::new("valkey-server")
+        .arg("--version")
+        .output()
+        .is_ok();
     let mut command = Command::new(format!("{}-{suffix}", if has_valkey { "valkey" } else { "redis" }));
     command.current_dir(directory).kill_on_drop(true);
     command
@@ -114,9 +139,17 @@ impl Servers {
     fn new(address: String) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let ca = Authority::new("store")?;
-        let pair = ca.issue(&Subject::agent().named(address.clone().leak()).usable_for(&[ServerAuth, ClientAuth]))?;
+        let pair = ca.issue(
+            &Subject::agent()
+                .named(address.clone().leak())
+                .usable_for(&[ServerAuth, ClientAuth]),
+        )?;
         SecretVolume::mount(&directory.path().join("tls"), &pair, ca.pem())?;
-        Ok(Self { address, directory, processes: Vec::new() })
+        Ok(Self {
+            address,
+            directory,
+            processes: Vec::new(),
+        })
     }
 
     fn start(&mut self, port: u16, settings: &str, arguments: &[&str]) -> Result<()> {
@@ -127,8 +160,13 @@ impl Servers {
              tls-cert-file tls/tls.crt\ntls-key-file tls/tls.key\ntls-ca-cert-file tls/ca.crt\ndbfilename {port}.rdb"
         );
         fs::write(self.directory.path().join(&file), format!("{common}\n{settings}\n"))?;
-        let process = command("server", self.directory.path()).arg(file).args(arguments).stdout(Stdio::null()).spawn();
-        self.processes.push((port, process.context("install valkey-server or redis-server")?));
+        let process = command("server", self.directory.path())
+            .arg(file)
+            .args(arguments)
+            .stdout(Stdio::null())
+            .spawn();
+        self.processes
+            .push((port, process.context("install valkey-server or redis-server")?));
         Ok(())
     }
 
@@ -148,8 +186,11 @@ impl Servers {
             "-h {} -p {port} -a {PASSWORD} --tls --cert tls/tls.crt --key tls/tls.key --cacert tls/ca.crt",
             self.address
         );
-        let output =
-            command("cli", self.directory.path()).args(options.split(' ')).args(words.split(' ')).output().await?;
+        let output = command("cli", self.directory.path())
+            .args(options.split(' '))
+            .args(words.split(' '))
+            .output()
+            .await?;
         Ok(String::from_utf8(output.stdout)?)
     }
 
@@ -164,7 +205,10 @@ impl Servers {
             let environment = vec![
                 ("HAPTIC_RATE_LIMIT_STORE", urls.to_owned()),
                 ("HAPTIC_RATE_LIMIT_STORE_PASSWORD", format!("{PASSWORD}\n")),
-                ("HAPTIC_RATE_LIMIT_STORE_TLS_DIR", self.directory.path().join("tls").display().to_string()),
+                (
+                    "HAPTIC_RATE_LIMIT_STORE_TLS_DIR",
+                    self.directory.path().join("tls").display().to_string(),
+                ),
             ];
             pods.push(Pod::start(shop, environment).await?);
         }

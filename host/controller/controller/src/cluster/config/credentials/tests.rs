@@ -22,7 +22,10 @@ impl Ca {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
-        Self { issuer: Issuer::new(params, key), pem }
+        Self {
+            issuer: Issuer::new(params, key),
+            pem,
+        }
     }
 
     /// Returns `tls.crt`, `tls.key` and `ca.crt`.
@@ -31,7 +34,11 @@ impl Ca {
         params.extended_key_usages = vec![usage];
         params.not_after = date_time_ymd(2031, 12, 31);
         let key = KeyPair::generate().unwrap();
-        [params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem(), self.pem.clone()]
+        [
+            params.signed_by(&key, &self.issuer).unwrap().pem(),
+            key.serialize_pem(),
+            self.pem.clone(),
+        ]
     }
 
     fn client(&self) -> [String; 3] {
@@ -61,8 +68,15 @@ fn rotation_updates_the_identity_in_place() {
     let first = ca.client();
     assert_eq!(credentials.update(Some(&secret(1, &first))), CredentialsChange::First);
     let identity = credentials.identity().unwrap();
-    assert_eq!(credentials.update(Some(&secret(2, &first))), CredentialsChange::Unchanged, "only metadata changed");
-    assert_eq!(credentials.update(Some(&secret(3, &ca.client()))), CredentialsChange::Renewed);
+    assert_eq!(
+        credentials.update(Some(&secret(2, &first))),
+        CredentialsChange::Unchanged,
+        "only metadata changed"
+    );
+    assert_eq!(
+        credentials.update(Some(&secret(3, &ca.client()))),
+        CredentialsChange::Renewed
+    );
     assert!(Arc::ptr_eq(&identity, &credentials.identity().unwrap()));
     assert_eq!(credentials.findings(), []);
     assert_eq!(credentials.not_after().unwrap().as_secs(), END);
@@ -80,29 +94,57 @@ fn unusable_secret_is_reported_and_changes_nothing() {
         parts
     };
     let cases = [
-        (with(0, "no PEM"), "`tls.crt` is unusable: the certificate contains no PEM certificate"),
+        (
+            with(0, "no PEM"),
+            "`tls.crt` is unusable: the certificate contains no PEM certificate",
+        ),
         (with(0, ""), "`tls.crt` is missing"),
         (with(1, ""), "`tls.key` is missing"),
         (with(2, ""), "`ca.crt` is missing"),
-        (with(1, "no PEM"), "`tls.key` is unusable: the key is invalid or truncated PEM"),
-        (with(1, &other[1]), "`tls.key` is unusable: the key does not match the certificate"),
-        (with(2, "no PEM"), "`ca.crt` is unusable: the CA contains no PEM certificate"),
-        (server, "`tls.crt` is unusable: the certificate is not valid for a controller"),
+        (
+            with(1, "no PEM"),
+            "`tls.key` is unusable: the key is invalid or truncated PEM",
+        ),
+        (
+            with(1, &other[1]),
+            "`tls.key` is unusable: the key does not match the certificate",
+        ),
+        (
+            with(2, "no PEM"),
+            "`ca.crt` is unusable: the CA contains no PEM certificate",
+        ),
+        (
+            server,
+            "`tls.crt` is unusable: the certificate is not valid for a controller",
+        ),
     ];
     for (parts, expected) in cases {
         let mut credentials = credentials(0);
-        assert_eq!(credentials.update(Some(&secret(1, &parts))), CredentialsChange::Rejected, "{expected}");
+        assert_eq!(
+            credentials.update(Some(&secret(1, &parts))),
+            CredentialsChange::Rejected,
+            "{expected}"
+        );
         assert!(credentials.identity().is_none());
         assert_eq!(credentials.update(Some(&secret(2, &good))), CredentialsChange::First);
         let identity = credentials.identity().unwrap();
-        assert_eq!(credentials.update(Some(&secret(3, &parts))), CredentialsChange::Rejected, "{expected}");
+        assert_eq!(
+            credentials.update(Some(&secret(3, &parts))),
+            CredentialsChange::Rejected,
+            "{expected}"
+        );
         assert!(Arc::ptr_eq(&identity, &credentials.identity().unwrap()));
 
         let findings = credentials.findings();
-        let [finding] = findings.as_slice() else { panic!("{findings:?}") };
+        let [finding] = findings.as_slice() else {
+            panic!("{findings:?}")
+        };
         assert_eq!(finding.severity, Severity::Error);
         let text = finding.to_string();
-        assert!(text.starts_with(&format!("Secret shop/credentials: {expected}")), "{text}");
+        assert!(
+            text.starts_with(&format!("Secret shop/credentials: {expected}")),
+            "{text}"
+        );
         assert!(finding.hint.is_some(), "{text}");
         assert!(!text.contains("PRIVATE KEY") && !text.contains("MII"), "{text}");
 
@@ -121,7 +163,11 @@ fn reports_invalid_base64() {
     object["data"]["tls.key"] = json!("%%%");
     let mut credentials = credentials(0);
     assert_eq!(credentials.update(Some(&raw(&object))), CredentialsChange::Rejected);
-    assert!(credentials.findings()[0].message.contains("`tls.key` is not valid base64"));
+    assert!(
+        credentials.findings()[0]
+            .message
+            .contains("`tls.key` is not valid base64")
+    );
 }
 
 #[test]
@@ -132,7 +178,11 @@ fn keeps_the_identity_when_the_secret_is_deleted() {
     credentials.update(Some(&secret(1, &Ca::new().client())));
     assert_eq!(credentials.update(None), CredentialsChange::Rejected);
     assert!(credentials.identity().is_some());
-    assert!(credentials.findings()[0].to_string().contains("(next step: create it, correct"));
+    assert!(
+        credentials.findings()[0]
+            .to_string()
+            .contains("(next step: create it, correct")
+    );
 }
 
 #[test]

@@ -7,7 +7,10 @@ use super::*;
 type Authority = ReloadAuthority<u32>;
 
 fn reload(reasons: &[ReloadReason], snapshot: Option<u32>) -> Reload<u32> {
-    Reload { reasons: reasons.iter().copied().collect(), snapshot: snapshot.map(Box::new) }
+    Reload {
+        reasons: reasons.iter().copied().collect(),
+        snapshot: snapshot.map(Box::new),
+    }
 }
 
 async fn nothing_is_pending(authority: &Authority) -> bool {
@@ -22,7 +25,11 @@ async fn accepted_snapshot_is_handed_out_once() {
     assert_eq!(authority.next().await, reload(&[ReloadReason::Config], Some(7)));
     assert!(nothing_is_pending(&authority).await);
     authority.schema_changed();
-    assert_eq!(authority.next().await, reload(&[ReloadReason::Schema], None), "the next attempt uses live state");
+    assert_eq!(
+        authority.next().await,
+        reload(&[ReloadReason::Schema], None),
+        "the next attempt uses live state"
+    );
 }
 
 #[tokio::test]
@@ -42,7 +49,14 @@ async fn newly_parsed_configuration_discards_only_the_older_candidate() {
     assert!(authority.parsed(), "there was a candidate");
     assert!(!authority.parsed());
     let pending = BTreeSet::from([ReloadReason::Credentials, ReloadReason::Schema]);
-    assert_eq!(authority.next().await, Reload { reasons: pending, snapshot: None }, "these stay pending");
+    assert_eq!(
+        authority.next().await,
+        Reload {
+            reasons: pending,
+            snapshot: None
+        },
+        "these stay pending"
+    );
     assert!(nothing_is_pending(&authority).await);
 }
 
@@ -61,7 +75,10 @@ async fn schema_change_invalidates_the_snapshot() {
     let authority = Authority::default();
     authority.accepted(1);
     authority.schema_changed();
-    assert_eq!(authority.next().await, reload(&[ReloadReason::Config, ReloadReason::Schema], None));
+    assert_eq!(
+        authority.next().await,
+        reload(&[ReloadReason::Config, ReloadReason::Schema], None)
+    );
 }
 
 #[tokio::test]

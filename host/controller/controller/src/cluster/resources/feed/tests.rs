@@ -17,8 +17,13 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
             "metadata": { "namespace": "shop", "name": "web", "resourceVersion": version },
         }))
     };
-    let access = ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
-    let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
+    let access = ClusterAccess::Plain {
+        url: "http://127.0.0.1:1".to_owned(),
+    };
+    let api = Api::new(
+        connect(&access, Duration::from_secs(1)).await.unwrap(),
+        Limits::default(),
+    );
     let retained = RetainedObjects::new(&api, "edge", "main-retained-objects".to_owned(), &[]);
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));
     let mut feed = ResourceFeed {
@@ -39,7 +44,12 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
         let object = service(version, version.parse().unwrap());
         own_writes.record(object.key(), version);
         let changes = vec![(RawChange::Upsert(object), Effect::Changed)];
-        let update = Update { resource: "services".into(), changes, listed, synced: false };
+        let update = Update {
+            resource: "services".into(),
+            changes,
+            listed,
+            synced: false,
+        };
         let changed = apply(&mut store, &update);
         feed.announce(&bus, &update, &changed, &own_writes);
         assert_eq!(events.try_next().is_some(), listed, "version {version}");

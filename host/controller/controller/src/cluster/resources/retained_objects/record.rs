@@ -41,7 +41,11 @@ pub(super) enum RecordError {
 
 impl RecordSecret {
     pub(super) fn new(api: &Api, namespace: &str, name: String) -> Self {
-        Self { secrets: SECRET.objects(api, namespace), namespace: namespace.to_owned(), name }
+        Self {
+            secrets: SECRET.objects(api, namespace),
+            namespace: namespace.to_owned(),
+            name,
+        }
     }
 
     /// Adds objects, removes those with a UID in `replaced`, and returns the content.
@@ -60,7 +64,11 @@ impl RecordSecret {
                 self.secrets.apply(&self.name, &empty).await?
             }
         };
-        let mut record = secret["data"][KEY].as_str().map(decode).transpose()?.unwrap_or_default();
+        let mut record = secret["data"][KEY]
+            .as_str()
+            .map(decode)
+            .transpose()?
+            .unwrap_or_default();
         let uids = |record: &Record| record.values().map(|object| object.uid()).collect::<Vec<_>>();
         let before = uids(&record);
         record.extend(added.into_iter().map(|object| (object.key(), object)));
@@ -99,9 +107,17 @@ fn decode(text: &str) -> io::Result<Record> {
     let compressed = STANDARD.decode(text).map_err(io::Error::other)?;
     let reader = BufReader::new(zstd::Decoder::new(compressed.as_slice())?.take(MAX_DECODED_BYTES));
     let list: Value = serde_json::from_reader(reader)?;
-    let source = SourceLocation { file: "".into(), line: 0, column: 0 };
+    let source = SourceLocation {
+        file: "".into(),
+        line: 0,
+        column: 0,
+    };
     let objects = list["items"].as_array().into_iter().flatten().filter_map(|item| {
-        RawObject::new(item, item["metadata"]["namespace"].as_str().unwrap_or_default(), source.clone())
+        RawObject::new(
+            item,
+            item["metadata"]["namespace"].as_str().unwrap_or_default(),
+            source.clone(),
+        )
     });
     Ok(objects.map(|object| (object.key(), Arc::new(object))).collect())
 }

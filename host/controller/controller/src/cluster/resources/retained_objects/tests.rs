@@ -19,7 +19,11 @@ fn keyed(object: Arc<RawObject>) -> Record {
 
 fn gadgets(live: Record) -> Tracked {
     let spec = watched("gadgets", "example.test/v1", "gadgets", "Gadget", "shop", None).unwrap();
-    Tracked { spec, live, deleted: BTreeMap::new() }
+    Tracked {
+        spec,
+        live,
+        deleted: BTreeMap::new(),
+    }
 }
 
 fn effects(changes: &[(RawChange, Effect)]) -> Vec<Effect> {
@@ -31,11 +35,18 @@ fn only_the_intact_crd_of_an_object_lets_its_deletion_take_effect() {
     for (definition, is_lost) in [
         (Some(json!({ "creationTimestamp": "2026-01-01T00:00:00Z" })), false),
         (Some(json!({ "creationTimestamp": CREATED })), false),
-        (Some(json!({ "creationTimestamp": CREATED, "deletionTimestamp": CREATED })), true),
+        (
+            Some(json!({ "creationTimestamp": CREATED, "deletionTimestamp": CREATED })),
+            true,
+        ),
         (Some(json!({ "creationTimestamp": "2026-01-02T00:00:01Z" })), true),
         (None, true),
     ] {
-        assert_eq!(has_lost_definition(&gadget("1").value(), definition.as_ref()), is_lost, "{definition:?}");
+        assert_eq!(
+            has_lost_definition(&gadget("1").value(), definition.as_ref()),
+            is_lost,
+            "{definition:?}"
+        );
     }
 }
 
@@ -43,15 +54,27 @@ fn only_the_intact_crd_of_an_object_lets_its_deletion_take_effect() {
 fn a_recorded_object_is_used_until_it_leaves_the_record() {
     let mut tracked = gadgets(Record::new());
     let mut replaced = BTreeSet::new();
-    assert_eq!(effects(&tracked.apply_record(&keyed(gadget("1")), &mut replaced)), [Effect::Added]);
+    assert_eq!(
+        effects(&tracked.apply_record(&keyed(gadget("1")), &mut replaced)),
+        [Effect::Added]
+    );
     assert!(tracked.apply_record(&keyed(gadget("1")), &mut replaced).is_empty());
-    assert_eq!(effects(&tracked.apply_record(&Record::new(), &mut replaced)), [Effect::Removed]);
+    assert_eq!(
+        effects(&tracked.apply_record(&Record::new(), &mut replaced)),
+        [Effect::Removed]
+    );
 }
 
 #[test]
 fn an_object_that_could_not_be_recorded_stays_in_use() {
     let mut tracked = gadgets(Record::new());
-    tracked.deleted.insert(gadget("1").key(), DeletedObject { object: gadget("1"), state: Retention::Undecided });
+    tracked.deleted.insert(
+        gadget("1").key(),
+        DeletedObject {
+            object: gadget("1"),
+            state: Retention::Undecided,
+        },
+    );
     assert!(tracked.apply_verdicts(&[("1".to_owned(), true)].into()).is_empty());
     assert!(tracked.apply_record(&Record::new(), &mut BTreeSet::new()).is_empty());
     assert_eq!(tracked.objects(Retention::Unrecorded).len(), 1);
@@ -61,7 +84,11 @@ fn an_object_that_could_not_be_recorded_stays_in_use() {
 fn a_watch_that_is_behind_does_not_remove_an_object_from_the_record() {
     for (live, is_replaced) in [("1", false), ("2", true)] {
         let mut replaced = BTreeSet::new();
-        assert!(gadgets(keyed(gadget(live))).apply_record(&keyed(gadget("1")), &mut replaced).is_empty());
+        assert!(
+            gadgets(keyed(gadget(live)))
+                .apply_record(&keyed(gadget("1")), &mut replaced)
+                .is_empty()
+        );
         assert_eq!(replaced.contains("1"), is_replaced);
     }
 }

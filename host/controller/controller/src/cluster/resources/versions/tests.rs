@@ -16,7 +16,12 @@ fn resource(optional: bool) -> WatchedResource {
 
 fn served(version: &str) -> ServedResource {
     let api_version = format!("example.com/{version}").into();
-    ServedResource { api_version, resources: "things".into(), kind: "Thing".into(), namespaced: true }
+    ServedResource {
+        api_version,
+        resources: "things".into(),
+        kind: "Thing".into(),
+        namespaced: true,
+    }
 }
 
 #[test]

@@ -38,11 +38,16 @@ async fn waits_for_a_certificate_reloads_it_and_ignores_a_mismatched_key() {
         Arc::ptr_eq(first.config(), certificate.acceptor().unwrap().config()),
         "the current certificate stays in use"
     );
-    let Reload::Failed { error, .. } = certificate.reloader.reload() else { panic!("the key is rejected") };
+    let Reload::Failed { error, .. } = certificate.reloader.reload() else {
+        panic!("the key is rejected")
+    };
     assert!(ErrorChain(&error).to_string().contains("does not match"), "{error:?}");
     assert!(health.readyz().ok);
 
     write(directory.path(), &pair());
     certificate.poll().await;
-    assert!(!Arc::ptr_eq(first.config(), certificate.acceptor().unwrap().config()), "a renewed certificate is loaded");
+    assert!(
+        !Arc::ptr_eq(first.config(), certificate.acceptor().unwrap().config()),
+        "a renewed certificate is loaded"
+    );
 }

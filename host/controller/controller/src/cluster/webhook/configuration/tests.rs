@@ -34,7 +34,12 @@ fn compare(file: &str, found: &str) {
         fs::write(&path, found).unwrap();
     }
     let expected = fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, expected, "{} differs; run the tests with HAPTIC_BLESS=1 and review", path.display());
+    assert_eq!(
+        found,
+        expected,
+        "{} differs; run the tests with HAPTIC_BLESS=1 and review",
+        path.display()
+    );
 }
 
 #[test]
@@ -68,7 +73,10 @@ fn each_kind_gets_one_rule_for_the_namespaces_it_is_watched_in() {
 fn small_configuration_has_two_webhooks_and_an_empty_one_has_none() {
     let one = json!({ "services": { "apiVersion": "v1", "resources": "services", "enableValidationWebhook": true } });
     compare("small.yaml", &configuration(&one, names()).yaml());
-    let none = configuration(&json!({ "services": { "apiVersion": "v1", "resources": "services" } }), names());
+    let none = configuration(
+        &json!({ "services": { "apiVersion": "v1", "resources": "services" } }),
+        names(),
+    );
     assert_eq!(none.manifest().webhooks, Some(Vec::new()));
 }
 

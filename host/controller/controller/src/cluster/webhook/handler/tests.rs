@@ -10,11 +10,16 @@ fn handler() -> (Handler, Registry) {
     let metrics = WebhookMetrics::register(&mut registry);
     // The sender is dropped, so no iteration ever becomes active.
     let (_, active_reviewer) = watch::channel(None);
-    (Handler::new(AdmissionQueue::new(metrics.clone()), active_reviewer, metrics), registry)
+    (
+        Handler::new(AdmissionQueue::new(metrics.clone()), active_reviewer, metrics),
+        registry,
+    )
 }
 
 async fn send(handler: &Handler, body: &str) -> (StatusCode, String) {
-    let response = handler.respond(Body::from(body.to_owned()), Duration::from_secs(9), Access::Findings).await;
+    let response = handler
+        .respond(Body::from(body.to_owned()), Duration::from_secs(9), Access::Findings)
+        .await;
     let status = response.status();
     let body = to_bytes(response.into_body(), 1 << 16).await.unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
@@ -24,15 +29,22 @@ async fn send(handler: &Handler, body: &str) -> (StatusCode, String) {
 async fn caller_without_the_token_gets_no_finding() {
     let finding = Finding::error(FindingCode::InvalidValue, "confidential");
     for decision in [
-        AdmissionDecision::Allowed { warnings: vec![finding.clone()] },
-        AdmissionDecision::Denied { causes: vec![finding.clone()] },
+        AdmissionDecision::Allowed {
+            warnings: vec![finding.clone()],
+        },
+        AdmissionDecision::Denied {
+            causes: vec![finding.clone()],
+        },
         AdmissionDecision::Undetermined(finding.clone()),
     ] {
         let (_, response) = respond_without_findings("u".to_owned(), &decision);
         let body = to_bytes(response.into_body(), 1 << 16).await.unwrap();
         let text = String::from_utf8_lossy(&body);
         assert!(!text.contains("confidential"), "{text}");
-        assert_eq!(text.contains(r#""allowed":true"#), matches!(decision, AdmissionDecision::Allowed { .. }));
+        assert_eq!(
+            text.contains(r#""allowed":true"#),
+            matches!(decision, AdmissionDecision::Allowed { .. })
+        );
     }
 }
 
@@ -59,7 +71,10 @@ async fn returns_an_explanatory_error_without_an_active_iteration() {
     });
     let (status, text) = send(&handler, &review.to_string()).await;
     assert_eq!(status, StatusCode::INTERNAL_SERVER_ERROR);
-    assert!(text.contains("no configuration is active") && text.contains("try again"), "{text}");
+    assert!(
+        text.contains("no configuration is active") && text.contains("try again"),
+        "{text}"
+    );
     let (status, text) = send(&handler, "nonsense").await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.contains("not an AdmissionReview"), "{text}");

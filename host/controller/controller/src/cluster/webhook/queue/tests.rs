@@ -7,7 +7,11 @@ use tokio::time::sleep;
 use super::*;
 
 fn proposal(name: &str) -> Proposal {
-    Proposal { object: ObjectRef::new("Service", "shop", name), changes: Vec::new(), lenient: None }
+    Proposal {
+        object: ObjectRef::new("Service", "shop", name),
+        changes: Vec::new(),
+        lenient: None,
+    }
 }
 
 fn queue() -> (Arc<AdmissionQueue>, Registry) {
@@ -19,7 +23,10 @@ fn queue() -> (Arc<AdmissionQueue>, Registry) {
 fn depth(registry: &Registry) -> String {
     let mut text = String::new();
     encode(&mut text, registry).unwrap();
-    let line = text.lines().find(|line| line.starts_with("haptic_admission_queue_depth ")).unwrap();
+    let line = text
+        .lines()
+        .find(|line| line.starts_with("haptic_admission_queue_depth "))
+        .unwrap();
     line.rsplit(' ').next().unwrap().to_owned()
 }
 
@@ -30,15 +37,23 @@ fn names(tickets: &[Ticket]) -> Vec<&str> {
 #[tokio::test(start_paused = true)]
 async fn batches_waiting_requests_with_one_per_object() {
     let (queue, registry) = queue();
-    let waiting: Vec<_> =
-        ["a", "b", "a", "c"].map(|name| queue.enqueue(proposal(name), Effect::Stored).unwrap()).into();
+    let waiting: Vec<_> = ["a", "b", "a", "c"]
+        .map(|name| queue.enqueue(proposal(name), Effect::Stored).unwrap())
+        .into();
     assert_eq!(depth(&registry), "4");
     let first = queue.next().await;
     assert_eq!(names(&first), ["a", "b", "c"]);
     assert_eq!(depth(&registry), "1");
-    assert_eq!(names(&queue.next().await), ["a"], "an object's second write is reviewed after its first");
+    assert_eq!(
+        names(&queue.next().await),
+        ["a"],
+        "an object's second write is reviewed after its first"
+    );
     for ticket in first {
-        ticket.reply.send(AdmissionDecision::Allowed { warnings: Vec::new() }).unwrap();
+        ticket
+            .reply
+            .send(AdmissionDecision::Allowed { warnings: Vec::new() })
+            .unwrap();
     }
     let mut waiting = waiting.into_iter();
     let decision = waiting.next().unwrap().decision(Duration::from_secs(9)).await;
@@ -48,7 +63,12 @@ async fn batches_waiting_requests_with_one_per_object() {
 #[tokio::test(start_paused = true)]
 async fn dry_runs_never_share_a_batch_with_writes() {
     let (queue, _) = queue();
-    let requests = [("a", Effect::DryRun), ("b", Effect::Stored), ("c", Effect::DryRun), ("d", Effect::Stored)];
+    let requests = [
+        ("a", Effect::DryRun),
+        ("b", Effect::Stored),
+        ("c", Effect::DryRun),
+        ("d", Effect::Stored),
+    ];
     let _waiting = requests.map(|(name, effect)| queue.enqueue(proposal(name), effect).unwrap());
     assert_eq!(names(&queue.next().await), ["a", "c"]);
     assert_eq!(names(&queue.next().await), ["b", "d"]);
@@ -60,7 +80,10 @@ async fn abandoned_request_leaves_the_queue() {
     drop(queue.enqueue(proposal("gone"), Effect::Stored).unwrap());
     assert_eq!(depth(&registry), "0");
     let slow = queue.enqueue(proposal("slow"), Effect::Stored).unwrap();
-    assert!(slow.decision(Duration::from_secs(9)).await.is_none(), "the request timed out");
+    assert!(
+        slow.decision(Duration::from_secs(9)).await.is_none(),
+        "the request timed out"
+    );
     assert_eq!(depth(&registry), "0");
     let stays = queue.enqueue(proposal("stays"), Effect::Stored).unwrap();
     let abandoned = queue.enqueue(proposal("reviewed"), Effect::Stored).unwrap();

@@ -19,7 +19,10 @@ fn pinned(
         ..api::WatchedResource::default()
     };
     change(&mut spec);
-    ResolvedResource { resource: WatchedResource::new(name, &spec, &[]).unwrap(), api_version: version.into() }
+    ResolvedResource {
+        resource: WatchedResource::new(name, &spec, &[]).unwrap(),
+        api_version: version.into(),
+    }
 }
 
 fn widgets() -> RegisteredResources {
@@ -30,7 +33,9 @@ fn widgets() -> RegisteredResources {
             spec.label_selector = Some("color=red".to_owned());
             spec.enable_validation_webhook = false;
         }),
-        pinned("others", &["example.org/v1"], "example.org/v1", |spec| spec.enable_validation_webhook = false),
+        pinned("others", &["example.org/v1"], "example.org/v1", |spec| {
+            spec.enable_validation_webhook = false
+        }),
     ])
 }
 
@@ -86,7 +91,11 @@ fn metric_labels_come_from_a_fixed_set() {
         "the label ignores the request's version"
     );
     let request_for_group = |group: &str| request(json!({ "resource": { "group": group, "resource": "widgets" } }));
-    assert_eq!(label(&request_for_group("example.org")), None, "watched, but admission is disabled");
+    assert_eq!(
+        label(&request_for_group("example.org")),
+        None,
+        "watched, but admission is disabled"
+    );
     assert_eq!(label(&request_for_group("example.net")), None, "not watched");
     let invented = request(json!({ "kind": { "group": "example.com", "version": "v1", "kind": "Invented" } }));
     assert_eq!(label(&invented), None);
@@ -94,7 +103,9 @@ fn metric_labels_come_from_a_fixed_set() {
 
 #[test]
 fn deletion_removes_the_object_from_every_alias() {
-    let deleted = widgets().propose(&request(json!({ "operation": "DELETE", "object": null }))).unwrap();
+    let deleted = widgets()
+        .propose(&request(json!({ "operation": "DELETE", "object": null })))
+        .unwrap();
     assert_eq!(deleted.proposal.object, ObjectRef::new("Widget", "shop", "w"));
     let mut store = Store::new(widgets().0.iter().map(|pinned| pinned.resource.clone()).collect());
     let created = widgets().propose(&request_with_version("v1")).unwrap();
@@ -116,7 +127,10 @@ fn object_with_generate_name_gets_a_unique_name() {
 
 #[test]
 fn rejects_a_write_without_a_valid_object() {
-    assert!(matches!(widgets().propose(&request(json!({ "object": null }))), Err(ProposalError::NoObject)));
+    assert!(matches!(
+        widgets().propose(&request(json!({ "object": null }))),
+        Err(ProposalError::NoObject)
+    ));
     assert!(matches!(
         widgets().propose(&request(json!({ "object": { "kind": "x" } }))),
         Err(ProposalError::NoIdentity)

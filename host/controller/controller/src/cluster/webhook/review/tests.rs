@@ -18,7 +18,10 @@ fn to_json(response: &AdmissionResponse) -> Value {
 
 #[test]
 fn denial_names_the_object_template_line_and_next_step() {
-    let response = to_json(&AdmissionResponse::denied("u-1".to_owned(), &[finding(1, "wrong\nword")]));
+    let response = to_json(&AdmissionResponse::denied(
+        "u-1".to_owned(),
+        &[finding(1, "wrong\nword")],
+    ));
     assert_eq!(
         response,
         json!({
@@ -35,15 +38,28 @@ fn causes_and_warnings_are_bounded_in_number_and_length() {
     let many: Vec<_> = (0..25).map(|number| finding(number, &"long ".repeat(1000))).collect();
     let denied = to_json(&AdmissionResponse::denied(String::new(), &many));
     let message = denied["response"]["status"]["message"].as_str().unwrap();
-    assert!(message.ends_with("(next step: correct Ingress shop/web); and 20 more"), "{message}");
+    assert!(
+        message.ends_with("(next step: correct Ingress shop/web); and 20 more"),
+        "{message}"
+    );
     assert!(message.chars().count() < MAX_CAUSES * (CAUSE_LENGTH + 10) + 100);
     let allowed = to_json(&AdmissionResponse::allowed(String::new(), &many));
     let warnings = allowed["response"]["warnings"].as_array().unwrap();
     assert_eq!(warnings.len(), MAX_WARNINGS + 1);
     assert_eq!(warnings[MAX_WARNINGS], "15 more warnings are not shown");
-    assert!(warnings.iter().all(|warning| warning.as_str().unwrap().chars().count() <= WARNING_LENGTH));
+    assert!(
+        warnings
+            .iter()
+            .all(|warning| warning.as_str().unwrap().chars().count() <= WARNING_LENGTH)
+    );
     // The API server's limit for all warnings together.
-    assert!(warnings.iter().map(|warning| warning.as_str().unwrap().len()).sum::<usize>() < 4_096);
+    assert!(
+        warnings
+            .iter()
+            .map(|warning| warning.as_str().unwrap().len())
+            .sum::<usize>()
+            < 4_096
+    );
     let eleven = to_json(&AdmissionResponse::allowed(String::new(), &many[..MAX_WARNINGS]));
     assert_eq!(eleven["response"]["warnings"].as_array().unwrap().len(), MAX_WARNINGS);
 }
@@ -61,5 +77,11 @@ fn rejects_bodies_that_are_not_a_v1_admission_review() {
     assert!(parse(&beta).contains("list `v1`"));
     let empty = json!({ "apiVersion": API_VERSION, "kind": KIND });
     assert!(parse(&empty).contains("no request"));
-    assert!(Review::parse(b"{").err().unwrap().to_string().contains("not an AdmissionReview"));
+    assert!(
+        Review::parse(b"{")
+            .err()
+            .unwrap()
+            .to_string()
+            .contains("not an AdmissionReview")
+    );
 }

@@ -37,7 +37,9 @@ async fn connect(address: SocketAddr, trusted: &CertificateDer<'static>) -> std:
         .with_root_certificates(roots)
         .with_no_client_auth();
     let stream = TcpStream::connect(address).await?;
-    TlsConnector::from(Arc::new(config)).connect(NAME.try_into().unwrap(), stream).await
+    TlsConnector::from(Arc::new(config))
+        .connect(NAME.try_into().unwrap(), stream)
+        .await
 }
 
 async fn connected(address: SocketAddr, trusted: &CertificateDer<'static>) -> Client {
@@ -53,7 +55,10 @@ async fn connected(address: SocketAddr, trusted: &CertificateDer<'static>) -> Cl
 }
 
 async fn send_request(client: &mut Client) -> String {
-    client.write_all(b"GET /validate HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    client
+        .write_all(b"GET /validate HTTP/1.1\r\nHost: x\r\n\r\n")
+        .await
+        .unwrap();
     let mut response = Vec::new();
     let reading = async {
         while !response.ends_with(b"reviewed") {
@@ -74,14 +79,25 @@ async fn renewed_certificate_applies_to_new_connections_and_keeps_existing_ones(
     health.iteration(1).serving();
     let certificate = WebhookCertificate::new(directory.path().to_owned(), health.clone(), WallClock::fixed(0));
     let router = Router::new().route("/validate", get(async || "reviewed"));
-    let server = Server::bind(([127, 0, 0, 1], 0).into(), certificate, router).await.unwrap();
+    let server = Server::bind(([127, 0, 0, 1], 0).into(), certificate, router)
+        .await
+        .unwrap();
     let address = server.address();
     let shutdown = CancellationToken::new();
     let running = tokio::spawn(server.run(shutdown.clone()));
 
     // Without a certificate, connections are closed at once, so that an API server does not wait.
-    let unknown = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap().cert.der().clone();
-    assert!(timeout(TIMEOUT, connect(address, &unknown)).await.expect("the connection is closed in time").is_err());
+    let unknown = rcgen::generate_simple_self_signed([NAME.to_owned()])
+        .unwrap()
+        .cert
+        .der()
+        .clone();
+    assert!(
+        timeout(TIMEOUT, connect(address, &unknown))
+            .await
+            .expect("the connection is closed in time")
+            .is_err()
+    );
     assert!(!health.readyz().ok);
 
     let first = renew(directory.path());
@@ -97,8 +113,14 @@ async fn renewed_certificate_applies_to_new_connections_and_keeps_existing_ones(
     let second = renew(directory.path());
     let mut new = connected(address, &second).await;
     assert!(send_request(&mut new).await.starts_with("HTTP/1.1 200"));
-    assert!(send_request(&mut existing).await.starts_with("HTTP/1.1 200"), "the existing connection still works");
-    assert!(connect(address, &first).await.is_err(), "the old certificate is no longer presented");
+    assert!(
+        send_request(&mut existing).await.starts_with("HTTP/1.1 200"),
+        "the existing connection still works"
+    );
+    assert!(
+        connect(address, &first).await.is_err(),
+        "the old certificate is no longer presented"
+    );
 
     // Requests are still served shortly after shutdown starts, but no connection is kept for another one.
     assert!(!send_request(&mut existing).await.contains("connection: close"));
@@ -106,9 +128,16 @@ async fn renewed_certificate_applies_to_new_connections_and_keeps_existing_ones(
     let mut late = connected(address, &second).await;
     for client in [&mut late, &mut existing] {
         let response = send_request(client).await;
-        assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
+        assert!(
+            response.starts_with("HTTP/1.1 200") && response.contains("connection: close"),
+            "{response}"
+        );
     }
     timeout(TIMEOUT, running).await.expect("the server stops").unwrap();
     assert!(TcpStream::connect(address).await.is_err(), "the listener is closed");
-    assert_eq!(new.read(&mut [0; 1]).await.unwrap_or(0), 0, "idle connections are closed");
+    assert_eq!(
+        new.read(&mut [0; 1]).await.unwrap_or(0),
+        0,
+        "idle connections are closed"
+    );
 }

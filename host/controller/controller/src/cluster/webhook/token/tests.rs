@@ -7,18 +7,27 @@ const LIMIT: Duration = Duration::from_secs(2);
 
 fn copy(was_written: bool) -> CurrentCopy {
     let source = [json!({ "name": "a", "clientConfig": { "service": { "path": "/validate" } } })];
-    CurrentCopy { webhooks: with_token(&source, TOKEN), was_written }
+    CurrentCopy {
+        webhooks: with_token(&source, TOKEN),
+        was_written,
+    }
 }
 
 /// Returns a check whose every read gives `result`.
 fn check_with(result: CopyState) -> TokenCheck {
     let (states, state) = watch::channel(CopyState::default());
     let requests = Arc::new(Notify::new());
-    let check = TokenCheck { state, requests: requests.clone() };
+    let check = TokenCheck {
+        state,
+        requests: requests.clone(),
+    };
     tokio::spawn(async move {
         loop {
             requests.notified().await;
-            states.send_replace(CopyState { read_at: Some(Instant::now()), ..result.clone() });
+            states.send_replace(CopyState {
+                read_at: Some(Instant::now()),
+                ..result.clone()
+            });
         }
     });
     check
@@ -26,7 +35,10 @@ fn check_with(result: CopyState) -> TokenCheck {
 
 #[test]
 fn copy_keeps_the_token_in_a_path_or_url() {
-    for client in [json!({ "service": { "path": "/validate" } }), json!({ "url": "https://haptic.test/validate" })] {
+    for client in [
+        json!({ "service": { "path": "/validate" } }),
+        json!({ "url": "https://haptic.test/validate" }),
+    ] {
         let source = [json!({ "clientConfig": client })];
         assert_eq!(find_token(&source), None);
         let token = generate_token().unwrap();
@@ -60,12 +72,18 @@ async fn calls_without_the_token_are_reviewed_until_a_new_copy_has_propagated() 
 
 #[tokio::test(start_paused = true)]
 async fn missing_or_unreadable_copy_neither_skips_reviews_nor_reveals_findings() {
-    assert_eq!(check_with(CopyState::default()).access(None, LIMIT).await, Some(Access::Decision));
+    assert_eq!(
+        check_with(CopyState::default()).access(None, LIMIT).await,
+        Some(Access::Decision)
+    );
 
     let mut outdated = CopyState::default();
     outdated.record(&copy(false), &[], Instant::now());
     let (_states, state) = watch::channel(outdated);
-    let stalled = TokenCheck { state, requests: Arc::default() };
+    let stalled = TokenCheck {
+        state,
+        requests: Arc::default(),
+    };
     assert_eq!(stalled.access(None, LIMIT).await, Some(Access::Decision));
     assert_eq!(stalled.access(Some(TOKEN), LIMIT).await, Some(Access::Findings));
 }
@@ -77,7 +95,10 @@ fn only_a_live_replica_without_the_flag_delays_the_copy() {
     assert!(serves_without_token(&tokenless, "main"));
     assert!(!serves_without_token(&tokenless, "other"));
     assert!(!serves_without_token(&pod(&["--config", "main"]), "main"));
-    assert!(!serves_without_token(&pod(&["--config=main", "--webhook-listen=:1", "--webhook-token-for=a"]), "main"));
+    assert!(!serves_without_token(
+        &pod(&["--config=main", "--webhook-listen=:1", "--webhook-token-for=a"]),
+        "main"
+    ));
 
     tokenless["metadata"] = json!({ "deletionTimestamp": "2026-01-01T00:00:00Z" });
     assert!(!serves_without_token(&tokenless, "main"));

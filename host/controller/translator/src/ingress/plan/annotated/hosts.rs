@@ -26,8 +26,12 @@ impl Planner<'_> {
         }
         // Another Ingress's alias for this host would otherwise serve the protected paths by its own routes.
         if self.is_protected || is_on(scope.options.like_nginx) {
-            let others =
-                self.hosts.facts(translation, host)?.aliases().into_iter().filter(|alias| !names.contains(alias));
+            let others = self
+                .hosts
+                .facts(translation, host)?
+                .aliases()
+                .into_iter()
+                .filter(|alias| !names.contains(alias));
             let others = self.hosts.filter_available(translation, others)?;
             names.extend(others);
         }
@@ -55,24 +59,39 @@ impl Planner<'_> {
     ) -> Result<()> {
         let is_covered = |host: &String| {
             let takes_all = |path: &&IngressPath<'_>| path.is_root && path.matching.kind != PathType::Exact;
-            paths.iter().filter(takes_all).any(|path| path.host.as_ref() == Some(host))
+            paths
+                .iter()
+                .filter(takes_all)
+                .any(|path| path.host.as_ref() == Some(host))
         };
         let mut hosts = self.own_hosts.clone();
         hosts.retain(|host| is_on(main.options.like_nginx) && text::is_host(host) && !is_covered(host));
         for host in hosts {
             let mut target = Target::new(implicit::NO_BACKEND);
             if let Some(resolved) = &main.resolved
-                && let Some(index) =
-                    self.target(translation, &host, &IngressPath::root("", &host, &Value::Null), main, resolved)?.index
+                && let Some(index) = self
+                    .target(
+                        translation,
+                        &host,
+                        &IngressPath::root("", &host, &Value::Null),
+                        main,
+                        resolved,
+                    )?
+                    .index
             {
                 let is_default = |_: &String| {
                     DEFAULT_OPTIONS.find_field(translation, (), "fallback-service") == main.options.fallback_service
                 };
                 let backend = resolved.fallback.clone().filter(is_default).unwrap_or(target.backend);
-                target = Target { backend, ..self.annotated.targets[index].clone() };
+                target = Target {
+                    backend,
+                    ..self.annotated.targets[index].clone()
+                };
             }
             let names = self.served_names(translation, &host, main)?;
-            self.annotated.routes.push(implicit::root(&self.metadata.id(), &names, &target));
+            self.annotated
+                .routes
+                .push(implicit::root(&self.metadata.id(), &names, &target));
         }
         Ok(())
     }
@@ -93,10 +112,21 @@ impl Planner<'_> {
                 self.annotated.extra_hosts.insert(source, host);
             }
         }
-        let Some(target) = redirects.root.filter(|_| main.resolved.is_some()) else { return Ok(()) };
-        let has_root = |host: &String| paths.iter().any(|path| path.is_root && path.host.as_ref() == Some(host));
-        let hosts = self.own_hosts.iter().filter(|host| text::is_host(host) && !has_root(host));
-        self.annotated.routes.extend(hosts.map(|host| route(host, "root", &target)));
+        let Some(target) = redirects.root.filter(|_| main.resolved.is_some()) else {
+            return Ok(());
+        };
+        let has_root = |host: &String| {
+            paths
+                .iter()
+                .any(|path| path.is_root && path.host.as_ref() == Some(host))
+        };
+        let hosts = self
+            .own_hosts
+            .iter()
+            .filter(|host| text::is_host(host) && !has_root(host));
+        self.annotated
+            .routes
+            .extend(hosts.map(|host| route(host, "root", &target)));
         Ok(())
     }
 
@@ -104,14 +134,22 @@ impl Planner<'_> {
     /// it also makes the guards apply to every spelling of a path.
     pub(super) fn finish(&mut self, translation: &mut Translation, main: &ScopedOptions) -> Result<()> {
         if let Some(first) = self.first_host().cloned() {
-            self.annotated.extra_hosts.extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
+            self.annotated
+                .extra_hosts
+                .extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
         }
         if main.resolved.is_some() && main.options.client_ca().is_some() {
             self.annotated.borrowed_certificates =
                 certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
         }
-        let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
-        hosts.filter(|_| self.is_protected).for_each(|host| guard_all_spellings(translation, host));
+        let hosts = self
+            .own_hosts
+            .iter()
+            .chain(&self.aliases)
+            .filter(|host| host.is_empty() || text::is_host(host));
+        hosts
+            .filter(|_| self.is_protected)
+            .for_each(|host| guard_all_spellings(translation, host));
         Ok(())
     }
 
