@@ -251,6 +251,7 @@ rbac:
 
 metrics:
   interval: 30s
+  onHostNetwork: false
   controller:
     enabled: true
     port: 9090

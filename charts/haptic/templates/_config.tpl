@@ -169,6 +169,9 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- end -}}
 {{- if .Values.metrics.haproxy.enabled -}}
 {{- $_ := set $own "metrics_port" (.Values.metrics.haproxy.port | int) -}}
+{{- with include "haptic.metricsLoopback" (list . .Values.haproxy) -}}
+{{- $_ := set $own "metrics_address" ($given.metrics_address | default .) -}}
+{{- end -}}
 {{- if not .Values.metrics.haproxy.perServer -}}{{- $_ := set $own "metrics_per_server" false -}}{{- end -}}
 {{- end -}}
 {{- $_ := set $own "public_https_port" (include "haptic.publicHttpsPort" . | int) -}}

@@ -99,13 +99,26 @@ securityContext:
 {{- toYaml (dict "securityContext" $context) -}}
 {{- end -}}
 
-{{- /* (list WORKLOAD LIVENESS_PATH STARTUP_SECONDS): the probes of the main container. */ -}}
+{{- /*
+(list ROOT WORKLOAD): the loopback address if the workload's metrics must stay on the node, and otherwise nothing. Metrics name
+routes and have no authentication, and no NetworkPolicy covers the host network.
+*/ -}}
+{{- define "haptic.metricsLoopback" -}}
+{{- if and (last .).hostNetwork (not (first .).Values.metrics.onHostNetwork) -}}127.0.0.1{{- end -}}
+{{- end -}}
+
+{{- /* (list WORKLOAD HOST LIVENESS_PATH STARTUP_SECONDS): the probes of the main container. An empty host is the pod's address. */ -}}
 {{- define "haptic.probes" -}}
-{{- $isAlive := dict "path" (index . 1) "port" "probes" -}}
+{{- $isAlive := dict "path" (index . 2) "port" "probes" -}}
+{{- $isReady := dict "path" "/readyz" "port" "probes" -}}
+{{- with index . 1 -}}
+{{- $_ := set $isAlive "host" . -}}
+{{- $_ := set $isReady "host" . -}}
+{{- end -}}
 {{- $probes := dict
       "startupProbe" (dict "httpGet" $isAlive "periodSeconds" 1 "failureThreshold" (last .))
       "livenessProbe" (dict "httpGet" $isAlive "periodSeconds" 10)
-      "readinessProbe" (dict "httpGet" (dict "path" "/readyz" "port" "probes") "periodSeconds" 1) -}}
+      "readinessProbe" (dict "httpGet" $isReady "periodSeconds" 1) -}}
 {{- range $name, $probe := $probes -}}{{- $_ := mergeOverwrite $probe (get (first $) $name | default dict) -}}{{- end -}}
 {{- toYaml $probes -}}
 {{- end -}}

@@ -1,6 +1,7 @@
 {{- $fullname := include "haptic.fullname" . }}
 {{- $secrets := include "haptic.secrets" . | fromYaml }}
 {{- $controller := .Values.controller }}
+{{- $loopback := include "haptic.metricsLoopback" (list . $controller) }}
 {{- if and $controller.hostNetwork (eq (int .Values.webhook.port) 10250) .Values.webhook.enabled }}
 {{- fail "controller.hostNetwork: the kubelet uses port 10250 of the node; set webhook.port to a free one, such as 9443" }}
 {{- end }}
@@ -46,7 +47,7 @@ spec:
             - --probe-listen=[::]:{{ $controller.probePort | default 8080 }}
             - --debug-listen=127.0.0.1:8081
             {{- if .Values.metrics.controller.enabled }}
-            - --metrics-listen=[::]:{{ .Values.metrics.controller.port }}
+            - --metrics-listen={{ $loopback | default "[::]" }}:{{ .Values.metrics.controller.port }}
             {{- end }}
             {{- include "haptic.certificateArguments" (list . $secrets) | nindent 12 }}
             {{- include "haptic.webhookArguments" . | nindent 12 }}
@@ -84,7 +85,7 @@ spec:
             - {name: webhook, containerPort: {{ .Values.webhook.port }}}
             {{- end }}
           # Startup waits for the watched resources to sync.
-          {{- include "haptic.probes" (list $controller "/livez" 60) | nindent 10 }}
+          {{- include "haptic.probes" (list $controller "" "/livez" 60) | nindent 10 }}
           {{- with $controller.lifecycle }}
           lifecycle:
             {{- toYaml . | nindent 12 }}
@@ -128,7 +129,7 @@ spec:
 ---
 {{ include "haptic.disruptionBudget" (list . "controller" $controller) }}
 {{- end }}
-{{- if .Values.metrics.controller.enabled }}
+{{- if and .Values.metrics.controller.enabled (not $loopback) }}
 ---
 apiVersion: v1
 kind: Service

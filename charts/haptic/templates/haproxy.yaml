@@ -5,6 +5,7 @@
 {{- $autoscaled := ($haproxy.autoscaling).enabled | default false }}
 {{- $ports := include "haptic.trafficPorts" . | fromYamlArray }}
 {{- include "haptic.checkPortMerge" (list . $ports) }}
+{{- $loopback := include "haptic.metricsLoopback" (list . $haproxy) }}
 {{- $limits := ($haproxy.resources).limits | default dict }}
 # HAProxy and its agent share one container. The agent is HAProxy's parent process: it restores the last applied
 # configuration, starts HAProxy, and applies updates from the controller.
@@ -54,7 +55,7 @@ spec:
             - --tls-cert=/tls/tls.crt
             - --tls-key=/tls/tls.key
             - --client-ca=/tls/ca.crt
-            - --probe-listen=[::]:5557
+            - --probe-listen={{ $loopback | default "[::]" }}:5557
             # Give Services and load balancers time to remove the pod before it stops listening.
             - --shutdown-delay={{ $haproxy.preStopSeconds }}
             - --drain={{ $haproxy.drainSeconds }}
@@ -144,7 +145,7 @@ spec:
             - {name: agent, containerPort: 5555}
             - {name: probes, containerPort: 5557}
           # After a container restart, the agent loads the last applied configuration before it serves probes.
-          {{- include "haptic.probes" (list $haproxy "/healthz" 90) | nindent 10 }}
+          {{- include "haptic.probes" (list $haproxy $loopback "/healthz" 90) | nindent 10 }}
           {{- with $haproxy.lifecycle }}
           lifecycle:
             {{- toYaml . | nindent 12 }}

@@ -10,6 +10,9 @@ interval: {{ (first .).interval }}
 {{- $fullname := include "haptic.fullname" . }}
 {{- $metrics := .Values.metrics }}
 {{- if and $metrics.controller.enabled $metrics.serviceMonitor.enabled }}
+{{- if include "haptic.metricsLoopback" (list . .Values.controller) }}
+{{- fail "metrics.serviceMonitor.enabled: with controller.hostNetwork, only the node can read the metrics; block the metrics ports in the nodes' firewall, and set metrics.onHostNetwork" }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -32,6 +35,9 @@ spec:
       {{- include "haptic.scrape" (list $metrics $metrics.serviceMonitor) | nindent 6 }}
 {{- end }}
 {{- if $metrics.podMonitor.enabled }}
+{{- if include "haptic.metricsLoopback" (list . .Values.haproxy) }}
+{{- fail "metrics.podMonitor.enabled: with haproxy.hostNetwork, only the node can read the metrics; block the metrics ports in the nodes' firewall, and set metrics.onHostNetwork" }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -106,6 +106,14 @@ const INVALID_VALUES: &[(&str, &[&str])] = &[
         &["haproxy.hostPorts.https:", "haproxy.hostPorts.http;"],
     ),
     (
+        "haproxy.hostNetwork=true,metrics.podMonitor.enabled=true",
+        &["metrics.podMonitor.enabled:", "metrics.onHostNetwork"],
+    ),
+    (
+        "controller.hostNetwork=true,webhook.port=9443,metrics.serviceMonitor.enabled=true",
+        &["metrics.serviceMonitor.enabled:", "metrics.onHostNetwork"],
+    ),
+    (
         "haproxy.hostNetwork=true,haproxy.hostPorts.http=80",
         &["haproxy.hostPorts.http:", "haproxy.ports.http"],
     ),

@@ -13,6 +13,7 @@ mod doctor;
 mod dry_run;
 mod exposure;
 mod gateway;
+mod host_network;
 mod images;
 mod install;
 mod invalid_values;
