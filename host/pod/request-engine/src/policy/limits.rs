@@ -1,6 +1,9 @@
 //! Limits for the rate of requests, for concurrent requests and for the body.
 
-use std::ops::Range;
+use std::{
+    net::{IpAddr, Ipv6Addr},
+    ops::Range,
+};
 
 use super::{PolicyEvaluation, PolicyResult, to_status};
 use crate::{Reply, rates::RateLimit};
@@ -36,11 +39,12 @@ impl PolicyEvaluation<'_> {
                 continue;
             }
             self.limits.limiting.push(level);
+            let network = client.map(counted_network);
             if limits.connections > 0 && self.limits.connections.is_none() {
                 let key = format!(
                     "{}|{}",
                     self.request.route,
-                    client.map(|address| address.to_string()).unwrap_or_default()
+                    network.map(|address| address.to_string()).unwrap_or_default()
                 );
                 self.limits.connections = Some(self.environment.count_connection(&key)?);
             }
@@ -48,7 +52,7 @@ impl PolicyEvaluation<'_> {
                 && !self.environment.admit(RateLimit {
                     route: self.request.route,
                     level,
-                    client,
+                    client: network,
                     rates,
                 })?
             {
@@ -96,5 +100,13 @@ impl PolicyEvaluation<'_> {
         }
         self.forward.body_limit = (!self.request.body.is_complete && self.content_length().is_none()).then_some(limit);
         Ok(())
+    }
+}
+
+/// Returns an IPv4 address, or the start of the /64 network in which one IPv6 client can use any address.
+fn counted_network(client: IpAddr) -> IpAddr {
+    match client.to_canonical() {
+        IpAddr::V4(address) => address.into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
     }
 }

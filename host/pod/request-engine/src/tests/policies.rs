@@ -284,6 +284,28 @@ fn limits_respond_with_their_status_unless_the_client_is_exempt() {
 }
 
 #[test]
+fn limits_count_an_ipv6_network_as_one_client() {
+    let limits = json!({ "status": 429, "rates": "1000:0", "connections": 2, "exempt": "2001:db8::7" });
+    let route = target(json!({}), json!({ "limits": limits }));
+    let world = &mut TestEnvironment::default();
+
+    for (client, is_admitted) in [
+        ("2001:db8::1", true),
+        ("2001:db8::ffff:0:0:2", false),
+        ("2001:db8::7", true),
+        ("2001:db8:0:1::1", true),
+        ("::ffff:192.0.2.1", true),
+        ("::ffff:192.0.2.2", true),
+    ] {
+        world.client = client.parse().ok();
+        let action = world.decide(&route, "GET /").unwrap().action;
+        assert_eq!(matches!(action, Action::Forward(_)), is_admitted, "{client}");
+    }
+    assert_eq!(world.connections[0], world.connections[1]);
+    assert_ne!(world.connections[0], world.connections[2]);
+}
+
+#[test]
 fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_headers() {
     let mut route = target(
         json!({}),
