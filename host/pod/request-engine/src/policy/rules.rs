@@ -380,6 +380,10 @@ impl<'a> PolicyEvaluation<'a> {
         let wanted = &other.policy;
         let block = &own.policy.location;
         let wanted_block = &wanted.location;
+        let denial = wanted.fixed_response.as_ref();
+        if denial.is_some_and(|response| (400..500).contains(&response.status)) && own.policy.fixed_response.is_none() {
+            return false;
+        }
         other
             .checks
             .iter()

@@ -225,6 +225,30 @@ fn a_server_rewrite_does_not_pass_the_access_control_of_a_route() {
 }
 
 #[test]
+fn a_server_rewrite_does_not_pass_a_fixed_denial() {
+    let world = &mut TestEnvironment::default();
+    world.declare(json!({
+        "name": "shop/admin", "hosts": ["shop.test"], "match": { "path": "/admin" },
+        "targets": [{ "backend": "web", "guard": true, "policy": { "fixed_response": { "status": 404, "body": "" } } }],
+    }));
+    let mut target = Target::new("web");
+    target.policy.server.rules.push(route_model::Rule::Rewrite {
+        regex: "^/old/(.*)".to_owned(),
+        replacement: "/$1".into(),
+        flag: "last".to_owned(),
+    });
+
+    for (request, is_denied) in [("GET /old/admin", true), ("GET /old/home", false)] {
+        let action = world.decide(&target, request).unwrap().action;
+        assert_eq!(
+            matches!(action, Action::Reply(Reply { status: 403, .. })),
+            is_denied,
+            "{request}"
+        );
+    }
+}
+
+#[test]
 fn a_server_rewrite_of_a_moved_path_does_not_pass_the_access_control_of_an_ingress() {
     let world = &mut TestEnvironment {
         listener: Some("l"),
