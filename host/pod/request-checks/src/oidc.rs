@@ -9,6 +9,7 @@ mod login;
 mod logout;
 mod needs;
 mod pages;
+mod parameters;
 mod refresh;
 mod session;
 mod storage;
@@ -28,6 +29,7 @@ pub use self::cookies::SESSIONS_HEADER;
 use self::{
     client::ClientMethod,
     cookies::{CookieKey, is_in_domain},
+    parameters::UnmetParameter,
     storage::SessionStorage,
     visit::OidcRequest,
 };
@@ -111,6 +113,8 @@ pub(crate) enum LoginError {
     Rejected(String),
     #[error("its tenant is not allowed")]
     OtherTenant,
+    #[error(transparent)]
+    UnmetParameter(#[from] UnmetParameter),
     #[error("{0}")]
     Failed(String),
 }

@@ -22,6 +22,7 @@ use super::{
     login::PendingLogin,
     needs::SessionNeeds,
     pages,
+    parameters::LoginParameters,
     session::{Session, now_ms},
 };
 use crate::{
@@ -38,9 +39,6 @@ const MAX_HINT_BYTES: usize = 14 << 10;
 const MIN_TOKEN_MS: u64 = 1000;
 /// The errors that do not show whether a code or a refresh token is valid.
 const INCONCLUSIVE_ERRORS: [&str; 4] = ["invalid_client", "server_error", "temporarily_unavailable", "slow_down"];
-/// The parameters on which the security or the flow of a login depends.
-const RESERVED_PARAMETERS: &str = "client_id code_challenge code_challenge_method nonce redirect_uri request request_uri \
-    response_mode response_type scope state";
 const GOOGLE: &str = "accounts.google.com";
 
 /// One client of one provider.
@@ -58,7 +56,9 @@ pub(crate) struct Client {
     id: String,
     secret: String,
     method: Option<ClientMethod>,
-    login_parameters: Vec<(String, String)>,
+    login_parameters: LoginParameters,
+    /// Identifies the login parameters that an ID token must confirm. It is empty if there are none.
+    login_rules: String,
 }
 
 /// How the client sends its secret.
@@ -82,15 +82,7 @@ impl Client {
         claim_rules: ClaimRules,
         provider: Arc<Provider>,
     ) -> Result<Self, CheckError> {
-        let query = settings.login_parameters.trim_start_matches('?').as_bytes();
-        let login_parameters: Vec<_> = form_urlencoded::parse(query).into_owned().collect();
-        let is_reserved =
-            |name: &str| name.is_empty() || RESERVED_PARAMETERS.split(' ').any(|reserved| reserved == name);
-        if let Some((name, _)) = login_parameters.iter().find(|(name, _)| is_reserved(name)) {
-            return Err(CheckError::Settings(format!(
-                "the login parameter `{name}` cannot be set"
-            )));
-        }
+        let login_parameters = LoginParameters::parse(&settings.login_parameters)?;
         let id_token_header = settings.id_token_header.as_ref().map(|name| name.to_ascii_lowercase());
         let others = claim_rules
             .header_names()
@@ -110,6 +102,10 @@ impl Client {
         let policy = format!("{}/{}", spec.tenant, spec.owner);
         let shares_sessions = settings.cookie_domain.is_some();
         let short_id = |text: &[u8]| URL_SAFE_NO_PAD.encode(&cache_key(&[text])[..9]);
+        let login_rules = match login_parameters.verified().as_bytes() {
+            [] => String::new(),
+            query => short_id(query),
+        };
         let needs = SessionNeeds {
             claims: claim_rules.names().map(str::to_owned).collect(),
             scopes: scopes.clone().map(str::to_owned).collect(),
@@ -140,6 +136,7 @@ impl Client {
             secret: secret.to_owned(),
             method: settings.client_method,
             login_parameters,
+            login_rules,
         })
     }
 
@@ -165,7 +162,7 @@ impl Client {
                 ("scope", &scopes.join(" ")),
                 ("nonce", &login.nonce),
             ])
-            .extend_pairs(&self.login_parameters);
+            .extend_pairs(self.login_parameters.pairs());
         Ok(url)
     }
 
@@ -212,6 +209,10 @@ impl Client {
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
             return Err(invalid_id_token("its nonce is from another login"));
         }
+        let known_levels = metadata.list("acr_values_supported");
+        self.login_parameters
+            .verify(&claims, login.began_at / 1000, &known_levels)?;
+
         let now = now_ms();
         let expires_at = expiry(&claims).saturating_mul(1000);
         let mut session = Session {
@@ -220,6 +221,7 @@ impl Client {
             expires_at,
             ..Session::default()
         };
+        session.details.login_rules = Some(self.login_rules.clone());
         let needs = login.needs.as_ref().unwrap_or(&self.needs);
         tokens.apply(&mut session, needs)?;
         self.add_missing_claims(&mut session, &tokens, needs).await?;
@@ -282,7 +284,11 @@ impl Client {
             Some(met) => self.needs.are_covered_by(met, has_claim),
             None => self.claim_rules.names().all(has_claim) || self.claim_rules.unmet_by(&claims).is_none(),
         };
+        let verified_for = session.details.login_rules.as_ref();
+        let has_login_rules =
+            self.login_rules.is_empty() || verified_for.is_none_or(|rules| *rules == self.login_rules);
         has_needs
+            && has_login_rules
             && session
                 .details
                 .reduced_for

@@ -28,7 +28,7 @@ const MAX_LOOPS: u64 = 3;
 pub(super) struct PendingLogin {
     pub(super) nonce: String,
     pub(super) verifier: String,
-    began_at: u64,
+    pub(super) began_at: u64,
     /// The path and the query that the user requested.
     target: String,
     /// How many logins directly before this one have left no session.
@@ -203,7 +203,9 @@ impl OidcRequest<'_> {
                     .deny(&login, 400, &format!("The login has failed: {error}."), &url, cookies)
                     .await);
             }
-            Err(error @ LoginError::OtherTenant) => return Ok(self.no_access(&error.to_string()).respond(cookies)),
+            Err(error @ (LoginError::OtherTenant | LoginError::UnmetParameter(_))) => {
+                return Ok(self.no_access(&error.to_string()).respond(cookies));
+            }
             result => result?,
         };
         session.details.outer_user = self.outer_user();

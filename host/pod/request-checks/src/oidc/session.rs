@@ -47,6 +47,8 @@ pub(super) struct SessionDetails {
     pub(super) outer_user: Option<String>,
     /// The needs for which the session was created or last refreshed. Sessions from earlier releases lack them.
     pub(super) needs: Option<SessionNeeds>,
+    /// Identifies the login parameters that the ID token has confirmed. Sessions from earlier releases lack it.
+    pub(super) login_rules: Option<String>,
 }
 
 pub(super) fn now_ms() -> u64 {

@@ -92,6 +92,7 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
 async fn logins_with_different_parameters_do_not_end_each_other() {
     let provider = Provider::start().await;
     let mut browser = Browser::default();
+    provider.behaviour().claims = json!({ "acr": "mfa" });
     let policies = [("outer", "prompt=login"), ("inner", "acr_values=mfa")]
         .map(|(name, parameters)| application(&provider, name, &json!({ "login_parameters": parameters })));
     for oidc in &policies {

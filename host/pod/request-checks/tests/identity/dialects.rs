@@ -22,7 +22,7 @@ async fn a_token_response_may_have_other_types_and_a_provider_no_keys() {
         assert_eq!(browser.status(&oidc, "/").await, 0);
     }
     let (provider, oidc, _) = logged_in(&json!({}), |provider| {
-        (provider.keys, provider.hmac_secret) = (Vec::new(), Some(SECRET))
+        (provider.keys, provider.hmac_secret) = (Vec::new(), Some(SECRET));
     })
     .await;
     provider.behaviour().hmac_secret = Some("another secret of at least 32 bytes");
@@ -180,7 +180,7 @@ async fn only_the_listed_tenants_log_in_at_a_document_of_its_own() {
 #[tokio::test]
 async fn options_reach_the_provider_and_the_backend() {
     let settings = json!({
-        "client_method": "post", "login_parameters": "prompt=select_account&hd=a%20b", "post_logout_url": "/bye",
+        "client_method": "post", "login_parameters": "prompt=select_account&login_hint=a%20b", "post_logout_url": "/bye",
         "id_token_header": "Authorization", "forward_token": false,
     });
     let (provider, oidc, mut browser) = logged_in(&settings, |_| ()).await;
@@ -189,7 +189,7 @@ async fn options_reach_the_provider_and_the_backend() {
         (&*form["client_secret"], &*provider.behaviour().authorization),
         (SECRET, "")
     );
-    assert!(location(&Browser::default().open(&oidc, "/").await).ends_with("&prompt=select_account&hd=a+b"));
+    assert!(location(&Browser::default().open(&oidc, "/").await).ends_with("&prompt=select_account&login_hint=a+b"));
     assert!(
         backend_header(&browser.open(&oidc, "/").await, "authorization")
             .unwrap()
@@ -200,7 +200,7 @@ async fn options_reach_the_provider_and_the_backend() {
     assert!(location(&logout).ends_with(&format!("&post_logout_redirect_uri={target}&logout_uri={target}")));
 
     let (provider, oidc, mut browser) = logged_in(&settings, |provider| {
-        provider.claims = json!({ "groups": group_ids(80) })
+        provider.claims = json!({ "groups": group_ids(80) });
     })
     .await;
     let form = browser.open(&oidc, "/logout").await;
@@ -209,7 +209,7 @@ async fn options_reach_the_provider_and_the_backend() {
     assert!(browser.0.iter().all(|(name, _)| name.ends_with("-out")));
 
     let (_provider, oidc, mut browser) = logged_in(&settings, |provider| {
-        provider.metadata = json!({ "end_session_endpoint": null })
+        provider.metadata = json!({ "end_session_endpoint": null });
     })
     .await;
     assert_eq!(

@@ -8,6 +8,7 @@ mod dead_ends;
 mod dialects;
 mod http;
 mod jwt;
+mod login_parameters;
 mod oidc;
 mod provider;
 mod providers;

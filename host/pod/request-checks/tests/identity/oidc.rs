@@ -189,7 +189,7 @@ async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
     let groups = group_ids(400);
     let settings = json!({ "claim_headers": [["x-groups", "groups"]] });
     let (provider, oidc, mut browser) = logged_in(&settings, |provider| {
-        provider.claims = json!({ "groups": groups[..200] })
+        provider.claims = json!({ "groups": groups[..200] });
     })
     .await;
     assert_eq!(
@@ -345,6 +345,7 @@ fn invalid_settings_are_rejected_without_a_runtime() {
         json!({ "logout_path": "/a?b" }),
         json!({ "session_seconds": 0 }),
         json!({ "login_parameters": "prompt=login&redirect_uri=x" }),
+        json!({ "login_parameters": "max_age=1h" }),
         json!({ "id_token_header": "Authorization" }),
         json!({ "id_token_header": "X-User" }),
         json!({ "post_logout_url": "/logout" }),
