@@ -1,8 +1,8 @@
 //! Client certificates: TLS listeners, revocation, and the identity that backends receive.
 
-use std::fs;
+use std::{fs, process::Stdio};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{Curl, HaproxyBuild, Haptic, Shop, eventually, on_haproxy, service, tls};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, IsCa, Issuer,
@@ -10,6 +10,10 @@ use rcgen::{
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    process::{Child, ChildStdout, Command},
+};
 
 use super::{
     PORT, address, expect_condition, gateway, http_listener, open,
@@ -42,6 +46,50 @@ struct Scene {
     clients: TempDir,
     ca: Ca,
     other: Ca,
+}
+
+/// An HTTP/1.1 connection with a client certificate, which stays open between requests.
+struct KeptConnection {
+    client: Child,
+    responses: BufReader<ChildStdout>,
+}
+
+// === impl KeptConnection ===
+
+impl KeptConnection {
+    /// Connects, and checks that a first request is served.
+    async fn open(scene: &Scene, port: u16, certificate: &str) -> Result<Self> {
+        let mut client = Command::new("openssl")
+            .args(["s_client", "-quiet", "-servername", "mtls.test", "-cert", certificate])
+            .args(["-connect", &address(&scene.shop, port).to_string()])
+            .current_dir(scene.clients.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()?;
+        let responses = BufReader::new(client.stdout.take().context("standard output is piped")?);
+
+        let mut connection = Self { client, responses };
+        assert_eq!(connection.status().await?, 200);
+        Ok(connection)
+    }
+
+    async fn status(&mut self) -> Result<u16> {
+        let requests = self.client.stdin.as_mut().context("standard input is piped")?;
+        requests.write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\n\r\n").await?;
+
+        loop {
+            let mut line = String::new();
+            ensure!(
+                self.responses.read_line(&mut line).await? > 0,
+                "the connection is closed"
+            );
+            if let Some((_, status)) = line.split_once("HTTP/1.1 ") {
+                return Ok(status[..3].parse()?);
+            }
+        }
+    }
 }
 
 // === impl Ca ===
@@ -206,9 +254,11 @@ impl Scene {
         Ok(sessions)
     }
 
-    /// Changes the trusted CAs, and checks that this ends the sessions of `rejected` and admits `accepted`.
+    /// Changes the trusted CAs, and checks that this ends the sessions and connections of `rejected` and admits `accepted`.
     async fn withdraw(&self, haptic: &Haptic, data: &Value, rejected: &str, accepted: &str) -> Result<()> {
         let sessions = self.sessions(rejected).await?;
+        let mut affected = KeptConnection::open(self, HTTPS, rejected).await?;
+        let mut unaffected = KeptConnection::open(self, OTHER, "mallory").await?;
         let reloads = haptic.processes()?.reloads;
         self.trust("ca", data)?;
         eventually("a reload", async || {
@@ -228,6 +278,7 @@ impl Scene {
                 "{arguments:?}"
             );
         }
+        assert_eq!([affected.status().await?, unaffected.status().await?], [421, 200]);
         Ok(())
     }
 }
