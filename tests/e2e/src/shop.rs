@@ -293,7 +293,11 @@ impl Shop {
 
     /// Creates or replaces a manifest with these objects.
     pub fn apply(&self, name: &str, objects: &[impl ToString]) -> Result<()> {
-        let documents: Vec<_> = objects.iter().map(ToString::to_string).collect();
+        let mut documents: Vec<_> = objects.iter().map(ToString::to_string).collect();
+        // An emptied file would keep its objects.
+        if documents.is_empty() {
+            documents.push("{apiVersion: v1, kind: List, items: []}".to_owned());
+        }
         self.write(&format!("common/{name}.yaml"), &documents.join("\n---\n"))
     }
 

@@ -4,7 +4,7 @@
 //! inode) changed. [`DirectorySource::rescan`] checks only the notified paths.
 //!
 //! An invalid object keeps its last valid version. While a file has a document that cannot be identified, none of its
-//! objects are deleted. Removing a file deletes its objects, but an unreadable file does not. With
+//! objects are deleted. Removing a file deletes its objects, but an unreadable or emptied file does not. With
 //! [`DirectorySource::with_last_good`] this also holds across restarts.
 
 use std::{
@@ -33,6 +33,7 @@ mod watch;
 
 pub use chart_values::VALUES_FILE;
 pub use library::template_file;
+pub use manifest::{SkippedContent, SkippedManifest};
 pub use tree::{LIBRARY_MANIFEST, library_manifest};
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 
@@ -53,6 +54,8 @@ pub struct DirectorySource {
     last_good: Option<LastGood>,
     /// Whether the records in `last_good` have been loaded.
     is_restored: bool,
+    /// The errors of the paths that [`Scan::unknown`] lists. `None` once a scan has had none.
+    unknown: Option<BTreeMap<FileId, Finding>>,
 }
 
 /// Objects by their key. Clones share the content.
@@ -66,6 +69,11 @@ pub struct Scan {
     pub changes: Vec<RawChange>,
     /// All current findings, sorted.
     pub findings: Vec<Finding>,
+    /// The manifests that have no object because of an error. An object may keep an earlier version of one.
+    pub skipped: Vec<Arc<SkippedManifest>>,
+    /// The errors of the paths that could not be read or parsed from the first scan on, and have no last valid version.
+    /// Any object may be missing until this is empty. It then stays empty.
+    pub unknown: Vec<Finding>,
 }
 
 #[derive(Debug, Error)]
@@ -95,6 +103,7 @@ struct FileState {
     stamp: Option<FileStamp>,
     objects: Vec<Arc<RawObject>>,
     findings: Vec<Finding>,
+    skipped: Vec<Arc<SkippedManifest>>,
     /// Whether the file's record in [`LastGood`] matches `objects`.
     is_saved: bool,
 }
@@ -175,6 +184,7 @@ impl DirectorySource {
             objects: OrdMap::new(),
             last_good: None,
             is_restored: false,
+            unknown: Some(BTreeMap::new()),
         })
     }
 
@@ -335,6 +345,7 @@ impl DirectorySource {
             .collect();
         for id in stale {
             self.walk_findings.remove(&id);
+            self.mark_known(&id);
         }
         for (path, mut problem) in walk.problems {
             let id = FileId {
@@ -343,10 +354,12 @@ impl DirectorySource {
             };
             if problem.keeps_last_good || (is_root && id.path == location.path) {
                 let kept = known.extract_if(.., |file| file.path.starts_with(&id.path));
-                note_kept(
-                    &mut problem.finding,
-                    kept.map(|file| self.files[&file].objects.len()).sum(),
-                );
+                let count = kept.map(|file| self.files[&file].objects.len()).sum();
+                note_kept(&mut problem.finding, count);
+                // Only root can read that directory of a file system, and it has no manifests.
+                if count == 0 && !id.path.ends_with("lost+found") {
+                    self.mark_unknown(&id, &problem.finding);
+                }
             }
             self.walk_findings.insert(id, problem.finding);
         }
@@ -391,7 +404,11 @@ impl DirectorySource {
 
     fn read(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         let display_path: Arc<str> = id.path.to_string_lossy().into();
+        let has_objects = self.files.get(id).is_some_and(|file| !file.objects.is_empty());
         let (stamp, parsed) = match tree::read(&id.path) {
+            Read::Text { stamp, text } if has_objects && manifest::is_blank(&text) => {
+                (Some(stamp), Parsed::emptied(&display_path))
+            }
             Read::Text { stamp, text } if tree::is_library_manifest(&id.path) => (
                 Some(stamp),
                 library::pack(&id.path, manifest::parse(&display_path, &text)),
@@ -409,6 +426,11 @@ impl DirectorySource {
                 (stamp, Parsed::unreadable(finding.hint(hint)))
             }
         };
+
+        let was_unknown = self.mark_known(id);
+        let has_history = !was_unknown && self.files.contains_key(id);
+        let is_unknown = parsed.is_unreadable && !has_history && self.mark_unknown(id, &parsed.findings[0]);
+
         let previous = self.files.remove(id).unwrap_or_default();
         let mut state = FileState {
             stamp,
@@ -417,7 +439,7 @@ impl DirectorySource {
         if let Some(last_good) = self
             .last_good
             .as_ref()
-            .filter(|_| !state.is_saved && streams::content(&id.path).is_none())
+            .filter(|_| !state.is_saved && !is_unknown && streams::content(&id.path).is_none())
         {
             match last_good.save(&id.path, &state.objects) {
                 Ok(()) => state.is_saved = true,
@@ -435,7 +457,22 @@ impl DirectorySource {
         self.files.insert(id.clone(), state);
     }
 
+    /// Records that a path has unknown content. Returns false if the source is past its start, and tolerates that.
+    fn mark_unknown(&mut self, id: &FileId, error: &Finding) -> bool {
+        let Some(unknown) = &mut self.unknown else { return false };
+        unknown.insert(id.clone(), error.clone());
+        true
+    }
+
+    /// Returns whether the path had unknown content.
+    fn mark_known(&mut self, id: &FileId) -> bool {
+        self.unknown
+            .as_mut()
+            .is_some_and(|unknown| unknown.remove(id).is_some())
+    }
+
     fn forget(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
+        self.mark_known(id);
         if let Some(state) = self.files.remove(id) {
             self.release(id, &state.objects, touched);
             if let Some(last_good) = &self.last_good {
@@ -498,10 +535,14 @@ impl DirectorySource {
                 }
             }
         }
+
+        self.unknown.take_if(|unknown| unknown.is_empty());
         Scan {
             objects: self.objects.clone(),
             changes,
             findings: self.findings(),
+            skipped: self.files.values().flat_map(|file| &file.skipped).cloned().collect(),
+            unknown: self.unknown.iter().flat_map(BTreeMap::values).cloned().collect(),
         }
     }
 
@@ -540,6 +581,8 @@ impl FileState {
             mut findings,
             rejected,
             has_unidentified,
+            skipped,
+            is_unreadable: _,
         } = parsed;
         // Iterate in reverse, because the first of two declarations wins.
         let previous: HashMap<RawKey, &Arc<RawObject>> =
@@ -567,6 +610,7 @@ impl FileState {
             stamp: self.stamp,
             objects,
             findings,
+            skipped: skipped.into_iter().map(Arc::new).collect(),
             is_saved: self.is_saved && is_unchanged,
         }
     }

@@ -1,6 +1,6 @@
 //! Turns the documents of one file into validated objects.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, fmt, sync::Arc};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_api::{
@@ -25,6 +25,23 @@ pub(super) struct Parsed {
     pub(super) rejected: HashSet<RawKey>,
     /// Whether part of the file could not be identified. If so, an object that seems absent may not have been deleted.
     pub(super) has_unidentified: bool,
+    /// Whether nothing of the file could be used. The only finding has the cause.
+    pub(super) is_unreadable: bool,
+    pub(super) skipped: Vec<SkippedManifest>,
+}
+
+/// A part of a file that has an error, and therefore no object.
+pub struct SkippedManifest {
+    pub source: SourceLocation,
+    pub content: SkippedContent,
+}
+
+/// What is known about a [`SkippedManifest`].
+pub enum SkippedContent {
+    /// A document that is not a valid object, as it was written.
+    Document(Value),
+    /// A whole file that is not valid YAML or JSON.
+    Text(String),
 }
 
 /// The maximum number of violations to report for one object. The rest are only counted.
@@ -39,8 +56,21 @@ pub(super) fn parse(file: &Arc<str>, text: &str) -> Parsed {
     };
     match documents::read(file, text, |document| reader.document(document)) {
         Ok(()) => reader.parsed,
-        Err(finding) => Parsed::unreadable(*finding),
+        Err(finding) => {
+            reader.parsed = Parsed::unreadable(*finding);
+            reader.skip(Position { line: 1, column: 1 }, SkippedContent::Text(text.to_owned()));
+            reader.parsed
+        }
     }
+}
+
+/// Returns whether a file has no document, as after a failed generator. Objects that are commented out do not count.
+pub(super) fn is_blank(text: &str) -> bool {
+    let is_blank_line = |line: &str| match line.strip_prefix('#') {
+        Some(comment) => !comment.contains("kind:"),
+        None => matches!(line, "" | "---" | "..." | "null"),
+    };
+    text.lines().map(str::trim).all(is_blank_line)
 }
 
 struct Reader<'a> {
@@ -57,8 +87,24 @@ impl Parsed {
         Self {
             findings: vec![finding],
             has_unidentified: true,
+            is_unreadable: true,
             ..Self::default()
         }
+    }
+
+    pub(super) fn emptied(file: &Arc<str>) -> Self {
+        let finding = Finding::error(FindingCode::InvalidManifest, "the file has become empty");
+        let hint = "restore its content, or delete the file to remove its objects";
+        Self::unreadable(finding.at(Arc::clone(file), 1, 0).hint(hint))
+    }
+}
+
+// === impl SkippedManifest ===
+
+impl fmt::Debug for SkippedManifest {
+    // Omit the content, which may be secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SkippedManifest({})", self.source)
     }
 }
 
@@ -101,10 +147,16 @@ impl Reader<'_> {
             return self.report(finding, start);
         }
         if let Err(message) = check_identity(&document.value) {
+            self.skip(start, SkippedContent::Document(document.value));
             return self.reject_unidentified(start, &message);
         }
         // Validate before defaulting the namespace, which would hide a misspelt `namespace` field.
         let violations = builtin::validate(&document.value);
+        let is_valid = violations.iter().all(|violation| violation.severity != Severity::Error);
+        if !is_valid {
+            self.skip(start, SkippedContent::Document(document.value.clone()));
+        }
+
         let has_namespace = document.value["metadata"]["namespace"]
             .as_str()
             .is_some_and(|name| !name.is_empty());
@@ -124,13 +176,10 @@ impl Reader<'_> {
         };
         object.is_namespace_implied = !has_namespace && !namespace.is_empty();
 
-        let errors = || {
-            violations
-                .iter()
-                .filter(|violation| violation.severity == Severity::Error)
-        };
-        let is_valid = errors().next().is_none();
-        self.parsed.has_unidentified |= errors().any(may_affect_identity);
+        let mut errors = violations
+            .iter()
+            .filter(|violation| violation.severity == Severity::Error);
+        self.parsed.has_unidentified |= errors.any(may_affect_identity);
         self.report_violations(violations, &object, &document);
         if !is_valid {
             self.parsed.rejected.insert(object.key());
@@ -178,6 +227,15 @@ impl Reader<'_> {
             };
             self.report(finding.about(Some(object.reference())), document.position(&path));
         }
+    }
+
+    fn skip(&mut self, start: Position, content: SkippedContent) {
+        let source = SourceLocation {
+            file: Arc::clone(self.file),
+            line: start.line,
+            column: start.column,
+        };
+        self.parsed.skipped.push(SkippedManifest { source, content });
     }
 
     fn reject_unidentified(&mut self, position: Position, message: &str) {

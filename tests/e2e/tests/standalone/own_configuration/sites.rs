@@ -241,7 +241,7 @@ async fn bad_inputs_stop_no_endpoint_change(haproxy: HaproxyBuild) -> Result<()>
     renew(&renewed, &key)?;
     site.set_pods(&[4])?;
     site.wait_for_pod("/three", "app-4").await;
-    site.write("edge/secrets.yaml", "")?;
+    site.write("edge/secrets.yaml", "{apiVersion: v1, kind: List, items: []}")?;
     site.set_pods(&[2])?;
     site.wait_for_pod("/three", "app-2").await;
     assert_eq!(presented().await?, der);

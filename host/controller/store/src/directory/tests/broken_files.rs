@@ -254,3 +254,55 @@ fn reports_characters_that_only_look_like_ascii() {
         "{findings:?}"
     );
 }
+
+#[test]
+fn emptied_file_keeps_its_objects_until_they_are_plainly_removed() {
+    let commented_out = format!("# {}", object("a").replace('\n', "\n# "));
+    for removal in [
+        None,
+        Some(&*commented_out),
+        Some("{apiVersion: v1, kind: List, items: []}"),
+    ] {
+        let mut d = Directory::new();
+        let state = tempfile::tempdir().unwrap();
+        d.write("a.yaml", &object("a"));
+        d.restart(&state);
+        d.scan();
+        for blank in ["", "\n", "# generated\n---\n"] {
+            d.write("a.yaml", blank);
+            assert_eq!(d.scan().0.len(), 1, "{blank:?}");
+            d.restart(&state);
+            let (objects, findings) = d.scan();
+            assert_eq!((objects.len(), findings.len()), (1, 1), "{blank:?}");
+        }
+
+        match removal {
+            Some(text) => d.write("a.yaml", text),
+            None => fs::remove_file(d.path("a.yaml")).unwrap(),
+        }
+        assert_eq!(d.scan(), (vec![], vec![]), "{removal:?}");
+    }
+}
+
+#[test]
+fn file_that_is_broken_from_the_start_is_unknown_until_it_is_fixed() {
+    let mut d = Directory::new();
+    let state = tempfile::tempdir().unwrap();
+    d.write("empty.yaml", "");
+    for broken in ["a: [", "a: [["] {
+        d.write("a.yaml", broken);
+        assert_eq!(d.source.scan().unknown.len(), 1);
+        d.restart(&state);
+        assert_eq!(d.source.scan().unknown.len(), 1);
+    }
+
+    d.write("a.yaml", &object("a"));
+    assert_eq!(d.source.scan().unknown, []);
+
+    // A new process tolerates what the running one does.
+    d.write("b.yaml", "b: [");
+    assert_eq!(d.source.scan().unknown, []);
+    d.restart(&state);
+    let scan = d.source.scan();
+    assert_eq!((scan.unknown.len(), scan.skipped.len()), (0, 1));
+}
