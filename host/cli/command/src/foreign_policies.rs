@@ -1,4 +1,4 @@
-//! Reports the policies of other implementations, which haptic would ignore. `validate` and `migrate` use it.
+//! Reports the policies of other implementations, which haptic would ignore. `validate`, `run` and `migrate` use it.
 
 mod fields;
 mod targets;
@@ -12,6 +12,7 @@ pub use self::{
     fields::PolicyPurpose,
     targets::{PolicyTarget, ServedObjects},
 };
+pub(crate) use self::{fields::TARGETS, targets::services};
 use crate::gateway_api::finding_about;
 
 /// A policy that selects something that haptic serves.
@@ -69,7 +70,7 @@ impl<'a> ForeignPolicy<'a> {
                 String::new()
             },
             if self.purpose.may_restrict {
-                "; it may restrict access, so the routes could be open to everybody"
+                "; it may restrict access, so the routes could be open to everybody in a cluster"
             } else {
                 ""
             },

@@ -9,10 +9,12 @@ pub mod ignored_class;
 pub mod input;
 pub mod logging;
 pub mod markdown;
+pub mod missing_values;
 pub mod offline;
 pub mod output;
 pub mod plugin_host;
 pub mod route_policy;
+pub mod stand_ins;
 pub mod stop;
 
 use std::process::ExitCode;

@@ -36,7 +36,10 @@ use haptic_render::{Memo, Renderer};
 use haptic_store::{RawChange, RawObject, Store, WatchedResource};
 
 pub use crate::diagnostics::print as print_findings;
-use crate::{builtin, failure, ignored_class, input, output, plugin_host};
+use crate::{
+    builtin, failure, ignored_class, input, output, plugin_host,
+    stand_ins::{self, StandIns},
+};
 
 #[derive(Args, Debug)]
 pub struct Manifests {
@@ -102,17 +105,22 @@ impl Manifests {
         input::open(&paths);
         let _progress = output::progress("reading the manifests");
         let scan = input::scan(&paths)?;
-        let mut findings = scan.findings;
+        let mut findings = scan.findings.clone();
         findings.extend(haptic_config::decode_errors(scan.objects.values()));
         let objects = ConfigObjects::select(scan.objects.values().cloned());
         Ok(match objects.candidate() {
             // The configuration is probably in the invalid file, so reporting it as missing would mislead.
             Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
-            Ok(candidate) => Ok(Loaded {
-                objects: scan.changes,
-                candidate,
-                findings,
-            }),
+            Ok(candidate) => {
+                // `prepare` reports the errors of the watched resources.
+                let resources = candidate.resources().unwrap_or_default();
+                let stand_ins = StandIns::new(&resources, &candidate.templates.extra_context).update(&scan);
+                Ok(Loaded {
+                    objects: [scan.changes, stand_ins].concat(),
+                    candidate,
+                    findings,
+                })
+            }
             Err(errors) => Err(merged(findings, errors)),
         })
     }
@@ -203,7 +211,7 @@ impl Loaded {
         findings.extend(prepared.store.findings());
         findings.extend(self.candidate.warnings.iter().chain(&prepared.warnings).cloned());
         route_policies::check(&self.objects_for(prepared), &mut findings);
-        merged(self.findings.clone(), findings)
+        stand_ins::without_repetitions(merged(self.findings.clone(), findings))
     }
 
     pub fn objects_for<'a>(&'a self, prepared: &'a Prepared) -> Objects<'a> {
@@ -243,10 +251,11 @@ impl Loaded {
 // === impl Objects ===
 
 impl<'a> Objects<'a> {
+    /// Returns the objects that the user has written.
     pub fn all(&self) -> impl Iterator<Item = &'a RawObject> + use<'a> {
         self.changes.iter().filter_map(|change| match change {
-            RawChange::Upsert(object) => Some(&**object),
-            RawChange::Delete(_) => None,
+            RawChange::Upsert(object) if !stand_ins::is_stand_in(&object.name) => Some(&**object),
+            RawChange::Upsert(_) | RawChange::Delete(_) => None,
         })
     }
 

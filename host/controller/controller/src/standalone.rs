@@ -45,7 +45,7 @@ use haptic_stages::{
     wiring::{LeaderStages, Observers, spawn_leader_stages, spawn_observers},
 };
 use haptic_status::manifests::SourceFindings;
-use haptic_store::OpenDirectoryError;
+use haptic_store::{OpenDirectoryError, RawChange, Scan, WatchedResource};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -66,6 +66,13 @@ const ITERATION: u64 = 1;
 /// The name of the only pod.
 const POD: &str = "local";
 
+/// A function that returns the changes to the stand-ins for each scan. A stand-in is an object that templates read in
+/// place of a manifest that they cannot read, such as one with a misspelt kind.
+pub type StandInTracker = Box<dyn FnMut(&Scan) -> Vec<RawChange> + Send + Sync>;
+
+/// A function that creates the tracker for a configuration's watched resources and `extraContext`.
+pub type StandInFactory = fn(&[WatchedResource], &serde_json::Value) -> StandInTracker;
+
 pub struct StandaloneOptions {
     /// In order of precedence: if several directories define an object, the first one wins.
     pub dirs: Vec<PathBuf>,
@@ -81,6 +88,7 @@ pub struct StandaloneOptions {
     /// The plugin modules embedded in the binary, by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
     pub translator: Arc<dyn Translator>,
+    pub stand_ins: StandInFactory,
     pub run: RunMode,
     pub clock: WallClock,
     pub history: History,
@@ -184,6 +192,7 @@ pub async fn run_standalone(
         gate: &gate,
         findings: &findings,
         retained,
+        stand_in_factory: options.stand_ins,
     }
     .wait(source, rejected);
     let first = first_load(Box::pin(loading), &gate, &status_directory, &mut supervisor, &stop).await?;

@@ -20,6 +20,7 @@ use haptic_command::{
     logging::{self, LogOptions},
     offline::{self, HaproxyChoice},
     output, plugin_host,
+    stand_ins::StandIns,
 };
 use haptic_controller::{RunMode, StandaloneError, StandaloneOptions, run_standalone, standalone::OnceError};
 use haptic_haproxy::version::HaproxyBinary;
@@ -204,6 +205,10 @@ impl StandaloneArgs {
             agent_socket: agent_socket.to_owned(),
             plugin_host: Arc::new(host),
             translator: builtin::translator(),
+            stand_ins: |resources, settings| {
+                let mut stand_ins = StandIns::new(resources, settings);
+                Box::new(move |scan| stand_ins.update(scan))
+            },
             builtin_plugins: builtin::modules()
                 .into_iter()
                 .map(|(name, bytes)| (name, Bytes::from_static(bytes)))

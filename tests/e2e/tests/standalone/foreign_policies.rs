@@ -90,6 +90,11 @@ fn items(list: &Value) -> &[Value] {
 #[ignore = "make test-proxy"]
 fn validate_reports_the_policies_on_what_haptic_serves() -> Result<()> {
     let (code, found) = findings(&workspace(json!({}))?)?;
+    let (on_routes, found): (Vec<_>, Vec<_>) = found.into_iter().partition(|line| line.contains(" routes.yaml: "));
+    assert!(
+        !on_routes.is_empty() && on_routes.iter().all(|line| line.contains("RoutePolicy")),
+        "{on_routes:#?}"
+    );
     let expected: Vec<_> = policies().filter(|(.., finding)| !finding.is_empty()).collect();
     assert_eq!((code, found.len()), (Some(1), expected.len()), "{found:#?}");
     for (name, manifest, finding) in &expected {

@@ -14,12 +14,12 @@ pub struct PolicyPurpose {
 }
 
 /// The fields that select the targets.
-const TARGETS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "selector"];
+pub(crate) const TARGETS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "selector"];
 
 /// Parts of the lower-case kinds and fields that authenticate, filter clients, or run code that could do either.
 const RESTRICTING_PARTS: &str = "auth security jwt oidc rbac apikey allowlist whitelist denylist blocklist blacklist \
     sourcerange iprestriction accesscontrol accesspolicy firewall clientvalidation mtls extproc extension patch plugin \
-    snippet wasm waf";
+    snippet wasm waf clientca";
 /// Names that are too short to search within others.
 const RESTRICTING_NAMES: [&str; 5] = ["acl", "chain", "deny", "iap", "lua"];
 

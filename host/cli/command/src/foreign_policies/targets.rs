@@ -22,7 +22,7 @@ struct TargetCandidate {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct PolicyTarget {
     pub object: ObjectRef,
-    section: String,
+    pub(crate) section: String,
 }
 
 /// The label of a Gateway's pods, by which Istio's policies can select it.
@@ -69,7 +69,7 @@ impl ServedObjects {
     }
 
     /// Returns the targets of a policy in `namespace`.
-    pub(super) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<PolicyTarget> {
+    pub(crate) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<PolicyTarget> {
         let mut selected = BTreeSet::new();
         let mut add = |object: &ObjectRef, reference: &Value| {
             selected.insert(PolicyTarget {
@@ -116,7 +116,7 @@ impl ServedObjects {
 }
 
 /// Returns the Services in the backends of a route or an Ingress.
-fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
+pub(crate) fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
     let rules = items(&spec["rules"]);
     let references = rules.iter().flat_map(|rule| items(&rule["backendRefs"]));
     let references = references.filter(|reference| matches!(text(&reference["kind"]), "" | "Service"));

@@ -1,5 +1,5 @@
-//! Finds the manifests that would have no effect. A controller cannot report them: it does not watch the policies of
-//! other implementations, and a route without a parent belongs to no controller.
+//! Finds the manifests that would have no effect. A cluster's controller cannot report them: it does not watch the
+//! policies of other implementations, and a route without a parent belongs to no controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +11,7 @@ use super::{Objects, route_policies::is_misplaced};
 use crate::{
     foreign_policies::{ForeignPolicy, ServedObjects},
     gateway_api::{self, GROUP, finding_about},
+    stand_ins::serves_unenforced,
 };
 
 const NAME_A_GATEWAY: &str = "name a Gateway in spec.parentRefs";
@@ -25,7 +26,7 @@ pub fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &V
         .filter(|object| !objects.is_watched(object) && !is_misplaced(object));
     let finding = |policy: &ForeignPolicy<'_>| match policy.finding() {
         finding if !policy.purpose.may_restrict => finding,
-        finding if settings["unenforced_access_control"] == "serve" => Finding {
+        finding if serves_unenforced(settings) => Finding {
             severity: Severity::Warning,
             ..finding
         },

@@ -57,7 +57,10 @@ pub(super) fn check(objects: &Objects<'_>, findings: &mut Vec<Finding>) {
 /// Returns whether an object is meant as a RoutePolicy but has another API group. The configuration's checks and the
 /// store report a wrong kind or version within haptic's group.
 pub fn is_misplaced(object: &RawObject) -> bool {
-    let group = object.group();
+    is_misplaced_kind(object.group(), &object.kind)
+}
+
+pub(crate) fn is_misplaced_kind(group: &str, kind: &str) -> bool {
     // Other projects have a RoutePolicy in their own groups.
     let is_meant = || {
         !group.contains('.')
@@ -65,7 +68,7 @@ pub fn is_misplaced(object: &RawObject) -> bool {
             || group.starts_with("haptic.")
             || haptic_api::nearest(group, &[haptic_api::GROUP]).is_some()
     };
-    group != haptic_api::GROUP && is_meant() && haptic_api::nearest(&object.kind, &[KIND]).is_some()
+    group != haptic_api::GROUP && is_meant() && haptic_api::nearest(kind, &[KIND]).is_some()
 }
 
 /// Adds the column to the findings about a field, and returns the violations of the schema in the other fields.
@@ -90,6 +93,11 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
     });
     let names = value.as_object().into_iter().flat_map(serde_json::Map::keys);
     let unknown = names.filter(|name| !["apiVersion", "kind", "metadata", "spec", "status"].contains(&name.as_str()));
+    let unknown = unknown.filter(|name| {
+        !reported
+            .iter()
+            .any(|finding| finding.field_segments() == [name.as_str()])
+    });
     errors.extend(unknown.map(|name| FieldError {
         path: vec![field(name)],
         message: format!("{name} is not a known field"),

@@ -33,6 +33,7 @@ pub(super) use self::first_load::{FeedStart, FirstLoad, FirstLoader, OnInvalidCo
 use crate::{
     accepted::ConfigSource,
     standalone::{
+        StandInFactory, StandInTracker,
         feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
         source::{Directories, SourceError, SourceUpdate},
     },
@@ -55,6 +56,9 @@ pub(super) struct Feed {
     modules: watch::Receiver<u64>,
     validation: Option<ValidationTask>,
     retry: FetchRetry,
+    stand_in_factory: StandInFactory,
+    /// The stand-ins in the active configuration's store.
+    stand_ins: StandInTracker,
 }
 
 #[derive(Debug, Error)]
@@ -97,6 +101,8 @@ impl Feed {
             modules,
             validation: None,
             retry: start.retry,
+            stand_in_factory: start.stand_in_factory,
+            stand_ins: start.stand_ins,
         };
         feed.configure_debounce();
         feed
@@ -126,16 +132,31 @@ impl Feed {
 
     fn apply_update(&mut self, update: &SourceUpdate) {
         apply_update(&mut self.cache, update, &self.findings);
-        let raw_changes: Vec<RawChange> = update.changes.iter().map(|(change, _)| change.clone()).collect();
+        let raw_changes = &update.scan.changes;
         if let Some(validation) = &mut self.validation {
             validation.pending_changes.extend(raw_changes.iter().cloned());
         }
+
+        // An object and its stand-in change in one step, so that no render has neither.
+        let stand_ins = (self.stand_ins)(&update.scan);
+        let mut effects = update.effects.clone();
+        effects.extend(stand_ins.iter().map(|change| match change {
+            RawChange::Upsert(_) => Change::Changed,
+            RawChange::Delete(_) => Change::Removed,
+        }));
+        let changes = [&raw_changes[..], &stand_ins].concat();
+
         // The index is updated immediately. Only the event is debounced.
         let compiled = self.compiled.get();
-        let changed = compiled.store.lock().sync(&raw_changes);
+        let changed = compiled.store.lock().sync(&changes);
         if !changed.is_empty() {
-            self.notify_watcher(&compiled, &changed, &update.changes);
+            self.notify_watcher(
+                &compiled,
+                &changed,
+                &changes.into_iter().zip(effects).collect::<Vec<_>>(),
+            );
         }
+
         // Scanning all objects is too slow for the hot path, such as an endpoint change.
         if raw_changes
             .iter()
@@ -189,7 +210,6 @@ impl Feed {
             compiled: self.compiled.get(),
             haproxy: self.gate.haproxy,
         });
-        let changes = upserts(&self.cache);
         let module_wait = CancellationToken::new();
         let loader = ConfigLoader {
             objects,
@@ -197,8 +217,9 @@ impl Feed {
             gate: self.gate.clone(),
             active,
             inheritance: Inheritance::default(),
+            stand_in_factory: self.stand_in_factory,
         };
-        let result = tokio::spawn(loader.run(changes, module_wait.clone(), cancellation.clone()));
+        let result = tokio::spawn(loader.run(self.source.full_state(), module_wait.clone(), cancellation.clone()));
         self.validation = Some(ValidationTask {
             result,
             module_wait,
@@ -236,9 +257,12 @@ impl Feed {
         self.retry
             .schedule(result.outcome.as_ref().err().map_or(&[], Vec::as_slice));
         match result.outcome {
-            Ok((mut accepted, source)) => {
+            Ok((mut accepted, source, stand_ins)) => {
                 self.active.send_replace(Arc::new(source));
-                accepted.compiled.store.lock().sync(&validation.pending_changes);
+                self.stand_ins = stand_ins;
+                let pending = self.source.state(validation.pending_changes);
+                let changes = [(self.stand_ins)(&pending), pending.changes].concat();
+                accepted.compiled.store.lock().sync(&changes);
                 accepted.fill_quarantine(&self.quarantine);
                 self.compiled.replace(Arc::new(accepted.compiled));
                 self.configure_debounce();
@@ -279,15 +303,12 @@ fn is_config(change: &RawChange) -> bool {
     }
 }
 
-fn upserts(objects: &RawObjects) -> Vec<RawChange> {
-    objects.values().cloned().map(RawChange::Upsert).collect()
-}
-
 fn apply_update(cache: &mut RawObjects, update: &SourceUpdate, findings: &SourceFindings) {
+    let update = &update.scan;
     cache.clone_from(&update.objects);
     findings.send_if_modified(|known| {
         // Scanning for objects of haptic's API group is too slow for the hot path, such as an endpoint change.
-        let own = update.changes.iter().any(|(change, _)| is_config(change));
+        let own = update.changes.iter().any(is_config);
         if !own && known.own.is_empty() && known.manifests == update.findings {
             return false;
         }

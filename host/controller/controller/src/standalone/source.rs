@@ -1,20 +1,19 @@
 //! Reads and watches the manifest directories.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
-use haptic_model::Finding;
 use haptic_stages::events::Change;
-use haptic_store::{DirectorySource, Notified, RawChange, RawObjects, Scan, WatchDirectoryError, Watcher};
+use haptic_store::{
+    DirectorySource, Notified, RawChange, RawObjects, Scan, SkippedManifest, WatchDirectoryError, Watcher,
+};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinHandle};
 
 #[derive(Clone, Debug)]
 pub(super) struct SourceUpdate {
-    pub changes: Vec<(RawChange, Change)>,
-    /// All objects after these changes.
-    pub objects: RawObjects,
-    /// All current findings about the manifests.
-    pub findings: Vec<Finding>,
+    pub scan: Scan,
+    /// The effect of each of the scan's changes.
+    pub effects: Vec<Change>,
 }
 
 #[derive(Debug, Error)]
@@ -35,6 +34,7 @@ pub(super) struct Directories {
     /// The running scan.
     scan: Option<JoinHandle<(DirectorySource, Scan)>>,
     known: RawObjects,
+    skipped: Vec<Arc<SkippedManifest>>,
 }
 
 // === impl Directories ===
@@ -48,6 +48,7 @@ impl Directories {
             watcher: None,
             scan: None,
             known: RawObjects::new(),
+            skipped: Vec::new(),
         })
     }
 
@@ -57,6 +58,21 @@ impl Directories {
         // The watch starts before the scan, so that a change in between is seen twice rather than missed.
         self.watcher = Some(source.watch()?);
         self.run_scan(None).await
+    }
+
+    /// Returns the state after the last update, with `changes` as its changes.
+    pub(super) fn state(&self, changes: Vec<RawChange>) -> Scan {
+        Scan {
+            objects: self.known.clone(),
+            changes,
+            skipped: self.skipped.clone(),
+            ..Scan::default()
+        }
+    }
+
+    /// Returns the state after the last update, in which every object is a change.
+    pub(super) fn full_state(&self) -> Scan {
+        self.state(self.known.values().cloned().map(RawChange::Upsert).collect())
     }
 
     /// Waits for the next changes. Cancel-safe.
@@ -89,18 +105,14 @@ impl Directories {
         let (source, scan) = scanned.map_err(SourceError::Read)?;
         self.source = Some(source);
         let before = std::mem::replace(&mut self.known, scan.objects.clone());
-        let changes = scan.changes.into_iter().map(|change| {
-            let kind = match &change {
-                RawChange::Delete(_) => Change::Removed,
-                RawChange::Upsert(object) if before.contains_key(&object.key()) => Change::Changed,
-                RawChange::Upsert(_) => Change::Added,
-            };
-            (change, kind)
-        });
-        Ok(SourceUpdate {
-            changes: changes.collect(),
-            objects: scan.objects,
-            findings: scan.findings,
-        })
+        self.skipped.clone_from(&scan.skipped);
+
+        let effect = |change: &RawChange| match change {
+            RawChange::Delete(_) => Change::Removed,
+            RawChange::Upsert(object) if before.contains_key(&object.key()) => Change::Changed,
+            RawChange::Upsert(_) => Change::Added,
+        };
+        let effects = scan.changes.iter().map(effect).collect();
+        Ok(SourceUpdate { scan, effects })
     }
 }

@@ -15,17 +15,17 @@ use haptic_pipeline::{
 };
 use haptic_stages::bus::EventBus;
 use haptic_status::manifests::SourceFindings;
-use haptic_store::RawObjects;
+use haptic_store::{RawObjects, Scan};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    FeedError, apply_update, upserts,
+    FeedError, apply_update,
     validation::{ConfigLoader, FetchRetry, LoadResult},
 };
 use crate::{
     accepted::{ConfigSource, Restored, not_loaded},
-    standalone::{retained::RetainedDirectory, source::Directories},
+    standalone::{StandInFactory, StandInTracker, retained::RetainedDirectory, source::Directories},
 };
 
 pub(crate) struct FirstLoader<'a> {
@@ -34,6 +34,7 @@ pub(crate) struct FirstLoader<'a> {
     pub findings: &'a SourceFindings,
     /// `None` to start as if for the first time.
     pub retained: Option<&'a RetainedDirectory>,
+    pub stand_in_factory: StandInFactory,
 }
 
 pub(crate) struct FirstLoad {
@@ -53,6 +54,8 @@ pub(crate) struct FeedStart {
     pub(super) last_validated: ConfigObjects,
     pub(super) awaits_modules: bool,
     pub(super) retry: FetchRetry,
+    pub(super) stand_in_factory: StandInFactory,
+    pub(super) stand_ins: StandInTracker,
 }
 
 /// The action to take when the first configuration is rejected.
@@ -68,6 +71,7 @@ struct PassedConfig {
     quarantine: Quarantine,
     warnings: Vec<Finding>,
     source: ConfigSource,
+    stand_ins: StandInTracker,
 }
 
 impl FirstLoader<'_> {
@@ -81,15 +85,26 @@ impl FirstLoader<'_> {
         let mut cache = RawObjects::default();
         let mut modules = self.gate.loader.modules().changed();
         let mut retry = FetchRetry::default();
-        apply_update(&mut cache, &source.first().await?, self.findings);
+        let mut update = source.first().await?;
+        apply_update(&mut cache, &update, self.findings);
+        while !update.scan.unknown.is_empty() {
+            let errors: Vec<_> = update.scan.unknown.into_iter().map(explain_wait).collect();
+            if rejected(&errors) == OnInvalidConfig::GiveUp {
+                return Ok(Err(errors));
+            }
+            update = source.next().await?;
+            apply_update(&mut cache, &update, self.findings);
+        }
+
         loop {
+            let scan = source.full_state();
             let live = ConfigObjects::select(cache.values().cloned());
-            let (earlier, inheritance) = self.resume(&live, &cache).await?;
+            let (earlier, inheritance) = self.resume(&live, &scan).await?;
             let LoadResult {
                 outcome,
                 awaits_modules,
                 ..
-            } = self.load(live.clone(), &cache, earlier.as_ref(), inheritance).await?;
+            } = self.load(live.clone(), &scan, earlier.as_ref(), inheritance).await?;
             let (passed, rejection) = match outcome {
                 Ok(accepted) => (Some(PassedConfig::new(accepted)), Vec::new()),
                 Err(errors) => (earlier, errors),
@@ -100,6 +115,7 @@ impl FirstLoader<'_> {
                 quarantine,
                 warnings,
                 source: active,
+                stand_ins,
             }) = passed
             {
                 let active = watch::Sender::new(Arc::new(active));
@@ -110,6 +126,8 @@ impl FirstLoader<'_> {
                     last_validated: live,
                     awaits_modules,
                     retry,
+                    stand_in_factory: self.stand_in_factory,
+                    stand_ins,
                 };
                 return Ok(Ok(FirstLoad {
                     start,
@@ -141,7 +159,7 @@ impl FirstLoader<'_> {
     async fn resume(
         &self,
         live: &ConfigObjects,
-        cache: &RawObjects,
+        scan: &Scan,
     ) -> Result<(Option<PassedConfig>, Inheritance), FeedError> {
         let Some(retained) = self.retained else {
             return Ok((None, Inheritance::default()));
@@ -161,7 +179,7 @@ impl FirstLoader<'_> {
         let result = self
             .load(
                 stored,
-                cache,
+                scan,
                 None,
                 Inheritance {
                     was_active: true,
@@ -179,7 +197,7 @@ impl FirstLoader<'_> {
     async fn load(
         &self,
         objects: ConfigObjects,
-        cache: &RawObjects,
+        scan: &Scan,
         earlier: Option<&PassedConfig>,
         inheritance: Inheritance,
     ) -> Result<LoadResult, FeedError> {
@@ -194,16 +212,17 @@ impl FirstLoader<'_> {
             gate: self.gate.clone(),
             active,
             inheritance,
+            stand_in_factory: self.stand_in_factory,
         };
         loader
-            .run(upserts(cache), CancellationToken::new(), Cancellation::new())
+            .run(scan.clone(), CancellationToken::new(), Cancellation::new())
             .await
             .map_err(FeedError::Gate)
     }
 }
 
 impl PassedConfig {
-    fn new((mut accepted, source): (AcceptedConfig, ConfigSource)) -> Self {
+    fn new((mut accepted, source, stand_ins): (AcceptedConfig, ConfigSource, StandInTracker)) -> Self {
         let quarantine = Quarantine::default();
         accepted.fill_quarantine(&quarantine);
         Self {
@@ -211,6 +230,14 @@ impl PassedConfig {
             quarantine,
             warnings: accepted.warnings,
             source,
+            stand_ins,
         }
     }
+}
+
+fn explain_wait(mut error: Finding) -> Finding {
+    error
+        .message
+        .push_str("; haptic does not start without these manifests, because they may protect a route");
+    error
 }

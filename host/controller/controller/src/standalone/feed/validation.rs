@@ -14,7 +14,7 @@ use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, Rejection, check_against_objects, decode, validate},
 };
-use haptic_store::{RawChange, Store};
+use haptic_store::{RawChange, Scan, Store};
 use haptic_util::Backoff;
 use tokio::{
     task::{JoinError, JoinHandle},
@@ -22,7 +22,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::accepted::ConfigSource;
+use crate::{
+    accepted::ConfigSource,
+    standalone::{StandInFactory, StandInTracker},
+};
 
 const FETCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(2));
 
@@ -40,7 +43,7 @@ pub(super) struct ValidationTask {
 
 pub(super) struct LoadResult {
     pub(super) name: Arc<str>,
-    pub(super) outcome: Result<(AcceptedConfig, ConfigSource), Vec<Finding>>,
+    pub(super) outcome: Result<(AcceptedConfig, ConfigSource, StandInTracker), Vec<Finding>>,
     /// Whether modules are missing that may still arrive.
     pub(super) awaits_modules: bool,
 }
@@ -60,6 +63,7 @@ pub(super) struct ConfigLoader {
     pub(super) gate: LoadContext,
     pub(super) active: Option<ActiveState>,
     pub(super) inheritance: Inheritance,
+    pub(super) stand_in_factory: StandInFactory,
 }
 
 pub(super) async fn wait_for_result(validation: &mut Option<ValidationTask>) -> Result<LoadResult, JoinError> {
@@ -108,10 +112,10 @@ fn is_about_watched_object(error: &Finding) -> bool {
 
 impl ConfigLoader {
     /// Decodes and merges the objects, waits briefly for plugin modules, and validates the candidate. Blocking steps
-    /// run on blocking threads. `changes` holds all objects of the source.
+    /// run on blocking threads. The changes of `scan` are all objects of the source.
     pub(super) async fn run(
         self,
-        changes: Vec<RawChange>,
+        scan: Scan,
         module_wait: CancellationToken,
         cancelled: Cancellation,
     ) -> Result<LoadResult, JoinError> {
@@ -122,9 +126,12 @@ impl ConfigLoader {
             // Other modules stay in the module cache of the state directory. A data file's URL may not serve it again.
             modules.retain(|module| module.kind == ContentKind::Data || matches!(module.source, Source::File { .. }));
             let data = PluginLoader::data_slots(&candidate);
+            let settings = candidate.templates.extra_context.clone();
             let mut config = validate(&self.bus, &self.gate, candidate, &module_wait, cancelled.clone()).await?;
             config.validated.inheritance = self.inheritance;
             let awaits_modules = config.awaits_modules;
+            let mut stand_ins = (self.stand_in_factory)(&config.validated.resources, &settings);
+            let changes = [stand_ins(&scan), scan.changes].concat();
             let build_store = move |validated: &ValidatedConfig| {
                 let mut store = Store::new(validated.resources.clone());
                 store.sync(&changes);
@@ -139,6 +146,7 @@ impl ConfigLoader {
                         modules,
                         data,
                     },
+                    stand_ins,
                 ),
                 awaits_modules,
             ))
