@@ -44,6 +44,8 @@ pub(super) struct Import {
     pub(super) files: ImportedFiles,
     /// The variables of this process that the configuration reads.
     pub(super) variables: BTreeMap<String, String>,
+    /// Those of `variables` that a condition reads, each with the file and line of its first one.
+    pub(super) conditions: BTreeMap<String, String>,
     pub(super) ports: Vec<Port>,
     pub(super) sections: Sections,
     /// Whether a server has a host name that HAProxy resolves only when it loads.
@@ -53,6 +55,8 @@ pub(super) struct Import {
     /// The variables that the configuration sets itself.
     assigned: BTreeMap<String, String>,
     unset: BTreeSet<String>,
+    /// The file and line that is being converted.
+    location: String,
     has_chroot: bool,
     logs: SectionLogs,
     has_consistent_hash: bool,
@@ -149,9 +153,25 @@ impl Import {
                 "{sources}: these variables are not set here: {names}; {remedy}"
             ));
         }
+        import.require_condition_variables();
         import.has_fixed_names &= !has_keyword(|keyword| keyword == "resolvers");
         import.ports = import.sections.ports();
         Ok(import)
+    }
+
+    /// Makes HAProxy reject the configuration without a variable of a condition. The condition would otherwise select
+    /// other lines than it does here, for example none of those that deny requests.
+    fn require_condition_variables(&mut self) {
+        let mut guards = String::new();
+        for (name, location) in &self.conditions {
+            let alert =
+                format!("a condition needs the variable {name}; set it, or delete this check to make it optional");
+            guards += &format!(".if !defined({name})\n  .alert \"{alert}\"\n.endif\n");
+            self.notes.push(format!(
+                "{location}: HAProxy now needs the variable {name}, because this condition reads it"
+            ));
+        }
+        self.template.insert_str(0, &as_template(&guards));
     }
 
     fn add_file(&mut self, path: &Path, config: &str) -> anyhow::Result<()> {
@@ -166,6 +186,7 @@ impl Import {
                 is_text,
                 "{location}: the line is not UTF-8 text; save the file as UTF-8"
             );
+            self.location.clone_from(&location);
             let mut notes = Vec::new();
             let line = self.convert(section, line.trim_end_matches('\n'), &mut notes);
             self.template.extend([&as_template(&line), "\n"]);
@@ -296,6 +317,11 @@ impl Import {
                 continue;
             }
             if let Ok(value) = std::env::var(&name) {
+                if matches!(syntax::keyword(line), ".if" | ".elif") {
+                    self.conditions
+                        .entry(name.clone())
+                        .or_insert_with(|| self.location.clone());
+                }
                 self.variables.insert(name, value);
             } else if !name.starts_with('.') && !line.contains(&format!("{{{name}-")) {
                 self.unset.insert(name);

@@ -122,3 +122,34 @@ on_haproxy!(runs_without_the_original_files:
     #[ignore = "make test"] runs_without_the_original_files_on_3_4 = "3.4",
     #[ignore = "make test-proxy"] runs_without_the_original_files_on_3_0 = "3.0",
 );
+
+#[tokio::test]
+#[ignore = "make test"]
+async fn a_site_does_not_start_without_the_variable_of_a_condition() -> Result<()> {
+    let directory = Directory::new()?;
+    let network = Network::claim()?;
+    let address = SocketAddr::from((network.address(1), 8080));
+    let rules = ".if defined(OFFICE)\n  http-request deny\n.endif\n  http-request return status 200\n";
+    fs::write(
+        directory.0.path().join("haproxy.cfg"),
+        format!("{DEFAULTS}frontend web\n  bind {address}\n{rules}"),
+    )?;
+    directory.ok("OFFICE=1 haptic init edge --from haproxy.cfg 2>&1")?;
+
+    let run = "haptic run edge --once --state \"$PWD/state\"";
+    let without = directory.run(run)?;
+    assert!(
+        without.code == 1 && without.err.contains("needs the variable OFFICE"),
+        "{}",
+        without.err
+    );
+    assert!(
+        !get(address, "a.test", "/")
+            .await
+            .is_ok_and(|response| response.status == 200)
+    );
+
+    directory.ok(&format!("OFFICE=1 {run} >log 2>&1"))?;
+    assert_eq!(get(address, "a.test", "/").await?.status, 403);
+    Ok(())
+}
