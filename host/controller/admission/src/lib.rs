@@ -36,6 +36,9 @@ use parking_lot::Mutex;
 
 use compare::ReviewContext;
 
+/// The reason of a finding by which templates have an object of a lenient kind admitted with its own errors.
+const ADMITTED_WITH_ERRORS: &str = "AdmittedWithErrors";
+
 /// A source of up-to-date objects.
 pub trait FreshObjects: Send + Sync {
     /// Returns those `missing` objects that exist, each with the name of its watched resource. Blocks.
@@ -94,11 +97,15 @@ impl Proposal {
             .all(|(_, change)| matches!(change, RawChange::Delete(_)))
     }
 
-    /// Returns whether a new error of a unit is only a warning for this write.
-    fn tolerates(&self, error: &Finding) -> bool {
+    /// Returns whether a new error of a unit is only a warning for this write. `findings` are those of the proposed state.
+    fn tolerates(&self, error: &Finding, findings: &[Finding]) -> bool {
+        let admits = |finding: &Finding| {
+            finding.reason() == ADMITTED_WITH_ERRORS && finding.object.as_ref() == Some(&self.object)
+        };
         self.lenient.as_ref().is_some_and(|lenient| {
             error.object.as_ref() != Some(&self.object)
                 || lenient.warn_reasons.iter().any(|reason| reason == error.reason())
+                || findings.iter().any(admits)
         })
     }
 }

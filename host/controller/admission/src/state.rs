@@ -116,7 +116,8 @@ impl States {
     }
 
     fn denies(&self, finding: &Finding, proposals: &[&Proposal]) -> bool {
-        is_error(finding) && (self.after.is_err() || !proposals.iter().all(|proposal| proposal.tolerates(finding)))
+        let tolerates = |proposal: &&Proposal| proposal.tolerates(finding, findings(&self.after));
+        is_error(finding) && (self.after.is_err() || !proposals.iter().all(tolerates))
     }
 
     /// Returns the warnings for the client: new warnings, and all findings about the proposed objects that do not deny

@@ -5,6 +5,7 @@ use super::*;
 /// The unit of `web` fails once a Service `rival` exists.
 const UNIT: &str = "{% if item.spec.reason %}{{ warn('bad', reason=item.spec.reason, severity='error') }}{% endif %}
 {% if item.metadata.name == 'web' and resources.services.get_single('shop', 'rival') %}{{ fail('lost') }}{% endif %}
+{% if item.metadata.name == 'first' %}{{ warn('new', reason='AdmittedWithErrors') }}{% endif %}
 listen {{ item.metadata.name }}
   http-request {{ item.spec.action }}
 ";
@@ -62,4 +63,19 @@ fn leniency_does_not_extend_to_the_other_writes_of_a_batch() {
     for decision in &decisions[1..] {
         denied(decision);
     }
+}
+
+#[test]
+#[ignore = "make test"]
+fn templates_can_have_an_object_admitted_with_its_errors() {
+    let first = reporting("first", "InvalidValue");
+    let fixture = fixture();
+    let decisions = fixture.review(&[lenient(&first), lenient(&reporting("bad", "InvalidValue"))]);
+    assert!(
+        allowed(&decisions[0])
+            .iter()
+            .any(|warning| warning.reason() == "InvalidValue")
+    );
+    denied(&decisions[1]);
+    denied(&fixture.review_one(write(&first)));
 }
