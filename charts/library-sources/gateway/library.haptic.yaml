@@ -88,6 +88,7 @@ spec:
       resources: backendtlspolicies
       kind: BackendTLSPolicy
       optional: true
+      retainOnCrdDeletion: true
       enableValidationWebhook: true
       lenientAdmission: {warnReasons: [Conflicted, TargetNotFound, NoValidCACertificate, UnresolvedReference]}
       ignoreFields: [status]

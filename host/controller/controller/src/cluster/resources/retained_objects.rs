@@ -3,8 +3,12 @@
 //! The API server deletes the objects of a terminating CRD first, and a watch shows nothing special about that. Each
 //! deletion is therefore held back until the CRD has been read. Every replica does this, and records the result in a
 //! Secret for later processes and iterations. An object is released when it is created again or leaves the Secret.
+//!
+//! No replica may be running during the deletion, so the Secret also has a copy of each live object. A copy whose object
+//! is missing gets the same decision as a deletion.
 
 mod record;
+mod round;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,18 +17,22 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use haptic_kubernetes::{Api, ApiError, Effect, Objects, Update};
+use haptic_kubernetes::{Api, Effect, Update};
 use haptic_store::{RawChange, RawKey, RawObject, WatchedResource};
 use haptic_util::ErrorChain;
-use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
-use self::record::{Record, RecordError, RecordSecret};
+use self::{
+    record::{Record, RecordError, RecordSecret, is_newer},
+    round::{Round, RoundOutcome},
+};
 
 /// The intervals between reads of the Secret: after an error, while objects are retained, and otherwise.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const IDLE_INTERVAL: Duration = Duration::from_mins(1);
+/// The time for which changes of live objects are collected before their copies are written.
+const COPY_DELAY: Duration = Duration::from_millis(250);
 /// The number of objects that a report names.
 const NAMED_OBJECTS: usize = 5;
 
@@ -42,12 +50,14 @@ pub(crate) struct RetainedObjects {
 }
 
 /// The objects of one watched resource that are in the store.
+#[derive(Clone)]
 struct Tracked {
     spec: WatchedResource,
     live: BTreeMap<RawKey, Arc<RawObject>>,
     deleted: BTreeMap<RawKey, DeletedObject>,
 }
 
+#[derive(Clone)]
 struct DeletedObject {
     object: Arc<RawObject>,
     state: Retention,
@@ -59,12 +69,6 @@ enum Retention {
     Undecided,
     Unrecorded,
     Recorded,
-}
-
-struct RoundOutcome {
-    /// Whether each object was deleted with its CRD, by UID.
-    verdicts: BTreeMap<String, bool>,
-    record: Result<Record, RecordError>,
 }
 
 // === impl RetainedObjects ===
@@ -99,7 +103,9 @@ impl RetainedObjects {
         };
         update.changes.retain(|(change, _)| match change {
             RawChange::Upsert(object) => {
-                live.insert(object.key(), object.clone());
+                if is_newer(object, live.insert(object.key(), object.clone()).as_deref()) {
+                    self.due = self.due.min(Instant::now() + COPY_DELAY);
+                }
                 if let Some(old) = deleted
                     .remove(&object.key())
                     .filter(|old| old.object.uid() != object.uid())
@@ -170,7 +176,11 @@ impl RetainedObjects {
                 .values()
                 .filter(|deleted| deleted.state != Retention::Undecided)
         };
-        let count = Some(retained().count()).filter(|count| *count > 0)?;
+        let count = retained().count();
+        if count == 0 {
+            return self.report_missing_copies(tracked);
+        }
+
         let names = retained().take(NAMED_OBJECTS).map(|deleted| deleted.object.reference());
         let definition = tracked.definition();
         let names = haptic_util::join(names, ", ");
@@ -187,53 +197,42 @@ impl RetainedObjects {
         ))
     }
 
-    fn start_round(&self) -> BoxFuture<'static, RoundOutcome> {
-        let api = self.api.clone();
-        let secret = self.secret.clone();
-        let replaced = self.replaced.clone();
-        let tracked = || self.resources.values();
-        let undecided: Vec<_> = tracked()
-            .map(|resource| (resource.definition(), resource.objects(Retention::Undecided)))
-            .collect();
-        let mut retained: Vec<_> = tracked()
-            .flat_map(|resource| resource.objects(Retention::Unrecorded))
-            .collect();
-        Box::pin(async move {
-            let mut verdicts = BTreeMap::new();
-            for (name, objects) in undecided {
-                if objects.is_empty() {
-                    continue;
-                }
-                let definition = match read_definition(&api, &name).await {
-                    Ok(definition) => definition,
-                    Err(error) => {
-                        tracing::warn!(%error, crd = name, "cannot check whether objects were deleted with their CRD");
-                        // Without the permission, no deletion would ever take effect.
-                        if error.is_forbidden() {
-                            verdicts.extend(objects.iter().map(|object| (object.uid(), false)));
-                        }
-                        continue;
-                    }
-                };
-                for object in objects {
-                    let is_retained = has_lost_definition(&object.value(), definition.as_ref());
-                    verdicts.insert(object.uid(), is_retained);
-                    retained.extend(is_retained.then_some(object));
-                }
-            }
-            RoundOutcome {
-                verdicts,
-                record: secret.update(retained, &replaced).await,
-            }
-        })
+    fn report_missing_copies(&self, tracked: &Tracked) -> Option<String> {
+        let error = self
+            .error
+            .as_ref()
+            .filter(|error| !error.is_transient() && !tracked.live.is_empty())?;
+        Some(format!(
+            "a restart would lose the objects if the CRD {} is deleted, because {} is not usable: {}",
+            tracked.definition(),
+            self.secret,
+            ErrorChain(error)
+        ))
     }
 
-    fn finish_round(&mut self, RoundOutcome { verdicts, record }: RoundOutcome) -> Vec<Update> {
+    fn start_round(&self) -> BoxFuture<'static, RoundOutcome> {
+        let round = Round {
+            api: self.api.clone(),
+            secret: self.secret.clone(),
+            resources: self.resources.values().cloned().collect(),
+            replaced: self.replaced.clone(),
+        };
+        Box::pin(round.run())
+    }
+
+    fn finish_round(&mut self, outcome: RoundOutcome) -> Vec<Update> {
+        let RoundOutcome {
+            verdicts,
+            missed,
+            record,
+            error,
+        } = outcome;
         let mut updates = Vec::new();
         let known = self.replaced.len();
         for (name, tracked) in &mut self.resources {
             let mut changes = tracked.apply_verdicts(&verdicts);
-            if let Ok(record) = &record {
+            changes.extend(tracked.apply_missed(&missed));
+            if let Some(record) = &record {
                 changes.extend(tracked.apply_record(record, &mut self.replaced));
             }
             if !changes.is_empty() {
@@ -245,10 +244,15 @@ impl RetainedObjects {
                 });
             }
         }
-        if let (Err(error), None) = (&record, &self.error) {
+        // Replicas write the same copies at the same time, so conflicts are normal.
+        let is_reported = |error: &&RecordError| !error.is_conflict();
+        if let (Some(error), None) = (
+            error.as_ref().filter(is_reported),
+            self.error.as_ref().filter(is_reported),
+        ) {
             tracing::warn!(error = %ErrorChain(error), secret = %self.secret, "cannot update the retained objects");
         }
-        self.error = record.err();
+        self.error = error;
         let deleted = || self.resources.values().flat_map(|tracked| tracked.deleted.values());
         let is_unfinished = deleted().any(|deleted| deleted.state == Retention::Undecided)
             || self.replaced.len() > known
@@ -267,11 +271,10 @@ impl RetainedObjects {
 impl Tracked {
     /// Returns the name of the CRD.
     fn definition(&self) -> String {
-        let object = self.deleted.values().next();
         format!(
             "{}.{}",
             self.spec.resources,
-            object.map_or("", |deleted| deleted.object.group())
+            haptic_store::api_group(&self.spec.versions[0])
         )
     }
 
@@ -292,6 +295,28 @@ impl Tracked {
             }
             verdict == Some(&false)
         })
+    }
+
+    /// Adds the objects that were deleted with their CRD before the watch started.
+    fn apply_missed(&mut self, missed: &[Arc<RawObject>]) -> Vec<(RawChange, Effect)> {
+        let mut changes = Vec::new();
+        for object in missed.iter().filter(|object| self.spec.owns(object)) {
+            let key = object.key();
+            if self.live.contains_key(&key) || self.deleted.contains_key(&key) {
+                continue;
+            }
+
+            tracing::warn!(object = %object.reference(), "retaining an object that was deleted with its CRD");
+            self.deleted.insert(
+                key,
+                DeletedObject {
+                    object: object.clone(),
+                    state: Retention::Unrecorded,
+                },
+            );
+            changes.push((RawChange::Upsert(object.clone()), Effect::Added));
+        }
+        changes
     }
 
     /// Releases the objects that have left the record, and adds those that are new in it.
@@ -334,27 +359,6 @@ impl Tracked {
             .map(|(key, _)| (RawChange::Delete(key), Effect::Removed))
             .collect()
     }
-}
-
-/// Returns the metadata of a CRD. It uses a list, because the controller may not `get` every CRD.
-async fn read_definition(api: &Api, name: &str) -> Result<Option<Value>, ApiError> {
-    let mut found = None;
-    let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
-    definitions
-        .for_each("", &format!("metadata.name={name}"), |mut metadata| {
-            found = Some(metadata["metadata"].take())
-        })
-        .await?;
-    Ok(found)
-}
-
-/// Returns whether the CRD of an object is terminating, is gone, or has been created again.
-fn has_lost_definition(object: &Value, definition: Option<&Value>) -> bool {
-    definition.is_none_or(|definition| {
-        // The API server writes timestamps in one format, whose order is that of the text.
-        let is_newer = definition["creationTimestamp"].as_str() > object["metadata"]["creationTimestamp"].as_str();
-        is_newer || !definition["deletionTimestamp"].is_null()
-    })
 }
 
 #[cfg(test)]

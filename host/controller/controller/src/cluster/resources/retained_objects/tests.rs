@@ -4,7 +4,7 @@ use haptic_kubernetes::kinds::watched;
 use haptic_pipeline::testing::raw;
 use serde_json::json;
 
-use super::*;
+use super::{round::has_lost_definition, *};
 
 const CREATED: &str = "2026-01-02T00:00:00Z";
 
@@ -91,4 +91,45 @@ fn a_watch_that_is_behind_does_not_remove_an_object_from_the_record() {
         );
         assert_eq!(replaced.contains("1"), is_replaced);
     }
+}
+
+#[test]
+fn copies_follow_the_live_objects() {
+    let mut copies = keyed(gadget("1"));
+    assert!(
+        gadgets(keyed(gadget("2")))
+            .update_copies(&mut copies, &BTreeMap::new())
+            .is_empty()
+    );
+    assert_eq!(copies[&gadget("2").key()].uid(), "2");
+}
+
+#[test]
+fn a_copy_outlasts_a_deletion_until_that_is_decided() {
+    let mut tracked = gadgets(Record::new());
+    tracked.deleted.insert(
+        gadget("1").key(),
+        DeletedObject {
+            object: gadget("1"),
+            state: Retention::Undecided,
+        },
+    );
+    let mut copies = keyed(gadget("1"));
+    assert!(tracked.update_copies(&mut copies, &BTreeMap::new()).is_empty());
+    assert_eq!(copies.len(), 1);
+
+    assert!(
+        tracked
+            .update_copies(&mut copies, &[("1".to_owned(), false)].into())
+            .is_empty()
+    );
+    assert!(copies.is_empty());
+}
+
+#[test]
+fn a_copy_whose_deletion_no_watch_has_seen_can_be_retained() {
+    let mut tracked = gadgets(Record::new());
+    let missing = tracked.update_copies(&mut keyed(gadget("1")), &BTreeMap::new());
+    assert_eq!(effects(&tracked.apply_missed(&missing)), [Effect::Added]);
+    assert!(gadgets(keyed(gadget("2"))).apply_missed(&missing).is_empty());
 }
