@@ -7,6 +7,7 @@ mod gateways;
 mod guards;
 mod nesting;
 mod sites;
+mod slips;
 mod spellings;
 mod stalls;
 

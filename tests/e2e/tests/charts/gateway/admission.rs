@@ -76,6 +76,11 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
         ("no-secret", policy("valid", "basicAuthSecret", json!("absent")), Warned),
         ("closed", route(&edge, &extension("no-secret")), Warned),
         ("no-authority", backend_tls("web.example"), Warned),
+        (
+            "restriction",
+            policy("valid", "allowList", json!(["2001:db8::1::/64"])),
+            Warned,
+        ),
     ];
     for (name, (kind, spec), expected) in writes {
         let version = if kind == "RoutePolicy" {

@@ -1,4 +1,4 @@
-//! A route is never open because its RoutePolicy comes late or is deleted with its CRD.
+//! A route is never open because its RoutePolicy comes late, has a typo or is deleted with its CRD.
 
 use std::{
     net::SocketAddr,
@@ -120,6 +120,83 @@ async fn routes_stay_protected_without_their_policies() -> Result<()> {
     wait_for_status(address, "targeted", 200).await;
     wait_for_status(address, "named", CLOSED).await;
     stack.env.close().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
+async fn routes_stay_closed_after_a_typo_and_an_unseen_deletion_of_the_crd() -> Result<()> {
+    let stack = Stack::prepare_in(TestEnv::open_isolated("policy-slips").await?).await?;
+    let env = &stack.env;
+    let webhook = Webhook::prepare(&stack).await?;
+    webhook.renew().await?;
+    stack.finish(&configured).await?;
+    stack.permit_changed(&configured).await?;
+    stack.ready().await?;
+    let (_, tunnel) = stack.tunnels(HTTP).await?.pop().context("no HAProxy pod")?;
+    let address = tunnel.address();
+    for name in ["deleted", "kept"] {
+        stack.add_route(name, &format!("{name}.localhost")).await?;
+    }
+
+    let policy = |name: &str, network: &str| {
+        let targets = json!([{ "group": "networking.k8s.io", "kind": "Ingress", "name": name }]);
+        json!({
+            "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": { "name": name, "namespace": env.shop() },
+            "spec": { "targetRefs": targets, "allowList": [network] },
+        })
+    };
+    webhook
+        .register(&env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?, "Fail")
+        .await?;
+    let invalid = ingress("named", "named.localhost", "/", &[(ANNOTATION, "Not a name")], "web");
+    webhook.wait_until_enforced(&env.manifest(&invalid)?[0]).await?;
+
+    // The CRD's pattern admits these networks. Only the first version of a policy may have such an error.
+    let created = webhook
+        .kubectl(&["create"], &[policy("kept", "2001:db8::1::/64")])
+        .await?;
+    ensure!(
+        created.accepted && created.text.contains("spec.allowList"),
+        "{created:?}"
+    );
+    wait_for_status(address, "kept", CLOSED).await;
+    let updated = webhook
+        .kubectl(&["apply"], &[policy("kept", "2001:db8::2::/64")])
+        .await?;
+    ensure!(
+        !updated.accepted && updated.text.contains("denied the request"),
+        "{updated:?}"
+    );
+    webhook.unregister().await?;
+
+    env.objects.apply(&policy("deleted", "192.0.2.0/24")).await?;
+    let secret = (SECRET, env.system(), "shop-retained-objects");
+    let copies = |secret: &Value| secret["data"]["live.v1.zst"].as_str().map(str::to_owned);
+    wait_for_status(address, "deleted", CLOSED).await;
+    env.objects.until(secret, "copies of the policies", copies).await?;
+
+    // An ordinary deletion takes effect although no controller has seen it.
+    while_stopped(&stack, &["delete", "routepolicy", "deleted", "--namespace", env.shop()]).await?;
+    wait_for_status(address, "deleted", 200).await;
+
+    while_stopped(&stack, &["delete", "crd", DEFINITION]).await?;
+    stack.add_route("restart", "restart.localhost").await?;
+    assert_eq!(get(address, "kept.localhost", "/").await?.status, CLOSED);
+    assert_eq!(get(address, "deleted.localhost", "/").await?.status, 200);
+    stack
+        .wait_for_condition("Degraded", &["True WatchFailing", "(1, ", "/kept", "are stored in"])
+        .await?;
+    stack.env.close().await
+}
+
+/// Runs kubectl while no controller runs.
+async fn while_stopped(stack: &Stack, arguments: &[&str]) -> Result<()> {
+    let env = &stack.env;
+    env.scale("haptic", 0).await?;
+    env.ready_pods(HAPTIC, 0).await?;
+    env.cluster().kubectl(arguments).await?;
+    env.scale("haptic", 1).await?;
+    env.ready_pods(HAPTIC, 1).await.map(drop)
 }
 
 async fn lose_and_restore(stack: &Stack, address: SocketAddr, definition: &Value) -> Result<()> {
