@@ -543,14 +543,14 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               denyListConfigMap:
-                description: Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`. The value is a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`.
-                maxLength: 600
+                description: Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`. The value is up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`.
+                maxLength: 4096
                 minLength: 1
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: must be a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)\s*$''')
+                - message: must be up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`
+                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?(?:[ ,]+(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)*)\s*$''')
               errorStatuses:
                 description: Replaces backend responses that have these statuses with a page from `fallbackService`.
                 items:

@@ -13,20 +13,16 @@ spec:
       type: string
       pattern: ^[A-Za-z0-9._-]{1,128}$
   templateSnippets:
-    units/38-default-annotations:
-      template: '{{ translate("haptic:units/38-default-annotations", none) }}'
+    units/00-default-annotations:
+      template: '{{ translate("haptic:units/00-default-annotations", none) }}'
+    _default-access:
+      template: '{{ translate("haptic:_default-access", item) }}'
+    _default-checks:
+      template: '{{ translate("haptic:_default-checks", item) }}'
     units/40-annotations:
       template: '{{ translate("haptic:units/40-annotations", none) }}'
     _annotations-reader:
       template: '{{ translate("haptic:_annotations-reader", item) }}'
-    units/41-default-access:
-      template: '{{ translate("haptic:units/41-default-access", none) }}'
-    _default-access:
-      template: '{{ translate("haptic:_default-access", item) }}'
-    units/41-default-checks:
-      template: '{{ translate("haptic:units/41-default-checks", none) }}'
-    _default-checks:
-      template: '{{ translate("haptic:_default-checks", item) }}'
     units/42-address-lists:
       template: '{{ translate("haptic:units/42-address-lists", none) }}'
     _address-list:

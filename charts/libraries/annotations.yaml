@@ -90,6 +90,8 @@ spec:
         expected: a Secret as NAME or NAMESPACE/NAME
       config-map:
         expected: a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
+      config-maps:
+        expected: up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`, separated by commas
       service:
         expected: a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`
     annotation_vocabularies:
@@ -351,9 +353,9 @@ spec:
             access: true
             text: Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allow-list`, a client must be in both.
           deny-list-config-map:
-            form: config-map
+            form: config-maps
             access: true
-            text: Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`.
+            text: Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`.
           basic-auth-secret:
             form: secret
             access: true

@@ -204,6 +204,7 @@ spec:
       resources: backendtlspolicies
       kind: BackendTLSPolicy
       optional: true
+      retainOnCrdDeletion: true
       enableValidationWebhook: true
       lenientAdmission:
         warnReasons:
@@ -580,11 +581,16 @@ spec:
         tcp-request session reject if gateway_mtls !{ var(sess.gateway_client) -m found }
         {% endmacro %}
 
-        {# The comment causes a reload when the CAs or revocation lists change, which discards all sessions and the table. #}
-        {% macro mark_socket(port, name) %}
+        {# Returns a digest of the CAs and revocation lists of a port. #}
+        {% macro ca_version(port) %}
         {% from "_secrets" import join_pem %}
         {% set text = result_of(join_pem, port.client_authorities, "ca.crt") ~ result_of(join_pem, port.client_revocations, "ca.crl") %}
-        # clients of {{ name }}: {{ (text | sha256)[:32] }}
+        {{ returns((text | sha256)[:32]) }}
+        {% endmacro %}
+
+        {# The comment causes a reload when the CAs or revocation lists change, which discards all sessions and the table. #}
+        {% macro mark_socket(port, name) %}
+        # clients of {{ name }}: {{ result_of(ca_version, port) }}
         acl gateway_validates so_name -m str {{ name }}
         {% if port.client_validation != "AllowInsecureFallback" %}
         acl gateway_mtls so_name -m str {{ name }}
@@ -593,13 +599,17 @@ spec:
     _gateway-http-clients:
       template: |
         {# All listeners of a Gateway that validates clients remove the identity headers, because they can share backends. #}
-        {% from "_gateway-clients" import mark_socket %}
+        {% from "_gateway-clients" import ca_version, mark_socket %}
         {% set port = collected("gateway-ports", item) | first %}
         {% if collected("gateway-ports", item[0]) | selectattr("client_validation") | list %}
         acl gateway_identifies so_name -m str {{ port.socket }}{% if port.http3 %} quic/{{ port.socket }}{% endif +%}
         {% endif %}
         {% if port.client_validation %}
         {{ mark_socket(port, port.socket) }}
+        {# An old worker keeps the version in its rule, and gets the current one in the map. #}
+        {% set version = port.client_validation ~ "-" ~ result_of(ca_version, port) %}
+        tcp-request session set-var(sess.gateway_ca) str({{ version }}) if { so_name -m str {{ port.socket }} }
+        {{ map_entry("gateway-ca-versions.map", key=port.socket, value=version, guard=true) }}
         {% endif %}
     _gateway-http-frontend:
       template: |
@@ -611,7 +621,11 @@ spec:
         {% set public_port = "so_name,regsub(^quic/,),map_str(" ~ map_file("http3-ports.map") ~ ")" %}
         http-after-response set-header Alt-Svc 'h3=":%[{{ public_port }}]"; ma=86400' if { {{ public_port }} -m found }
         {% endif %}
+        {# The agent would stop an old worker that has not loaded the map, so the ACL exists before any rule uses it. #}
+        acl gateway_current_ca so_name,map_str({{ map_file("gateway-ca-versions.map") }}),strcmp(sess.gateway_ca) eq 0
         {% if "mtls" in modes %}
+        # A connection outlives its handshake. After a change of the CAs or their revocation lists, the client must connect again.
+        http-request deny deny_status 421 hdr Connection close if { var(sess.gateway_ca) -m found } !gateway_current_ca
         # The client's certificate replaces its own identity headers. CGI-style servers treat _ as -.
         acl gateway_identifies always_false
         http-request del-header ^ssl[-_]client[-_] -m reg if gateway_identifies

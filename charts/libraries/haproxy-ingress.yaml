@@ -414,7 +414,7 @@ spec:
             reload: true
             class: approximated
             text: Verifies client certificates with the Secret's `ca.crt`, and sets the `X-SSL-Client-*` headers.
-            difference: Only this Ingress's paths require a certificate, not the whole host. A request without one gets 400. `X-SSL-Client-DN` has the form `CN=a,O=b`, and the fingerprint is in lower case.
+            difference: It covers the host only in the Ingress's namespace. A request without one gets 400. `X-SSL-Client-DN` has the form `CN=a,O=b`, and the fingerprint is in lower case.
           auth-tls-verify-client:
             option: client-certificate
             values:

@@ -23,7 +23,7 @@ spec:
           description: '`false` turns the setting `raw_urls` off. Only that setting turns it on.'
           type: boolean
         forwarded_host:
-          description: Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.
+          description: Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it on only if they never pass on a client's header.
           type: boolean
         underscores_in_headers:
           description: Passes request headers with `_` in their name. Otherwise they are dropped.
@@ -36,7 +36,7 @@ spec:
     server_timeout: 60s
     nginx_defaults:
       original_path: true
-      forwarded_host: true
+      forwarded_host: false
       underscores_in_headers: false
       backend_server_header: false
     annotation_forms:
@@ -369,7 +369,7 @@ spec:
             access: true
             class: approximated
             text: Verifies client certificates with the Secret's `ca.crt`.
-            difference: Only this Ingress's paths require a certificate, not the whole host. An invalid certificate fails the handshake instead of getting 400.
+            difference: It covers the host only in the Ingress's namespace. An invalid certificate fails the handshake instead of getting 400.
           auth-tls-verify-client:
             option: client-certificate
             values:

@@ -66,7 +66,8 @@ spec:
     ingress_controller: haptic.rs/ingress
     server_weight: 100
     unenforced_access_control: close
-    untrusted_tenants: false
+    untrusted_tenants: null
+    shared_hosts: {}
     retry_safe_requests: true
     use_app_protocol: true
     external_names:
@@ -93,8 +94,17 @@ spec:
       - close
       - serve
     untrusted_tenants:
-      description: Gives each host name to its oldest namespace, keeps tenants' URLs out of private networks, and rejects their raw HAProxy text.
+      description: Unless it is `false`, each host of an Ingress belongs to one namespace, and tenants' URLs stay out of private networks. `true` also gives each host of a Gateway to one namespace, and rejects tenants' raw HAProxy text.
       type: boolean
+      nullable: true
+    shared_hosts:
+      description: The namespaces that may use a host besides its owner, by host or wildcard. The key `*` is for rules without a host, and the item `*` for all namespaces.
+      type: object
+      additionalProperties:
+        type: array
+        items:
+          type: string
+          pattern: ^([*]|[a-z0-9-]+)$
     retry_safe_requests:
       description: Repeats a GET, HEAD or OPTIONS request if the backend closes the connection without a response.
       type: boolean
@@ -102,7 +112,7 @@ spec:
       description: Selects a backend's protocol by the `appProtocol` of its Service port.
       type: boolean
     external_names:
-      description: ExternalName Services.
+      description: ExternalName Services, and the URLs in options.
       type: object
       properties:
         prefer:
@@ -118,6 +128,18 @@ spec:
           description: The cluster's DNS domain.
           type: string
           pattern: ^[a-z0-9.-]+$
+        allowed_networks:
+          description: The private networks that tenants' URLs and ExternalNames may reach.
+          type: array
+          items:
+            type: string
+            format: network
+        allowed_names:
+          description: The DNS names in tenants' URLs and ExternalNames that may resolve to private addresses.
+          type: array
+          items:
+            type: string
+            pattern: ^[a-z0-9._-]+$
         denied_networks:
           description: The networks that an ExternalName may not resolve to.
           type: array
@@ -285,6 +307,8 @@ spec:
       template: '{{ translate("haptic:units/46-ingress-host-owners", none) }}'
     _ingress-host-claims:
       template: '{{ translate("haptic:_ingress-host-claims", item) }}'
+    _ingress-wide-use:
+      template: '{{ translate("haptic:_ingress-wide-use", item) }}'
     _ingress-host-owner:
       template: '{{ translate("haptic:_ingress-host-owner", item) }}'
     units/50-ingress:
@@ -293,12 +317,10 @@ spec:
       template: '{{ translate("haptic:_ingress-closed", none) }}'
     ingress:
       template: '{{ on_failure(render="_ingress-closed") }}{{ translate("haptic:ingress", item) }}'
-    units/54-ingress-shared-paths:
-      template: '{{ translate("haptic:units/54-ingress-shared-paths", none) }}'
-    _ingress-shared-paths:
-      template: '{{ translate("haptic:_ingress-shared-paths", item) }}'
-    units/55-ingress-sharing:
-      template: '{{ translate("haptic:units/55-ingress-sharing", none) }}'
+    units/69-haptic-isolation:
+      template: '{{ translate("haptic:units/69-haptic-isolation", none) }}'
+    _isolation-mode:
+      template: '{{ translate("haptic:_isolation-mode", item) }}'
     units/69-route-policy-statuses:
       template: '{{ translate("haptic:units/69-route-policy-statuses", none) }}'
     _route-policy-status:
@@ -338,11 +360,17 @@ spec:
         {% if rules.is_misdirected %}http-request return status 421{% endif +%}
     _denied-destinations:
       template: |
-        {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port. #}
+        {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` and `name` are expressions for the
+           destination's port and name. With `is_trusted`, it may be private. #}
+        {% from "_private-networks" import private_networks %}
         {# Linux connects to the local host for an unspecified address. #}
         http-request deny deny_status 503 if { dst 0.0.0.0/32 ::/128 }
-        {% if untrusted_tenants %}
-        http-request deny deny_status 503 if { dst 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 172.16.0.0/12 192.168.0.0/16 ::1 fc00::/7 } || { dst_is_local }
+        {% if untrusted_tenants is not false and not is_trusted %}
+        {% set networks = file("allowed-networks.list", external_names.allowed_networks | default([]) | join("\n") ~ "\n") %}
+        {% set names = file("allowed-names.list", external_names.allowed_names | default([]) | join("\n") ~ "\n") %}
+        {% for private in ["dst " ~ private_networks | join(" "), "dst_is_local"] %}
+        http-request deny deny_status 503 if { {{ private | split | words }} } !{ dst -f {{ networks }} } !{ {{ name | literal }} -m str -f {{ names }} }
+        {% endfor %}
         {% endif %}
         {% set own = [http_port, https_port | default(http_port)] %}
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
@@ -367,7 +395,7 @@ spec:
         http-request return status 503 default-errorfiles if { var(req.address) -m ip -f {{ denied }} }
         {% endif %}
         http-request set-dst var(req.address)
-        {% with port = "int(" ~ external.port ~ ")" %}{% include "_denied-destinations" %}{% endwith %}
+        {% with port = "int(" ~ external.port ~ ")", name = "str(" ~ external.host ~ ")", is_trusted = external.is_trusted %}{% include "_denied-destinations" %}{% endwith %}
     _ingress-certificate:
       template: |
         {# Declares the certificate `tls` of an Ingress. #}
@@ -404,27 +432,6 @@ spec:
       template: |
         {# What `haptic migrate convert` reads of the Ingress `item`. #}
         {% do file("outline_" ~ item.metadata.namespace ~ "_" ~ item.metadata.name, outline | tojson, sensitive=true) %}
-    _ingress-sharing:
-      template: |
-        {# Warns both sides where a newer Ingress takes requests from one of another namespace. #}
-        {% set age, above, below = collected("ingress-own-paths", item.metadata.namespace, item.metadata.name) | first | default(["", [], []]) %}
-        {% set hint = "use separate hosts unless this is intended; the setting untrusted_tenants gives each host to one namespace" %}
-        {% for key, route in above %}
-          {% set other = collected("ingress-paths", key) | selectattr("prefix") | first %}
-          {% if other and other.namespace != item.metadata.namespace and other.age < age %}
-            {{ warn(route ~ " takes requests from " ~ other.route ~ " of the older Ingress " ~ other.namespace ~ "/" ~ other.name,
-                reason="HostShared", hint=hint) }}{% break %}
-          {% endif %}
-        {% endfor %}
-        {% for key, route, start in below %}
-          {% set others = collected("ingress-paths", key) | rejectattr("namespace", "eq", item.metadata.namespace) %}
-          {% set other = others and others | selectattr("age", "gt", age) | selectattr("start", "startingwith", start)
-              | rejectattr("prefix", "eq", route) | first %}
-          {% if other %}
-            {{ warn(route ~ " loses the requests for " ~ other.route ~ " to the newer Ingress " ~ other.namespace ~ "/" ~ other.name,
-                reason="HostShared", hint=hint) }}{% break %}
-          {% endif %}
-        {% endfor %}
     _last-rules:
       template: |
         {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
@@ -509,6 +516,10 @@ spec:
           {% endif %}
         {% endset %}
         {{ returns(text) }}
+    _lookup-private-networks:
+      template: |
+        {% from "_private-networks" import private_networks %}
+        {{ returns(private_networks) }}
     _lookup-raw-text:
       template: |
         {% call try_part(field=name) %}
@@ -530,6 +541,9 @@ spec:
     _lookup-yaml:
       template: |
         {% call try_part(field=name, at="metadata.annotations['" ~ name | replace("annotation ", "") ~ "']") %}{{ returns(key[0] | fromyaml) }}{% endcall %}
+    _private-networks:
+      template: |
+        {% set private_networks = ["10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7"] %}
     _route-backend:
       template: |
         {# The operator's lines for the HTTP backend `wanted` of a route. #}
@@ -620,8 +634,9 @@ spec:
         {# The calls that declare routes and their backends. docs/reference/routes.md describes their arguments. #}
 
         {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
-        {% macro declare_route(route, on_error="close") %}
-          {% do translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [], "on_error": on_error}) %}
+        {% macro declare_route(route, on_error="close", default_auth=true) %}
+          {% do translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [], "on_error": on_error,
+              "default_auth": default_auth}) %}
         {% endmacro %}
 
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}

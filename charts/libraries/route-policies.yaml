@@ -101,9 +101,31 @@ spec:
         http-response deny deny_status 500 {{ is_changed }}
         {% with condition = "reviewed" %}{% include "_replaced-responses" ignore missing %}{% endwith %}
         {% endif %}
+    _remote-backend:
+      template: |
+        {# Declares a backend for the operator's URLs, or for those that the CAs in one Secret verify. #}
+        {% from "_secrets" import find, read %}
+        {% set name, verification = item %}
+        {% set is_trusted = name is startingwith("haptic-direct") %}
+        {% set rules %}{% include "_remote-rules" %}{% endset %}
+        backend {{ name }} from haptic
+          {{ rules | trim | indent(2) }}
+        {% if verification == "none" %}
+          server remote 0.0.0.0
+        {% elif verification == "any" %}
+          server remote 0.0.0.0 ssl verify none sni var(txn.remote)
+        {% elif verification == "system" %}
+          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file @system-ca
+        {% else %}
+          {% set pem = result_of(read, result_of(find, "secrets", *(verification | split("/") | list)), "ca.crt") %}
+          {# A new file name reloads HAProxy, which ends the connections that a removed CA has verified. #}
+          {% set path = ca_file("remote_" ~ (pem | sha256)[:32] ~ ".pem", pem) %}
+          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file {{ path }}
+        {% endif %}
     _remote-rules:
       template: |
-        {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
+        {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known.
+           With `is_trusted`, it may be private. #}
         {% set own = namespace(ports=[]) %}
         {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
           {% set own.ports = own.ports + [(collected("gateway-ports", gateway, port) | first).bind_port] %}
@@ -125,7 +147,7 @@ spec:
         acl haptic_http_port dst_port {{ port }}
         {% endfor %}
         http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } haptic_http_port
-        {% with port = "dst_port" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
+        {% with port = "dst_port", name = "var(txn.remote)" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
         http-request del-header x-haptic-remote
     _remote-server:
       template: |
@@ -133,18 +155,6 @@ spec:
         {# HAProxy verifies the SNI name. Without one, it would accept every name unless `verifyhost` is set. #}
         {{ server("port" ~ item[0], "0.0.0.0", item[0], weight=0,
             ssl=true, sni="var(txn.remote)", verify="required", verifyhost="invalid", ca_file="@system-ca") }}
-    _remote-with-ca:
-      template: |
-        {# Declares the backend for the URLs that the CAs in one Secret verify. #}
-        {% from "_secrets" import find, read %}
-        {% set name, secret_namespace, secret_name = item %}
-        {% set pem = result_of(read, result_of(find, "secrets", secret_namespace, secret_name), "ca.crt") %}
-        {% set rules %}{% include "_remote-rules" %}{% endset %}
-        {# A new file name reloads HAProxy, which ends the connections that a removed CA has verified. #}
-        {% set path = ca_file("remote_" ~ (pem | sha256)[:32] ~ ".pem", pem) %}
-        backend {{ name }} from haptic
-          {{ rules | trim | indent(2) }}
-          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file {{ path }}
     _request-host-messages:
       template: |
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
@@ -348,6 +358,7 @@ spec:
       template: |
         {# The backends for URLs. Each kind of trust has its own, and HAProxy reuses a connection or a TLS session only for the same SNI name. #}
         {# This runs after the units that read the URLs. #}
+        {% set is_trusted = false %}
         {% set rules %}{% include "_remote-rules" %}{% endset %}
         backend haptic-remote from haptic
           {{ rules | trim | indent(2) }}
@@ -363,4 +374,4 @@ spec:
           use-server port%[dst_port] if TRUE
           {{ render_each("_remote-server", collected_keys("_remote-ports")) }}
 
-        {{ render_each("_remote-with-ca", collected_keys("_remote-authorities")) }}
+        {{ render_each("_remote-backend", collected_keys("_remote-backends")) }}

@@ -57,10 +57,10 @@ announce() {
 The shop is running. In another terminal:
 
   curl http://shop.localhost:$HTTP/
-  curl http://shop.localhost:$HTTP/admin                          # 401
-  curl --user admin:open-sesame http://shop.localhost:$HTTP/admin
+  curl http://shop.localhost:$HTTP/admin                          # 308 to HTTPS
   curl http://api.shop.localhost:$HTTP/
   curl --cacert $STATE/shop-tls.crt https://shop.localhost:$HTTPS/
+  curl --cacert $STATE/shop-tls.crt --user admin:open-sesame https://shop.localhost:$HTTPS/admin
   curl --cacert $STATE/api-tls.crt https://api.shop.localhost:$HTTPS/
 
 Status page, with a search for lines and routes: http://127.0.0.1:$STATUS/

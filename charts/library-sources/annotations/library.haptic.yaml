@@ -47,6 +47,7 @@ spec:
       plugins: {expected: "up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`"}
       secret: {expected: a Secret as NAME or NAMESPACE/NAME}
       config-map: {expected: "a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`"}
+      config-maps: {expected: "up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`, separated by commas"}
       service: {expected: "a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`"}
     annotation_vocabularies:
       haptic:
@@ -115,7 +116,7 @@ spec:
           allow-list: {form: networks, access: true, text: "Rejects all other clients with 403."}
           deny-list: {form: networks, access: true, text: "Rejects these clients with 403."}
           allow-list-config-map: {form: config-map, access: true, text: "Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allow-list`, a client must be in both."}
-          deny-list-config-map: {form: config-map, access: true, text: "Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`."}
+          deny-list-config-map: {form: config-maps, access: true, text: "Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`."}
           basic-auth-secret: {form: secret, access: true, text: "Requires a user name and password from this Secret."}
           basic-auth-format: {values: {htpasswd: htpasswd, map: map}, access: true, text: "`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user."}
           basic-auth-forward: {form: boolean, text: "Sends the header with the password to the backend."}

@@ -14,7 +14,7 @@ spec:
       properties:
         original_path: {description: "Sends the path to the backend as the client spelt it. Routes and access control still use the normalised one.", type: boolean}
         raw_urls: {description: "`false` turns the setting `raw_urls` off. Only that setting turns it on.", type: boolean}
-        forwarded_host: {description: "Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.", type: boolean}
+        forwarded_host: {description: "Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it on only if they never pass on a client's header.", type: boolean}
         underscores_in_headers: {description: Passes request headers with `_` in their name. Otherwise they are dropped., type: boolean}
         backend_server_header: {description: Passes the backend's `Server` header. Otherwise it is dropped., type: boolean}
   extraContext:
@@ -22,7 +22,7 @@ spec:
     server_timeout: 60s
     nginx_defaults:
       original_path: true
-      forwarded_host: true
+      forwarded_host: false
       underscores_in_headers: false
       backend_server_header: false
     annotation_forms:
@@ -117,7 +117,7 @@ spec:
           auth-keepalive-requests: *auth-pool
           auth-keepalive-share-vars: *auth-pool
           auth-keepalive-timeout: *auth-pool
-          auth-tls-secret: {option: client-ca-secret, form: secret, reload: true, access: true, class: approximated, text: Verifies client certificates with the Secret's `ca.crt`., difference: "Only this Ingress's paths require a certificate, not the whole host. An invalid certificate fails the handshake instead of getting 400."}
+          auth-tls-secret: {option: client-ca-secret, form: secret, reload: true, access: true, class: approximated, text: Verifies client certificates with the Secret's `ca.crt`., difference: "It covers the host only in the Ingress's namespace. An invalid certificate fails the handshake instead of getting 400."}
           auth-tls-verify-client: {option: client-certificate, values: {"on": required, "true": required, optional: optional, optional_no_ca: optional, "off": "off"}, access: true, class: approximated, text: Whether a client certificate is needed. The default is `on`., difference: "`optional_no_ca` verifies the certificate, like `optional`."}
           auth-tls-verify-depth: {class: no-effect, text: HAProxy accepts a chain of any length that leads to the CA.}
           auth-tls-error-page: {option: client-error-page, form: location, class: approximated, text: Redirects clients without a valid certificate., difference: Only clients without any certificate are redirected.}

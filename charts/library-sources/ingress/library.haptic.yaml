@@ -42,7 +42,8 @@ spec:
     ingress_controller: haptic.rs/ingress
     server_weight: 100
     unenforced_access_control: close
-    untrusted_tenants: false
+    untrusted_tenants: null
+    shared_hosts: {}
     retry_safe_requests: true
     use_app_protocol: true
     external_names:
@@ -58,14 +59,21 @@ spec:
       type: string
       enum: [close, serve]
     untrusted_tenants:
-      description: Gives each host name to its oldest namespace, keeps tenants' URLs out of private networks, and rejects their raw HAProxy text.
+      description: >-
+        Unless it is `false`, each host of an Ingress belongs to one namespace, and tenants' URLs stay out of private networks. `true` also
+        gives each host of a Gateway to one namespace, and rejects tenants' raw HAProxy text.
       type: boolean
+      nullable: true
+    shared_hosts:
+      description: The namespaces that may use a host besides its owner, by host or wildcard. The key `*` is for rules without a host, and the item `*` for all namespaces.
+      type: object
+      additionalProperties: {type: array, items: {type: string, pattern: "^([*]|[a-z0-9-]+)$"}}
     retry_safe_requests:
       description: Repeats a GET, HEAD or OPTIONS request if the backend closes the connection without a response.
       type: boolean
     use_app_protocol: {description: Selects a backend's protocol by the `appProtocol` of its Service port., type: boolean}
     external_names:
-      description: ExternalName Services.
+      description: ExternalName Services, and the URLs in options.
       type: object
       properties:
         prefer: {description: The IP family to use for a name that has both., type: string, enum: [ipv4, ipv6]}
@@ -73,6 +81,14 @@ spec:
           description: Allows the names of Services and pods in other namespaces. Setting `dns_servers` also allows them.
           type: boolean
         cluster_domain: {description: The cluster's DNS domain., type: string, pattern: "^[a-z0-9.-]+$"}
+        allowed_networks:
+          description: The private networks that tenants' URLs and ExternalNames may reach.
+          type: array
+          items: {type: string, format: network}
+        allowed_names:
+          description: The DNS names in tenants' URLs and ExternalNames that may resolve to private addresses.
+          type: array
+          items: {type: string, pattern: "^[a-z0-9._-]+$"}
         denied_networks:
           description: The networks that an ExternalName may not resolve to.
           type: array
@@ -124,12 +140,12 @@ spec:
     _route-policy: {template: '{{ on_failure(render="_route-policy-targets") }}{{ translate("haptic:_route-policy", item) }}'}
     units/46-ingress-host-owners: {template: '{{ translate("haptic:units/46-ingress-host-owners", none) }}'}
     _ingress-host-claims: {template: '{{ translate("haptic:_ingress-host-claims", item) }}'}
+    _ingress-wide-use: {template: '{{ translate("haptic:_ingress-wide-use", item) }}'}
     _ingress-host-owner: {template: '{{ translate("haptic:_ingress-host-owner", item) }}'}
     units/50-ingress: {template: '{{ translate("haptic:units/50-ingress", none) }}'}
     _ingress-closed: {template: '{{ translate("haptic:_ingress-closed", none) }}'}
     ingress: {template: '{{ on_failure(render="_ingress-closed") }}{{ translate("haptic:ingress", item) }}'}
-    units/54-ingress-shared-paths: {template: '{{ translate("haptic:units/54-ingress-shared-paths", none) }}'}
-    _ingress-shared-paths: {template: '{{ translate("haptic:_ingress-shared-paths", item) }}'}
-    units/55-ingress-sharing: {template: '{{ translate("haptic:units/55-ingress-sharing", none) }}'}
+    units/69-haptic-isolation: {template: '{{ translate("haptic:units/69-haptic-isolation", none) }}'}
+    _isolation-mode: {template: '{{ translate("haptic:_isolation-mode", item) }}'}
     units/69-route-policy-statuses: {template: '{{ translate("haptic:units/69-route-policy-statuses", none) }}'}
     _route-policy-status: {template: '{{ translate("haptic:_route-policy-status", item) }}'}

@@ -54,7 +54,7 @@
       fix: Follow the plugin's message, or change its `config`.
     RouteConflict:
       cause: >-
-        An older object has the same route, host name, port or map key, and keeps it. It also reports objects that cannot be combined, such
+        Another namespace has the host, or an older object has the same route, port or map key. It also reports objects that cannot be combined, such
         as a canary or a path pattern whose access control differs from that of the main route, or a pattern that lacks the limits of its prefix.
       fix: Change or remove one of the two objects, or give both the same access control.
     TemplateFailed:
@@ -86,9 +86,6 @@
 - text: |
     ## Ingresses, annotations and policies
   codes:
-    HostShared:
-      cause: A newer Ingress takes requests from a prefix or wildcard of an Ingress in another namespace. Both get the warning.
-      fix: Use separate hosts, unless this is intended. The setting [`untrusted_tenants`](../operations/hardening.md#tenants) prevents it.
     IgnoredAnnotation:
       cause: >-
         An annotation has no effect: haptic has no use for it, it needs another one, or another annotation, Ingress or RoutePolicy takes
@@ -102,7 +99,7 @@
         Use [cheaper hashes](../routing/authentication.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
         For a list, merge or remove networks.
     ReferenceNotPermitted:
-      cause: An annotation or a RoutePolicy refers to an object in another namespace.
+      cause: An annotation or a RoutePolicy refers to an object in another namespace, or to a [private address](../routing/access-control.md#destinations).
       fix: Use an object in the same namespace, or have the operator [share it](../routing/annotations.md#other-namespaces).
     RouteClosed:
       cause: >-
@@ -123,11 +120,19 @@
     UntranslatedSnippet:
       cause: An nginx snippet has a directive that haptic does not translate. If it may restrict access, the routes are closed by default.
       fix: Replace it with an annotation or with [directives that are translated](../routing/annotations.md#nginx-snippets).
+    IgnoredPolicy:
+      cause: >-
+        A manifest has a policy that haptic cannot enforce on something that it serves: another implementation's, or one with a wrong group, kind
+        or version. If it may restrict access, `haptic run` [closes its targets](../operations/standalone.md#policies-that-haptic-cannot-enforce).
+      fix: Correct it, or replace it with a [RoutePolicy](../routing/route-policies.md).
+    AdmittedWithErrors:
+      cause: The first version of a policy has errors. The webhook [admits it](../operations/validation.md#routes-and-policies), so that its targets are not served without it.
+      fix: Fix the policy's other findings.
     UnusedPolicy:
       cause: A RoutePolicy has no target, and no served route refers to it.
       fix: Name it in an `ExtensionRef` filter or in `haptic.rs/route-policy`, or set `spec.targetRefs`. See [Attaching a policy](../routing/route-policies.md#attaching-a-policy).
     WeakerAlternative:
-      cause: A client can choose between a token and a login, or between the ways of `satisfy`, and one choice skips a restriction.
+      cause: A client can choose between a token and a login, or between the ways of `satisfy`, and one choice skips a restriction. For a token or a login, this closes the routes.
       fix: Require the same of both, or [state that it is intended](../routing/authentication.md#several-ways-in).
 
 - text: |
@@ -265,11 +270,6 @@
 
     Only the offline commands report these as findings.
   codes:
-    IgnoredPolicy:
-      cause: >-
-        A policy of another implementation selects something that haptic serves. If it may restrict access, the finding is an error, because
-        the routes could be open to everybody.
-      fix: Replace it with a [RoutePolicy](../routing/route-policies.md), and remove it.
     IgnoredClass:
       cause: haptic [ignores an Ingress](../operations/standalone.md#ingresses-of-another-class), because its class is not one of haptic's.
       fix: Set `spec.ingressClassName` to a class of haptic, unless another controller is meant to serve the Ingress.

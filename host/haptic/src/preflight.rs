@@ -11,10 +11,11 @@ use haptic_command::{
     failure::{self, NegativeResult},
     ignored_class,
     input::{self, ConfigManifests},
+    missing_values,
     offline::{self, HaproxyChoice, Loaded, Prepared},
     output::{self, OutputOption},
 };
-use haptic_model::{CONFIG_PATH, Finding, MinorVersion};
+use haptic_model::{CONFIG_PATH, Finding, FindingCode, MinorVersion};
 use haptic_pipeline::{
     config_check::{Cancellation, ConfigCheckers},
     execute::Output,
@@ -42,7 +43,8 @@ const VERIFIED_SERVER: &str = "VerifiedServer";
 /// If a configuration with the same name and namespace is installed, a warning lists the settings that would change. An
 /// HAProxy pod whose image tag names a version that is too old for the libraries is an error.
 ///
-/// The output lists the `https` URLs and ExternalNames whose certificates the system's CAs must verify.
+/// The output lists the `https` URLs and ExternalNames whose certificates the system's CAs must verify. It also has the
+/// settings that shared hosts and private destinations need. An upgrade without them is an error.
 ///
 /// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
 /// pass `--resources DIR`. Before an upgrade, also dump `haproxytemplateconfigs` and `pods`.
@@ -85,6 +87,9 @@ struct Report<'a> {
     output: Option<OutputSize>,
     /// The URLs and names that the system's CAs verify, each with the object that uses it.
     verified: BTreeSet<String>,
+    /// The settings that keep the requests which isolation would take from routes.
+    #[serde(rename = "missingValues")]
+    missing_values: Option<serde_json::Value>,
     findings: &'a [Finding],
 }
 
@@ -110,6 +115,7 @@ impl PreflightOptions {
         if let Some(settings) = candidate.templates.extra_context.as_object_mut() {
             settings.insert(PREFLIGHT_SETTING.to_owned(), true.into());
         }
+        missing_values::request(&mut candidate);
         let config = Arc::clone(objects.configs.first().context("no HAProxyTemplateConfig found")?);
 
         let (binary, checkers) = self.haproxy.checkers()?;
@@ -163,6 +169,13 @@ impl PreflightOptions {
         };
         let mut findings = offline::merged(findings, upgrade.findings(&inventory.installation));
         let verified = take_verified_servers(&mut findings);
+        let missing_values = missing_values::take(&mut findings);
+        if missing_values.is_some() && inventory.installation.lacks_isolation() {
+            let message =
+                "the upgrade would be rejected, because isolating the tenants would take requests from routes";
+            let hint = "review the printed values, and add them";
+            findings.push(Finding::error(FindingCode::ConfigInvalid, message).hint(hint));
+        }
 
         let valid = size.is_some() && !failure::has_errors(&findings);
         let report = Report {
@@ -173,6 +186,7 @@ impl PreflightOptions {
             resources: inventory.lines,
             output: size,
             verified,
+            missing_values,
             findings: &findings,
         };
         self.output.print(&report, || report.to_string())?;
@@ -234,6 +248,14 @@ impl fmt::Display for Report<'_> {
         if !self.verified.is_empty() {
             writeln!(f, "these servers need a certificate from one of the system's CAs:")?;
             self.verified.iter().try_for_each(|server| writeln!(f, "  {server}"))?;
+        }
+        if let Some(settings) = &self.missing_values {
+            writeln!(
+                f,
+                "these values keep the shared hosts and the destinations that may be private:"
+            )?;
+            let values = serde_json::json!({ "config": { "extraContext": settings } });
+            write!(f, "{}", haptic_api::yaml::write(&values).map_err(|_| fmt::Error)?)?;
         }
         let Some(OutputSize {
             backends,

@@ -15,6 +15,14 @@ cases:
         expect: 403
       - {path: [/home/a%2Fb, "/home;a=1", /%40you, /administrator%2Fx], expect: {backend: other}}
       - {path: /%40me, source: 7, expect: {backend: app, saw: {path: /%40me}}}
+  - name: readings-of-a-fixed-denial
+    annotations: {fixed-response-status: 403}
+    paths: [/admin]
+    ingresses: [*open, {paths: [/hidden], annotations: {fixed-response-status: 404}}, {paths: [/down], annotations: {fixed-response-status: 503}}]
+    requests:
+      - {path: [/admin, "/admin;a", /home/..%2Fadmin, /admin%5Cx], expect: 403}
+      - {path: "/hidden;a", expect: {status: 404, backend: none}}
+      - {path: ["/home;a", "/down;a"], expect: {backend: other}}
   - name: readings-of-a-pattern
     conversion_note: only one of its readings
     annotations: {<<: *listed, use-regex: true}
@@ -159,11 +167,10 @@ cases:
       - {host: d.<host>, expect: {status: 500, backend: none}}
       - {host: e.<host>, expect: {status: 500, backend: none}}
   - name: shared-host
-    annotations_only: It is about a finding for Ingresses, and not about an option.
+    annotations_only: It is about the hosts of Ingresses, and not about an option.
     paths: [/, /login]
     annotations: {cors: true}
     ingresses: [{paths: [/login], path_type: Exact, namespace: <other_namespace>, service: other}]
-    findings: [HostShared takes requests from, HostShared loses the requests]
     requests: [{path: /login, expect: {backend: other}}]
   - name: newer-wildcard-ca
     host: a.<host>
@@ -175,13 +182,13 @@ cases:
       - {scheme: https, host: a.<host>, certificate: alice, expect: {backend: app}}
       - {scheme: https, host: a.<host>, certificate: mallory, expect: 0}
   - name: untrusted-hosts
-    settings: &untrusted {untrusted_tenants: true}
+    settings: &untrusted {untrusted_tenants: true, external_names: {allowed_networks: []}}
     host: [<host>, "*.w.<host>"]
     annotations: {cors: true}
     ingresses:
       - {paths: [/login], path_type: Exact, namespace: <other_namespace>, service: other}
       - {host: r.<host>, namespace: <other_namespace>, service: other, annotations: {host-aliases: x.w.<host>, redirect-from: y.w.<host>}}
-    findings: [RouteConflict the older namespace]
+    findings: [RouteConflict belongs to the namespace]
     requests:
       - {path: /login, expect: {backend: app}}
       - {host: x.w.<host>, expect: {backend: app}}
@@ -199,7 +206,8 @@ cases:
     settings: *untrusted
     annotations: {auth-url: "http://<auth>/"}
     ingresses: [{paths: [/service], annotations: {auth-url: "http://login.<namespace>.svc:9000/"}}]
-    requests: [{expect: 500}, {path: /service, expect: 401}]
+    findings: [ReferenceNotPermitted private address, RouteClosed]
+    requests: [{expect: 403}, {path: /service, expect: 401}]
   - name: identity-header-of-the-default-auth
     settings: {default_annotations: {haptic.rs/auth-url: "http://<auth>/", haptic.rs/auth-response-headers: X-User}}
     annotations: {auth-response-headers: X-Email}

@@ -116,7 +116,7 @@ cases:
   - name: forged-certificate-headers
     secrets: *ca
     ingresses:
-      - {paths: [/], tls: true, annotations: {auth-tls-secret: ca}}
+      - {paths: [/], tls: true, annotations: {auth-tls-secret: ca, auth-tls-verify-client: optional}}
       - {paths: [/sibling]}
       - {host: open.<host>}
     requests:

@@ -113,9 +113,9 @@ cases:
   - name: ambiguous-service-variable
     paths: [/, {path: /other, service: other}]
     annotations: {headers: "X-Service: %[service]"}
-    findings: [InvalidValue haproxy-ingress.github.io/headers]
+    findings: [InvalidValue haproxy-ingress.github.io/headers, RouteClosed]
     requests:
-      - {expect: {saw: {headers: {X-Service: null}}}}
+      - {expect: 403}
   - name: hsts
     ingresses:
       - {paths: [/all], annotations: {hsts: true, hsts-max-age: 600, hsts-include-subdomains: true, hsts-preload: true}}

@@ -133,9 +133,9 @@ cases:
           saw: {headers: {Host: inner.test, X-Plain: abc, X-Quoted: 'two "words" for $5 at 100%', X-Fetched: <client> probe}}
   - name: unknown-fetch
     annotations: {request-set-header: "X-Home %[env(HOME)]"}
-    findings: [InvalidValue haproxy.org/request-set-header]
+    findings: [InvalidValue haproxy.org/request-set-header, RouteClosed]
     requests:
-      - {expect: {saw: {headers: {X-Home: null}}}}
+      - {expect: 403}
   - name: forwarded-for
     ingresses:
       - {paths: [/on], annotations: {forwarded-for: true}}

@@ -432,7 +432,8 @@ cases:
       # The handshake for another tenant's host verifies a certificate with that tenant's CA.
       - {host: tenant.<host>, scheme: https, certificate: mallory, expect: {saw: {headers: {ssl-client-cert: null}}}}
       - {path: /private, scheme: https, sni: tenant.<host>, certificate: mallory, expect: *rejected}
-      - {path: /, scheme: https, expect: {backend: other}}
+      - {path: /, scheme: https, expect: {status: 400, backend: none}}
+      - {path: /, scheme: https, certificate: alice, expect: {backend: other}}
       # A resumed session keeps its certificate, but only for the CA that verified it.
       - {path: /private, scheme: https, certificate: alice}
       - {path: /private, scheme: https, resume: true, expect: {headers: {mock-resumed: true}, saw: {headers: {ssl-client-subject-dn: CN=alice}}}}

@@ -2,7 +2,7 @@
 # The nginx blocks spell out the values that ingress-nginx computes in Lua.
 prefix: nginx.ingress.kubernetes.io/
 defaults:
-  settings: {trusted_proxies: [<net>.8/32], proxy_protocol_sources: [<net>.9/32]}
+  settings: {trusted_proxies: [<net>.8/32], proxy_protocol_sources: [<net>.9/32], nginx_defaults: {forwarded_host: true}}
 anchors:
   port-443: &port-443 {source: 9, scheme: http, proxy_protocol: {client: 192.0.2.7, port: 443}}
   port-80: &port-80 {source: 9, scheme: http, proxy_protocol: {client: 192.0.2.7, port: 80}}

@@ -75,9 +75,15 @@ cases:
       - {path: /, headers: {Mock-Size: 3000000}, expect: {milliseconds: [0, 8000]}}
 
   - name: bad-limits
-    annotations: {limit-rps: many, limit-rpm: -1, limit-connections: 1.5, limit-allowlist: everybody}
-    findings: [InvalidValue limit-rps ... many, InvalidValue limit-rpm, InvalidValue limit-connections, InvalidValue limit-allowlist]
-    requests: [{repeat: 3}]
+    ingresses:
+      - {paths: [/second], annotations: {limit-rps: many}}
+      - {paths: [/minute], annotations: {limit-rpm: -1}}
+      - {paths: [/connections], annotations: {limit-connections: 1.5}}
+      - {paths: [/], annotations: {limit-allowlist: everybody}}
+    findings: [InvalidValue limit-rps ... many, InvalidValue limit-rpm, InvalidValue limit-connections, InvalidValue limit-allowlist, RouteClosed]
+    requests:
+      - {path: [/second, /minute, /connections], expect: 403}
+      - {repeat: 3}
 
   - name: canary-order
     ingresses:

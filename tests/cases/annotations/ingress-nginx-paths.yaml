@@ -208,8 +208,12 @@ cases:
       - {host: default.<host>, spec: {tls: [{hosts: [default.<host>]}]}}
       - {host: forced.<host>, annotations: {force-ssl-redirect: true, ssl-redirect: false}}
       - {paths: [/bad], tls: true, annotations: {ssl-redirect: "no"}}
+      - {host: mistyped.<host>, annotations: {force-ssl-redirect: "yes"}}
+      - {host: declined.<host>, annotations: {force-ssl-redirect: "no"}}
     findings: [InvalidValue ssl-redirect ... true or false]
     requests:
+      - {host: mistyped.<host>, scheme: http, expect: 308}
+      - {host: declined.<host>, scheme: http}
       - {path: /a?b=c, expect: {status: 308, headers: {location: https://<host>/a?b=c, strict-transport-security: null}, backend: none}}
       - {path: /on/, host: "<host>:8080", expect: {status: 308, headers: {location: https://<host>/on/}}}
       - {path: [/, /bad], scheme: http, headers: {X-Forwarded-Proto: https}, expect: 308}

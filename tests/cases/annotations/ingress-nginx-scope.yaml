@@ -272,8 +272,7 @@ cases:
       location /public { proxy_pass http://other; }
     requests:
       - {path: [/private, /public], scheme: https, certificate: alice, expect: 200}
-      - {path: /private, scheme: https, expect: {status: 400, backend: none}}
-      - {path: /public, scheme: https, differs: Each Ingress requires its own client certificate., concerns: ingress-2, expect: {backend: other}}
+      - {path: [/private, /public], scheme: https, expect: {status: 400, backend: none}}
 
   - name: regex-mode-keeps-literal-guards
     annotations: {use-regex: true}

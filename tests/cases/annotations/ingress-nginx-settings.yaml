@@ -18,6 +18,7 @@ anchors:
   chain: &chain
     proxy_protocol_sources: &networks [<net>.9/32, 198.51.100.4/32]
     trusted_proxies: *networks
+    nginx_defaults: {forwarded_host: true}
     compression: {enabled: true, types: [text/html, application/wasm]}
     default_annotations: {haptic.rs/hsts: max-age=7200}
   # --default-ssl-certificate, hsts-preload and whitelist-source-range

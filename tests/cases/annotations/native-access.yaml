@@ -143,7 +143,7 @@ cases:
     findings: [ReferenceNotPermitted Secret <other_namespace>/users, ReferenceNotPermitted Secret <other_namespace>/ca, RouteClosed]
     requests:
       - {path: [/password, /certificate], user: "alice:secret", certificate: alice, scheme: both, expect: 403}
-      - {path: /own, user: "alice:secret", expect: {backend: app}}
+      - {path: /own, scheme: https, user: "alice:secret", expect: {backend: app}}
 
   - name: auth-url
     annotations: {auth-url: "http://<auth>/verify?host=$host", auth-response-headers: "X-User, X-Email"}

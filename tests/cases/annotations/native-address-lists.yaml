@@ -22,6 +22,9 @@ anchors:
     data:
       networks: "# The office\r\n<net>.8/29, 2001:db8::/32\r\n<net>.20 # The VPN\r\n"
       banned: <net>.9
+      bots: <net>.10
+      abuse: <net>.11
+      spam: <net>.12
       broken: "<net>.9\n<net>.256\n"
   fallback: &fallback {paths: [/], service: other}
 cases:
@@ -49,6 +52,35 @@ cases:
       - {path: /admin, source: 20, expect: {backend: app}}
       - {path: /admin, source: 9, expect: 403}
       - {path: /, source: 9, expect: {backend: other}}
+
+  - name: deny-lists-add-up
+    annotations_only: The case has policies of its own.
+    annotations: {deny-list: <net>.8, deny-list-config-map: "lists:banned, lists:bots"}
+    objects:
+      - *lists
+      - &abuse
+        apiVersion: haptic.rs/v1alpha1
+        kind: RoutePolicy
+        metadata: {name: abuse}
+        spec: {targetRefs: &first [{group: networking.k8s.io, kind: Ingress, name: ingress-1}], denyListConfigMap: "lists:abuse"}
+      - {<<: *abuse, metadata: {name: spam}, spec: {targetRefs: *first, denyListConfigMap: "lists:spam", denyList: [<net>.13]}}
+    forbidden_findings: [Conflicted, IgnoredAnnotation]
+    requests:
+      - {source: 8, expect: 403}
+      - {source: 9, expect: 403}
+      - {source: 10, expect: 403}
+      - {source: 11, expect: 403}
+      - {source: 12, expect: 403}
+      - {source: 13, expect: 403}
+      - {source: 14, expect: {backend: app}}
+
+  - name: several-config-maps
+    annotations: {deny-list-config-map: "lists:banned, lists:bots"}
+    objects: [*lists]
+    requests:
+      - {source: 9, expect: 403}
+      - {source: 10, expect: 403}
+      - {source: 11, expect: {backend: app}}
 
   - name: both-allow-lists-apply
     annotations: {allow-list: "<net>.8, <net>.30", allow-list-config-map: lists}

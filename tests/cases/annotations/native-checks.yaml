@@ -30,6 +30,17 @@ cases:
       - {path: /a/..%2Fb, headers: *alice, expect: {status: 400, backend: none}}
       - {path: /.well-known/acme-challenge/a, headers: {X-User: root}, expect: {saw: {headers: {x-user: null}}}}
 
+  - name: open-issuer
+    annotations: {<<: *jwt, jwt-issuer: "https://accounts.google.com", jwt-required-claims: email_verified}
+    paths: [/everyone]
+    ingresses:
+      - {paths: [/staff], annotations: {<<: *jwt, jwt-issuer: "https://accounts.google.com", jwt-required-claims: hd=shop.example}}
+      - *fallback
+    findings: [InvalidValue accounts.google.com ... hd=, RouteClosed]
+    requests:
+      - {path: /everyone, expect: 403}
+      - {path: /staff, expect: 401}
+
   - name: claims-with-several-values
     annotations: {<<: *jwt, jwt-required-claims: 'org.role in (editor, "admin")'}
     requests:

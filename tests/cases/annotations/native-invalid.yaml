@@ -11,12 +11,6 @@ cases:
       redirect: https://example.test/$unknown
       app-root: /
       https-redirect-port: 70000
-      upstream-host: "a\nb"
-      request-headers: no colon
-      remove-response-headers: a:b
-      max-body-size: 10 megs
-      rate-limit: 10 per second
-      connection-limit: -1
       limit-status: 200
       limit-exempt: 10.0.0.0/33
       response-timeout: "30"
@@ -33,12 +27,6 @@ cases:
       - InvalidValue haptic.rs/redirect ... unknown
       - InvalidValue haptic.rs/app-root
       - InvalidValue haptic.rs/https-redirect-port ... 65535
-      - InvalidValue haptic.rs/upstream-host
-      - InvalidValue haptic.rs/request-headers
-      - InvalidValue haptic.rs/remove-response-headers
-      - InvalidValue haptic.rs/max-body-size ... 10 megs ... 10MB
-      - InvalidValue haptic.rs/rate-limit
-      - InvalidValue haptic.rs/connection-limit
       - InvalidValue haptic.rs/limit-status
       - InvalidValue haptic.rs/limit-exempt
       - InvalidValue haptic.rs/response-timeout
@@ -51,6 +39,31 @@ cases:
     forbidden_findings: [RouteClosed]
     requests:
       - {path: [/, /a], scheme: both, expect: {saw: {headers: {host: "~^<host>"}}, headers: {x-valid: applied}}}
+
+  - name: limits-close
+    ingresses:
+      - {paths: [/body], annotations: {max-body-size: 10 megs}}
+      - {paths: [/rate], annotations: {rate-limit: 10 per second}}
+      - {paths: [/connections], annotations: {connection-limit: -1}}
+      - {paths: [/], service: other}
+    findings:
+      - InvalidValue haptic.rs/max-body-size ... 10 megs ... 10MB
+      - InvalidValue haptic.rs/rate-limit
+      - InvalidValue haptic.rs/connection-limit
+      - RouteClosed
+    requests:
+      - {path: [/body, /rate, /connections], expect: 403}
+      - {path: /, expect: {backend: other}}
+
+  - name: redirect-applies
+    ingresses:
+      - {paths: [/plain], annotations: {https-redirect: ture}}
+      - {paths: [/options], annotations: {https-redirect: ture, response-headers: "X-Valid: applied"}}
+    findings: [InvalidValue haptic.rs/https-redirect]
+    forbidden_findings: [RouteClosed]
+    requests:
+      - {path: [/plain, /options], scheme: http, expect: {status: 308, backend: none}}
+      - {path: [/plain, /options], scheme: https, expect: {backend: app}}
 
   - name: skipped-keys-of-ingresses
     annotations: {use-regex: maybe, path-type: glob, host-aliases: not/a/host}
@@ -68,6 +81,32 @@ cases:
     findings: [InvalidValue warning ... haptic.rs/max-body-sise]
     requests:
       - {body: 100}
+
+  - name: header-edits-close-their-routes
+    ingresses:
+      - {paths: [/a], annotations: {upstream-host: "a\nb"}}
+      - {paths: [/b], annotations: {request-headers: no colon}}
+      - {paths: [/c], annotations: {remove-request-headers: "X-User, Host"}}
+      - {paths: [/d], annotations: {response-headers: "X-Frame-Options: $unknown"}}
+      - {paths: [/e], annotations: {remove-response-headers: a:b}}
+      - {paths: [/f], annotations: {fixed-response-status: 4030}}
+      - {namespace: <other_namespace>, service: other}
+    findings:
+      - RouteClosed
+      - InvalidValue haptic.rs/upstream-host
+      - InvalidValue haptic.rs/request-headers
+      - InvalidValue haptic.rs/remove-request-headers ... cannot be removed
+      - InvalidValue haptic.rs/response-headers
+      - InvalidValue haptic.rs/remove-response-headers
+      - InvalidValue haptic.rs/fixed-response-status
+    requests:
+      - {path: [/a, /b, /c, /d, /e, /f], expect: 403}
+      - {path: /z, expect: {backend: other}}
+
+  - name: empty-header-edits
+    annotations: {upstream-host: "", request-headers: "", remove-response-headers: ""}
+    forbidden_findings: [RouteClosed]
+    requests: [{expect: {backend: app}}]
 
   - name: access-keys-close-their-routes
     secrets: {users: {auth: "alice:<apr1>"}}

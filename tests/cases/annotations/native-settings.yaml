@@ -21,6 +21,7 @@ defaults:
     default_annotations:
       haptic.rs/auth-url: http://<auth>/global
       haptic.rs/max-body-size: 1k
+      haptic.rs/hsts: max-age=60
       haptic.rs/response-headers: "X-Default: applied"
 anchors:
   session: &session {Cookie: session=alice}
@@ -42,10 +43,10 @@ cases:
 
   - name: invalid-value-keeps-the-default
     annotations_only: A Gateway API route gets only the access control of `default_annotations`.
-    annotations: {max-body-size: huge}
-    findings: [InvalidValue haptic.rs/max-body-size]
+    annotations: {hsts: always}
+    findings: [InvalidValue haptic.rs/hsts]
     requests:
-      - {headers: *session, body: 2000, expect: 413}
+      - {scheme: https, headers: *session, expect: {headers: {strict-transport-security: max-age=60}}}
 
   - name: default-backend-for-all-hosts
     annotations: {default-auth: false, allow-list: <net>.7}

@@ -54,11 +54,7 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         let (word, _) = choices.iter().find(|(_, meaning)| *meaning == value)?;
         return Some(if value.is_string() { json!(word) } else { value.clone() });
     }
-    let local = || {
-        text(value)
-            .strip_prefix(&format!("{namespace}/"))
-            .unwrap_or(text(value))
-    };
+    let local = || local_name(value, namespace);
     if let Some(pattern) = &row.pattern {
         return Regex::new(&format!("^(?:{pattern})$"))
             .ok()?
@@ -75,6 +71,10 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         Form::Duration => Some(json!(duration(value.as_u64()?))),
         Form::Size => Some(with_unit(value.as_u64()?, &SIZE_UNITS).map_or(value.clone(), Value::from)),
         Form::Secret | Form::Service | Form::ConfigMap => Some(json!(local())),
+        Form::ConfigMaps => {
+            let names: Vec<_> = items(value).iter().map(|name| local_name(name, namespace)).collect();
+            Some(json!(names.join(", ")))
+        }
         Form::Headers => pairs("name", "value"),
         Form::ClaimHeaders => pairs("name", "claim"),
         Form::Replacements => pairs("pattern", "replacement"),
@@ -105,6 +105,12 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         | Form::Algorithms
         | Form::IdentityHeader => Some(value.clone()),
     }
+}
+
+/// Returns a reference without its namespace, unless that is another one.
+fn local_name<'a>(reference: &'a Value, namespace: &str) -> &'a str {
+    let name = text(reference);
+    name.strip_prefix(&format!("{namespace}/")).unwrap_or(name)
 }
 
 fn duration(milliseconds: u64) -> String {

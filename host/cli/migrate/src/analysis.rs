@@ -126,7 +126,7 @@ fn changes_a_response(finding: &Finding, served: &ServedIngress<'_>) -> bool {
     let is_same = match finding.reason() {
         _ if is_rejection(finding) => false,
         "IgnoredAnnotation" => !has(detail::CONFLICTING_KEYS) && !has(detail::CANARY_DEFAULT_BACKEND),
-        "HostShared" | "WeakerAlternative" => true,
+        "WeakerAlternative" => true,
         // Without the Service, every controller returns 503. Without the certificate, it presents its default one.
         "UnresolvedReference" if has(detail::NOT_FOUND) || has(detail::PORT_NOT_FOUND) => true,
         _ => SAME_RESULT.into_iter().any(has),

@@ -124,6 +124,9 @@ impl<'a> SharedHost<'a> {
         let lost = |other: &&'a ServedIngress<'a>| {
             owners.iter().find_map(|owner| {
                 let differs = |name: &&str| owner.get(name).is_some() && owner.get(name) != other.get(name);
+                if !verifies(other) && owner.ingress.object.namespace == other.ingress.object.namespace {
+                    return None;
+                }
                 let (id, key) = if !verifies(other) || (requires(owner) && !requires(other)) {
                     ("client-certificate-of-host", "auth-tls-secret")
                 } else {

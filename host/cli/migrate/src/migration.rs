@@ -123,11 +123,16 @@ impl Migration<'_> {
             .iter()
             .map(|ingress| ingress.object.clone())
             .collect();
-        let mut findings = preview.render(&settings.context(), &ingresses)?.findings;
+        let mut rendered = preview.render(&settings.context(), &ingresses)?;
         // A route that was closed for one reference may have further ones.
-        while settings.share_references(&findings, controller, &mut notes) {
-            findings = preview.render(&settings.context(), &ingresses)?.findings;
+        while settings.share_references(&rendered.findings, controller, &mut notes) {
+            rendered = preview.render(&settings.context(), &ingresses)?;
         }
+        if let Some(values) = rendered.missing_values.take() {
+            settings.keep_traffic(&values, &mut notes);
+            rendered = preview.render(&settings.context(), &ingresses)?;
+        }
+        let mut findings = rendered.findings;
         findings.extend(haproxy_settings.findings(selection, &settings, &vocabularies));
         findings.extend(self.gateways.findings(&selection.ingresses));
         Ok(ReplacementConfig {

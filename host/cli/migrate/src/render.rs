@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 use anyhow::anyhow;
 use haptic_api::FailurePolicy;
 use haptic_command::{
+    missing_values,
     offline::{self, Loaded, Prepared},
     output,
 };
@@ -44,6 +45,8 @@ pub(crate) struct PreviewRender {
     pub(crate) loaded: Loaded,
     pub(crate) prepared: Prepared,
     pub(crate) findings: Vec<Finding>,
+    /// The settings that shared hosts and private destinations need.
+    pub(crate) missing_values: Option<Value>,
     cache: RenderCache,
 }
 
@@ -166,6 +169,7 @@ impl PreviewRenderer {
         }
         // The result of `update` must not depend on earlier states.
         candidate.templates.unit_failure = UnitFailure::LeaveOut;
+        missing_values::request(&mut candidate);
         let loaded = Loaded {
             objects: Vec::new(),
             candidate,
@@ -210,12 +214,14 @@ impl PreviewRenderer {
                 )
                 .map_err(|error| failed(error.findings))?;
             let mut findings = offline::merged(output.findings, prepared.store.findings());
+            let missing_values = missing_values::take(&mut findings);
             if !self.placeholders.add_missing(&mut findings) {
                 return Ok(PreviewRender {
                     rendered: output.rendered,
                     loaded,
                     prepared,
                     findings,
+                    missing_values,
                     cache,
                 });
             }

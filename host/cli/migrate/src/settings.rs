@@ -102,7 +102,7 @@ impl GlobalSettings {
                     .push(KeyReport::new(key, SupportClass::Unknown, Some(detail)));
             }
         }
-        settings.keep_identity_headers();
+        settings.keep_forwarded_headers();
         for value in &settings.shutdown {
             if let Some(report) = settings.reports.iter_mut().find(|report| report.key == value.source) {
                 report.values.push(format!("haproxy.{}", value.name));
@@ -111,12 +111,14 @@ impl GlobalSettings {
         settings
     }
 
-    /// Keeps the identity headers of the proxies that ingress-nginx trusts with forwarding headers.
-    fn keep_identity_headers(&mut self) {
+    /// Keeps the host and the identity headers of the proxies that ingress-nginx trusts with forwarding headers.
+    fn keep_forwarded_headers(&mut self) {
         let is_cause = |report: &&mut KeyReport| report.key == "use-forwarded-headers" && !report.values.is_empty();
         if let Some(report) = self.reports.iter_mut().find(is_cause) {
             report.values.push("trusted_proxy_headers".to_owned());
             self.context["trusted_proxy_headers"] = json!(IDENTITY_HEADERS);
+            report.values.push("nginx_defaults.forwarded_host".to_owned());
+            self.context["nginx_defaults"]["forwarded_host"] = true.into();
         }
     }
 
@@ -269,6 +271,22 @@ impl GlobalSettings {
             }
         }
         is_changed
+    }
+
+    /// Adds the settings with which namespaces keep their shared hosts and their private destinations.
+    pub(crate) fn keep_traffic(&mut self, values: &Value, notes: &mut Vec<String>) {
+        for (setting, lists) in values.as_object().into_iter().flatten() {
+            for (key, list) in lists.as_object().into_iter().flatten() {
+                self.context[setting][key] = list.clone();
+            }
+
+            let note = if setting == "shared_hosts" {
+                "several namespaces use the hosts in shared_hosts, and can take each other's paths; remove those that you do not trust"
+            } else {
+                "external_names allows the private addresses and the names in URLs and ExternalNames; remove the public names, and what tenants must not reach"
+            };
+            notes.push(note.to_owned());
+        }
     }
 
     pub(crate) fn context_without_annotations(&self) -> Value {

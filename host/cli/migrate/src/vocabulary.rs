@@ -200,6 +200,11 @@ impl Vocabularies {
     /// Classifies one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress
     /// controller.
     pub(crate) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
+        // These keys set no option, so no table has them.
+        if ["haptic.rs/share-hosts-with", "haptic.rs/move-hosts-from"].contains(&key) {
+            return None;
+        }
+
         let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
         let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);
         let resolution = Self::resolve(&self.used, annotations).remove(key).unwrap_or_default();

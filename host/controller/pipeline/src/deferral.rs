@@ -7,7 +7,12 @@
 //! This only selects the snapshot to render. The output for a snapshot is always the same, and a namespace moves only
 //! forward and as a whole, so a route is never deployed without a policy that was stored before it in its namespace.
 //!
+//! A namespace whose changed objects refer to a deferred one is *held*, and moves forward with it. A route therefore does
+//! not overtake a policy in the namespace of its parent either.
+//!
 //! A render stops only between units, so other namespaces still wait for the running unit.
+
+mod references;
 
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
@@ -34,12 +39,16 @@ pub struct Deferrals {
     compiled: Weak<CompiledConfig>,
     /// The snapshot of the last render. The first render has none, and defers nothing.
     base: Option<Arc<Snapshot>>,
+    /// The store's objects at the time of the last render, with the changes that the render lacks.
+    stored: Option<Arc<Snapshot>>,
     /// The memo to return to after an interruption, because an interrupted one has lost the earlier outputs.
     checkpoint: Option<Memo>,
     /// The CPU time that returning to the checkpoint would repeat.
     work_since_checkpoint: Duration,
     /// The deferred namespaces, in the order in which they are prepared.
     queue: VecDeque<Arc<str>>,
+    /// The held namespaces. None leaves before an adoption, which could otherwise move it backwards.
+    held: BTreeSet<Arc<str>>,
     prepared: Option<Preparation>,
     /// A preparation that must catch up with the other renders first.
     outdated: Option<Preparation>,
@@ -50,6 +59,8 @@ pub struct Deferrals {
 /// The background render of one deferred namespace.
 pub struct Preparation {
     pub namespace: Arc<str>,
+    /// That namespace, and those that move forward with it.
+    group: BTreeSet<Arc<str>>,
     compiled: Arc<CompiledConfig>,
     snapshot: Arc<Snapshot>,
     memo: Memo,
@@ -93,9 +104,11 @@ impl Deferrals {
             budget,
             compiled: Weak::new(),
             base: None,
+            stored: None,
             checkpoint: None,
             work_since_checkpoint: Duration::ZERO,
             queue: VecDeque::new(),
+            held: BTreeSet::new(),
             prepared: None,
             outdated: None,
             work_since_preparation: Duration::ZERO,
@@ -109,12 +122,12 @@ impl Deferrals {
 
     /// Returns the namespaces whose changes the last render lacks.
     pub fn namespaces(&self) -> Vec<Arc<str>> {
-        self.queue.iter().cloned().collect()
+        self.queue.iter().chain(&self.held).cloned().collect()
     }
 
     /// Returns whether the last render lacks the changes of a namespace.
     pub fn contains(&self, namespace: &str) -> bool {
-        self.queue.iter().any(|deferred| **deferred == *namespace)
+        self.held.contains(namespace) || self.queue.iter().any(|deferred| **deferred == *namespace)
     }
 
     /// Calls `render` with the store's objects, apart from the changes of deferred namespaces, until it is not
@@ -145,7 +158,9 @@ impl Deferrals {
         }
         loop {
             let mut snapshot = compiled.store.lock().snapshot();
+            self.stored = Some(Arc::clone(&snapshot));
             if !self.queue.is_empty() {
+                self.hold_dependents(&snapshot, &base);
                 snapshot = Arc::new(snapshot.with_namespaces_from(&base, |namespace| self.contains(namespace)));
             }
             let budgets = Arc::new(Budgets {
@@ -170,7 +185,7 @@ impl Deferrals {
             tracing::info!(%namespace, "the changes of a namespace exceed its render budget; others go first");
             self.queue.push_back(namespace);
             *memo = before;
-            memo.adopt(self.checkpoint.clone().unwrap_or_default(), None);
+            memo.adopt(self.checkpoint.clone().unwrap_or_default(), &BTreeSet::new());
             self.work_since_checkpoint = Duration::ZERO;
         }
     }
@@ -180,14 +195,26 @@ impl Deferrals {
         let namespace = Arc::clone(self.queue.front().filter(|_| self.prepared.is_none())?);
         let compiled = self.compiled.upgrade()?;
         let base = self.base.as_ref()?;
-        let (changes, memo, completed_runs) = match self.outdated.take() {
-            Some(outdated) => (outdated.snapshot, outdated.memo, outdated.completed_runs),
-            None => (compiled.store.lock().snapshot(), Memo::default(), 0),
+        let stored = self.stored.as_ref()?;
+        let (changes, group, memo, completed_runs) = match self.outdated.take() {
+            Some(outdated) => (
+                outdated.snapshot,
+                outdated.group,
+                outdated.memo,
+                outdated.completed_runs,
+            ),
+            None => (
+                Arc::clone(stored),
+                self.group(&namespace, stored, base),
+                Memo::default(),
+                0,
+            ),
         };
-        let snapshot = Arc::new(base.with_namespaces_from(&changes, |other| *other == *namespace));
+        let snapshot = Arc::new(base.with_namespaces_from(&changes, |other| group.contains(other)));
         self.work_since_preparation = Duration::ZERO;
         Some(Preparation {
             namespace,
+            group,
             compiled,
             snapshot,
             memo,
@@ -208,16 +235,53 @@ impl Deferrals {
         }
     }
 
+    /// Holds each namespace whose changes refer to a deferred or held one.
+    fn hold_dependents(&mut self, stored: &Snapshot, base: &Snapshot) {
+        let candidates = references::find(stored, base, |namespace| !self.contains(namespace));
+        loop {
+            let count = self.held.len();
+            for (namespace, referenced) in &candidates {
+                if referenced.iter().any(|other| self.contains(other)) {
+                    self.held.insert(Arc::clone(namespace));
+                }
+            }
+            if self.held.len() == count {
+                return;
+            }
+        }
+    }
+
+    /// Returns a deferred namespace, the held ones, and the deferred ones that their changes refer to.
+    fn group(&self, namespace: &Arc<str>, stored: &Snapshot, base: &Snapshot) -> BTreeSet<Arc<str>> {
+        let mut group = self.held.clone();
+        group.insert(Arc::clone(namespace));
+        if self.queue.len() == 1 {
+            return group;
+        }
+
+        let referenced = references::find(stored, base, |other| self.contains(other));
+        let mut pending = Vec::from_iter(group.clone());
+        while let Some(member) = pending.pop() {
+            for other in referenced.get(&member).into_iter().flatten() {
+                if self.contains(other) && group.insert(Arc::clone(other)) {
+                    pending.push(Arc::clone(other));
+                }
+            }
+        }
+        group
+    }
+
     fn adopt_prepared(&mut self, memo: &mut Memo) {
         let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else {
             return;
         };
         // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
-        let base = base.with_namespaces_from(&prepared.snapshot, |other| *other == *prepared.namespace);
+        let base = base.with_namespaces_from(&prepared.snapshot, |other| prepared.group.contains(other));
         self.base = Some(Arc::new(base));
         self.checkpoint = None;
-        self.queue.retain(|deferred| *deferred != prepared.namespace);
-        memo.adopt(prepared.memo, Some(&prepared.namespace));
+        self.queue.retain(|deferred| !prepared.group.contains(deferred));
+        self.held.clear();
+        memo.adopt(prepared.memo, &prepared.group);
     }
 }
 

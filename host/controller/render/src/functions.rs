@@ -253,7 +253,7 @@ fn map_file(name: &str, kwargs: Kwargs) -> Result<Value, Error> {
             path: path.clone(),
             ordered,
             sensitive,
-        })
+        });
     })?;
     Ok(safe(path.as_str()))
 }
@@ -320,9 +320,9 @@ pub(crate) fn excerpt(message: &str) -> String {
             break;
         }
         if c.is_control() {
-            excerpt.extend(c.escape_default())
+            excerpt.extend(c.escape_default());
         } else {
-            excerpt.push(c)
+            excerpt.push(c);
         }
     }
     excerpt

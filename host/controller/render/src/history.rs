@@ -3,7 +3,7 @@
 //! HAProxy checks a render in the background, so the newest version may still be rejected. A few older ones are therefore
 //! kept. Only the newest one outlives the process.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_model::{File, FileKind, FilePath, FileSet, ServerLines};
 use haptic_store::Object;
@@ -135,10 +135,11 @@ impl History {
         }
     }
 
-    /// Takes over the versions that another history has for the objects of a namespace.
-    pub(crate) fn copy_units(&mut self, other: &Self, namespace: &str) {
+    /// Takes over the versions that another history has for the objects of some namespaces.
+    pub(crate) fn copy_units(&mut self, other: &Self, namespaces: &BTreeSet<Arc<str>>) {
         let is_in = |good: &GoodUnit| {
-            Object::from_value(&good.item.value).is_some_and(|object| *object.reference().namespace == *namespace)
+            Object::from_value(&good.item.value)
+                .is_some_and(|object| namespaces.contains(&object.reference().namespace))
         };
         for (key, versions) in other.units.iter().filter(|(_, versions)| versions.iter().any(is_in)) {
             self.units.insert(Arc::clone(key), versions.clone());

@@ -1,4 +1,4 @@
-//! The newest good certificates, objects and fetched content, in a form that another process can restore.
+//! The newest good certificates, objects, fetched content and decisions, in a form that another process can restore.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,6 +12,8 @@ use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 use serde::{Deserialize, Serialize};
 
+use crate::decisions::Decisions;
+
 /// The file with everything but the certificates, whose paths start with `ssl/`.
 const VERSIONS_FILE: &str = "versions.json";
 
@@ -22,6 +24,9 @@ pub struct LastGood {
     /// By the key of their unit. Empty without `unitFailure: KeepLast`.
     pub(crate) objects: OrdMap<Arc<str>, GoodItem>,
     pub fetched: HttpContents,
+    pub(crate) decisions: Decisions,
+    /// Whether a release without decisions has stored these versions, and no render has succeeded since.
+    pub predates_decisions: bool,
 }
 
 /// An item that rendered without an error.
@@ -42,6 +47,7 @@ pub struct LastGoodChanges {
 struct StoredVersions<V> {
     objects: BTreeMap<Arc<str>, (ObjectRef, V)>,
     fetched: Vec<StoredResponse>,
+    decisions: Option<BTreeMap<Arc<str>, Arc<str>>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -56,6 +62,7 @@ impl LastGood {
         let mut changes = LastGoodChanges::default();
         changes.compare(&earlier.certificates, &self.certificates);
         changes.compare(&earlier.objects, &self.objects);
+        changes.compare(&earlier.decisions, &self.decisions);
         if !self.fetched.is_same(&earlier.fetched) {
             changes.compare(&earlier.fetched_texts(), &self.fetched_texts());
         }
@@ -81,11 +88,21 @@ impl LastGood {
         let versions = StoredVersions {
             objects: objects.collect(),
             fetched: fetched.collect(),
+            decisions: Some(self.decisions.clone().into_iter().collect()),
         };
         let json = serde_json::to_vec(&versions).expect("the objects were read from JSON");
         let path = FilePath::new(VERSIONS_FILE).expect("the path is a constant");
         self.certificates
             .update(path.clone(), File::new(path, FileKind::General, json))
+    }
+
+    /// Returns only the decisions, for when the rest is too large to store.
+    #[must_use]
+    pub fn only_decisions(&self) -> Self {
+        Self {
+            decisions: self.decisions.clone(),
+            ..Self::default()
+        }
     }
 
     /// Restores the result of [`Self::to_files`], without the entries whose keys are `outdated`.
@@ -96,8 +113,17 @@ impl LastGood {
             .into_iter()
             .filter(|(path, _)| !outdated.contains(path.as_str()))
             .collect();
+        let predates_decisions = versions.decisions.is_none();
+        let decisions = versions
+            .decisions
+            .into_iter()
+            .flatten()
+            .filter(|(key, _)| !outdated.contains(&**key))
+            .collect();
         let mut restored = Self {
             certificates,
+            decisions,
+            predates_decisions,
             ..Self::default()
         };
         for (key, (reference, json)) in versions

@@ -18,6 +18,7 @@ mod builtins;
 mod call_sites;
 mod certificates;
 mod compile;
+mod decisions;
 mod declare;
 mod failure;
 mod fallback;

@@ -16,6 +16,7 @@ use minijinja::Value;
 use crate::{
     Inputs, Quarantined, UnitMeter,
     assemble::Assembly,
+    decisions::PendingDecisions,
     history::History,
     http::HttpCalls,
     last_good::LastGood,
@@ -26,8 +27,9 @@ use crate::{
     values::{Collections, Emission},
 };
 
-/// The cache that a [`crate::Renderer`] reuses between renders. It affects the output only when a failing unit or
-/// certificate is replaced by an earlier version. A clone shares the units but is otherwise independent.
+/// The cache that a [`crate::Renderer`] reuses between renders. It affects the output only through recalled
+/// decisions, and when a failing unit or certificate is replaced by an earlier version.
+/// A clone shares the units but is otherwise independent.
 #[derive(Clone, Default)]
 pub struct Memo {
     renderer: u64,
@@ -57,6 +59,9 @@ pub struct Memo {
     changes: Option<Changes>,
     pub(crate) assembled: Option<Assembly>,
     pub(crate) history: History,
+    pending_decisions: PendingDecisions,
+    /// Whether the decisions in `history` are those of `units`, apart from the pending ones.
+    has_own_decisions: bool,
     pub(crate) profiles: ProfileInterner,
     pub(crate) values: Collections,
     pub(crate) http: HttpCalls,
@@ -129,13 +134,14 @@ impl Memo {
         }
     }
 
-    /// Replaces the caches with those of another memo, and keeps the earlier versions to fall back on. `namespace` is one
-    /// in which the other memo has rendered newer objects, so that its versions are the right ones there.
-    pub fn adopt(&mut self, mut other: Self, namespace: Option<&str>) {
+    /// Replaces the caches with those of another memo, and keeps the earlier versions to fall back on. `namespaces` are
+    /// those in which the other memo has rendered newer objects, so that its versions are the right ones there.
+    pub fn adopt(&mut self, mut other: Self, namespaces: &BTreeSet<Arc<str>>) {
         std::mem::swap(&mut self.history, &mut other.history);
-        if let Some(namespace) = namespace {
-            other.history.copy_units(&self.history, namespace);
+        if !namespaces.is_empty() {
+            other.history.copy_units(&self.history, namespaces);
         }
+        other.has_own_decisions = false;
         *self = other;
     }
 
@@ -251,12 +257,17 @@ impl Memo {
             present,
             released,
             history,
+            pending_decisions,
             ..
         } = self;
         snippet_results.retain(|_, snippet| snippet.render == *render);
         for key in std::mem::take(released) {
             if units.get(&key).is_some_and(|cached| cached.list == NO_LIST) {
-                units.remove(&key);
+                let removed = units.remove(&key);
+                pending_decisions.replace(
+                    removed.as_ref().and_then(|cached| cached.unit.decision.as_deref()),
+                    None,
+                );
                 history.remove_unit(&key);
             }
         }
@@ -264,9 +275,27 @@ impl Memo {
         if units.len() != unit_count || !self.same_quarantine || self.changes.is_none() {
             units.retain(|_, cached| present.contains(&cached.list));
             history.retain_units(|key| units.contains_key(key));
+            self.has_own_decisions = false;
         }
+        self.commit_decisions();
         self.hits = (unit_count as u64).saturating_sub(self.misses);
         self.snapshot = Some(Arc::clone(&inputs.snapshot));
+    }
+
+    fn commit_decisions(&mut self) {
+        let pending = std::mem::take(&mut self.pending_decisions);
+        let newest = &mut self.history.newest;
+        newest.predates_decisions = false;
+        if self.has_own_decisions {
+            pending.apply(&mut newest.decisions);
+            return;
+        }
+
+        let decisions = self.units.values().filter_map(|cached| cached.unit.decision.as_deref());
+        newest.decisions = decisions
+            .map(|decision| (Arc::clone(&decision.key), Arc::clone(&decision.value)))
+            .collect();
+        self.has_own_decisions = true;
     }
 
     /// Forces the next render to run every snippet and check every stamp. Called after a failed render, which leaves
@@ -343,6 +372,12 @@ impl Memo {
     /// Caches a rendered unit.
     pub(crate) fn remember(&mut self, unit: Unit) -> Arc<Unit> {
         self.misses += 1;
+        let earlier = self
+            .units
+            .get(unit.key())
+            .and_then(|cached| cached.unit.decision.as_deref());
+        self.pending_decisions.replace(earlier, unit.decision.as_deref());
+
         let unit = Arc::new(unit);
         let new = || CachedUnit {
             unit: Arc::clone(&unit),

@@ -15,6 +15,7 @@ use crate::{
     Inputs, Memo, Quarantined, RawText, RenderError, UnitFailure,
     blocks::OpenBackend,
     compile::{Compiled, FileSource, Names},
+    decisions::Decision,
     failure::{self, Cause, Fault},
     filter_cache::FilterCache,
     records::{MapDeclaration, Records, UnitOutput},
@@ -66,6 +67,7 @@ pub(crate) struct Frame {
     pub(crate) failed: bool,
     /// The snippet to render if the unit fails.
     pub(crate) fallback_snippet: Option<Arc<str>>,
+    pub(crate) decision: Option<Box<Decision>>,
     /// Whether the output could change if content left the quarantine.
     pub(crate) depends_on_quarantine: bool,
 }

@@ -11,6 +11,7 @@ use minijinja::{
 
 use crate::{
     Quarantined, UnitFailure,
+    decisions::Decision,
     declare::Declared,
     failure::{self, Cause},
     history::GoodUnit,
@@ -48,6 +49,7 @@ pub(crate) struct Unit {
     /// The reads, each with the stamp of its result.
     pub(crate) reads: Box<[(Read, Stamp)]>,
     pub(crate) values: Option<UnitValues>,
+    pub(crate) decision: Option<Box<Decision>>,
     pub(crate) depends_on_quarantine: bool,
 }
 
@@ -57,6 +59,7 @@ struct Attempts<'a> {
     input: &'a UnitInput,
     values: ValueUse,
     reads: Vec<(Read, Stamp)>,
+    decision: Option<Box<Decision>>,
     depends_on_quarantine: bool,
 }
 
@@ -98,6 +101,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         input,
         values: ValueUse::default(),
         reads: Vec::new(),
+        decision: None,
         depends_on_quarantine: false,
     };
     let output = match attempts.render(state, &input.item, input.fingerprint)? {
@@ -111,6 +115,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
     let Attempts {
         reads,
         values,
+        decision,
         depends_on_quarantine,
         ..
     } = attempts;
@@ -134,6 +139,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
             fingerprint,
             reads: reads.into(),
             values,
+            decision,
             depends_on_quarantine,
         })
     })
@@ -243,6 +249,7 @@ impl Attempts<'_> {
         }
         self.values.merge(std::mem::take(&mut frame.values));
         self.depends_on_quarantine |= frame.depends_on_quarantine;
+        self.decision = frame.decision.take();
         match rendered {
             Err(error) if session::fails_render(&error) => Err(error),
             rendered => Ok((rendered, frame)),

@@ -444,7 +444,7 @@ impl Render {
     pub fn describe_deferred(&self) -> Option<String> {
         let namespaces = (!self.deferred.is_empty()).then(|| self.deferred.join(", "))?;
         Some(format!(
-            "the changes of these namespaces exceed their render budget and are not deployed yet: {namespaces}"
+            "the changes of these namespaces exceed their render budget or refer to one that does, and are not deployed yet: {namespaces}"
         ))
     }
 

@@ -216,10 +216,10 @@ impl ClusterStatusApplier {
             run_pass(self.addresses, subscribe(), min_interval, settings.failures()),
             run_pass(self.event, subscribe(), min_interval, settings.failures()),
             Driver::new(self.statuses, settings.clone()).run(subscribe(), |findings| {
-                inputs.send_modify(|inputs| inputs.status_findings = findings)
+                inputs.send_modify(|inputs| inputs.status_findings = findings);
             }),
             Driver::new(self.objects, settings.clone()).run(subscribe(), |findings| {
-                inputs.send_modify(|inputs| inputs.object_findings = findings)
+                inputs.send_modify(|inputs| inputs.object_findings = findings);
             }),
             report_abandoned(&self.access, &self.watches, subscribe(), |findings| {
                 inputs.send_modify(|inputs| inputs.abandoned_findings = findings);

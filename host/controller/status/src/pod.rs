@@ -122,7 +122,7 @@ impl PodStatus {
                     message,
                     first_seen: now,
                     last_seen: now,
-                })
+                });
             }
         }
     }

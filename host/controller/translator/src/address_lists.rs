@@ -51,7 +51,7 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
 /// Returns the `addresses` of a policy. A client must pass each list, so that no option can widen another.
 pub(crate) fn rules(options: &Options) -> Vec<(AddressAction, String)> {
     let mut denied = list_texts(options.deny_list.as_deref().unwrap_or_default());
-    denied.extend(options.deny_list_config_map.clone());
+    denied.extend(options.deny_list_config_map.iter().flatten().cloned());
     let mut allowed = list_texts(options.allow_list.as_deref().unwrap_or_default());
     match &options.allow_list_config_map {
         Some(list) if allowed.is_empty() => allowed.push(list.clone()),

@@ -1,4 +1,4 @@
-//! Warns if a client can choose between access methods, and one of them is weaker than the user may expect.
+//! Finds access methods that a client can choose, and that are weaker than the user may expect.
 //!
 //! A client can choose between a bearer token and an OIDC login, and among the methods of `satisfy: any`. It must pass
 //! all other access control.
@@ -10,7 +10,7 @@ pub(crate) mod tokens;
 
 use crate::translation::{Finding, Reason, Translation};
 
-use crate::{annotations::fields, options::Options};
+use crate::annotations::fields;
 
 /// The notation in which the user has written the options. Findings use the same one.
 #[derive(Clone, Copy)]
@@ -19,13 +19,7 @@ pub(crate) enum Notation {
     Policy,
 }
 
-/// Reports the options of a RoutePolicy, or of the setting `default_annotations`.
-pub(crate) fn report(translation: &mut Translation, options: &Options, notation: Notation) {
-    tokens::report(translation, options, notation);
-    satisfy::report(translation, options, notation);
-}
-
-/// The finding is never an error, because the choice may be intended, and admission would deny the object.
+/// The finding is no error, because `satisfy: any` states that the client may choose.
 fn warn(translation: &mut Translation, message: String, hint: &str) {
     translation.warn(&Finding::warning(Reason::WeakerAlternative, message, hint));
 }

@@ -14,7 +14,7 @@ mod haproxy_forms;
 mod haproxy_ingress;
 mod haproxytech;
 mod ingress_nginx;
-pub(crate) mod labels;
+pub(crate) mod invalid;
 mod list_source;
 mod nginx_snippets;
 mod pending;
@@ -23,6 +23,7 @@ mod reader;
 pub(crate) mod restricting;
 mod spellings;
 mod table;
+pub(crate) mod unenforced;
 pub(crate) mod unhandled;
 
 use std::collections::BTreeMap;
@@ -39,6 +40,7 @@ use self::{
     table::Annotation,
 };
 use crate::{
+    alternatives::{Notation, tokens},
     checks::{self, CheckFamily},
     ingress::Spec,
     options::{
@@ -165,6 +167,7 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
         is_extended,
     } = progress;
     parsed.check_completeness(input);
+    parsed.check_alternatives(input);
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
@@ -240,6 +243,26 @@ impl ParsedAnnotations {
             self.findings.push(Finding::invalid(problem, hint).at_optional(field));
         }
         self.summary.closed = true;
+    }
+
+    /// Closes the routes if a bearer token skips a restriction of the login, or the reverse.
+    fn check_alternatives(&mut self, input: &AnnotationInput) {
+        if self.summary.closed {
+            return;
+        }
+        let notation = match input.origin {
+            Origin::Policy => Notation::Policy,
+            _ => Notation::Annotations,
+        };
+        let Some(bypass) = tokens::find_bypass(&self.summary.own, notation) else {
+            return;
+        };
+
+        self.summary.closed = true;
+        if !matches!(input.origin, Origin::Service { .. }) {
+            let field = input.field(&format!("{}{}", fields::PREFIX, bypass.option));
+            self.findings.push(bypass.finding.at_optional(field));
+        }
     }
 
     /// Warns about `haptic.rs/cors-*` annotations if the option `cors` is not set.
@@ -327,7 +350,7 @@ impl OptionSummary {
         if (!input.settings.hsts.is_empty() || self.own.hsts.is_some()) && options.like_nginx.is_some() {
             options.hsts_behind_proxy = Some(true);
         }
-        self.protected = options.restricts_access();
+        self.protected = options.restricts_access() || options.has_fixed_denial();
         if is_on(options.canary) {
             self.find_protection(&options);
         }

@@ -172,6 +172,8 @@ struct ExternalName {
     host: String,
     port: Value,
     is_address: bool,
+    /// Whether it may lead to a private address.
+    is_trusted: bool,
 }
 
 /// Why a backend has no usable server: the reason and the message of a condition.
@@ -315,10 +317,12 @@ impl BackendInput {
                 .retain(|keyword, _| keyword != "check" && keyword != "observe");
             resolved.servers = only_server("0.0.0.0");
             let is_address = host.split('.').count() == 4 && host.split('.').all(|part| part.parse::<u64>().is_ok());
+            let is_trusted = external_names::is_trusted(translation, backend, &host)?;
             resolved.external = Some(ExternalName {
                 host,
                 port: port.port,
                 is_address,
+                is_trusted,
             });
         } else if let Some(address) = service
             .cluster_ip

@@ -8,6 +8,7 @@
 mod firewall;
 pub(crate) mod ingress;
 pub(crate) mod limitations;
+pub(crate) mod open_issuers;
 mod settings;
 
 use crate::translation::{Collection, Detail, Finding, Query, Reason, Result, Translation};
@@ -18,7 +19,7 @@ use serde_json::json;
 use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, find_problem, issuers};
 use crate::{
-    alternatives::{self, Notation},
+    alternatives::{Notation, satisfy},
     annotations::defaults::DEFAULT_OPTIONS,
     ingress::references::References,
     options::Options,
@@ -169,7 +170,7 @@ pub(crate) fn declare(
 pub(crate) fn declare_defaults(translation: &mut Translation, _: serde_json::Value) -> Result<()> {
     let namespace = translation.own_namespace()?;
     let options: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
-    alternatives::report(translation, &options, Notation::Annotations);
+    satisfy::report(translation, &options, Notation::Annotations);
     if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {
         DEFAULTS.emit(translation, (), &checks);
     }

@@ -1,13 +1,16 @@
 //! Encodes routes as map entries, for the stages and for `declare_route`.
 
+mod defaults;
 mod groups;
 mod position;
 
+use crate::checks::open_issuers;
 use crate::translation::{Collection, Finding, Query, Reason, Stop, Translation, decode};
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, Target, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
+use self::defaults::DefaultProtection;
 pub(crate) use self::groups::{EntryGroup, declare_entries, overflow};
 
 /// The set of the listeners that have routes with wildcard hosts, by map and listener.
@@ -22,6 +25,8 @@ pub(crate) struct RouteInput {
     route: Box<RawValue>,
     checks: Vec<Map<String, Value>>,
     on_error: String,
+    /// `false` exempts the route from the `auth-url` of `default_annotations`.
+    default_auth: Option<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -51,6 +56,12 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
             .into_iter()
             .map(|check| encoder.declare_check(translation, &parsed.name, check));
         parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
+    }
+
+    if encoder.support == Support::Policies
+        && let Some(protection) = DefaultProtection::read(translation, input.default_auth)?
+    {
+        parsed = parsed.and_then(|parsed| protection.cover(parsed));
     }
 
     let groups = match parsed.and_then(|mut parsed| encoder.groups(translation, &mut parsed)) {
@@ -186,6 +197,11 @@ impl Encoder {
             [kind, tenant, name] if !tenant.is_empty() => (kind, tenant, name),
             _ => return Ok(Err("the route has no name".to_owned())),
         };
+        let is_login = check.get("kind").is_some_and(|kind| kind == "jwt" || kind == "oidc");
+        if let Some(problem) = open_issuers::find_in_settings(check.get("settings").filter(|_| is_login)) {
+            return Ok(Err(problem));
+        }
+
         for (field, default) in [
             ("owner", json!(format!("{kind}/{name}"))),
             ("settings", json!({})),

@@ -18,7 +18,6 @@ mod plan;
 mod redirects;
 pub(crate) mod references;
 mod rewrites;
-pub(crate) mod sharing;
 pub(crate) mod summary;
 pub(crate) mod target;
 pub(crate) mod trust;

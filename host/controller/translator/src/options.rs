@@ -4,7 +4,7 @@ mod choices;
 mod fields;
 
 use crate::translation::{distinct, to_text};
-use route_model::{Block, Header, PathType, Replacement};
+use route_model::{Block, Header, Match, PathType, Replacement};
 pub(crate) use route_options::Role;
 use route_options::{Inheritance, OptionName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -169,6 +169,18 @@ impl Options {
             role => role == Some(Role::Restriction),
         };
         self.fields_unlike(None).iter().any(is_restricting) || self.others.keys().any(|name| restricts_access(name))
+    }
+
+    /// Returns whether a fixed response denies every client.
+    pub(crate) fn has_fixed_denial(&self) -> bool {
+        self.fixed_response_status
+            .is_some_and(|status| (400..500).contains(&status))
+    }
+
+    /// Returns whether a fixed response blocks a path. A 404 for the prefix `/` only stands for a missing route.
+    pub(crate) fn blocks(&self, matching: &Match) -> bool {
+        let is_catch_all = matching.kind == PathType::Prefix && matching.path == "/";
+        self.has_fixed_denial() && !(is_catch_all && self.fixed_response_status == Some(404))
     }
 
     /// Returns the names of the options that are set, in order.

@@ -30,8 +30,8 @@ use serde_json::{Value, json};
 
 use crate::{
     address_lists::config_maps::{self, Loader},
-    alternatives::{self, Notation},
-    annotations::{self, AnnotationSettings, Origin, fields},
+    alternatives::{Notation, satisfy},
+    annotations::{self, AnnotationSettings, Origin, fields, invalid::is_edit},
     checks::{self, CheckFamily, CheckOwner},
     ingress::references::{References, ResolvedReferences},
     options::{OptionMap, Options},
@@ -58,6 +58,9 @@ const TARGET_KINDS: [[&str; 3]; 7] = [
     ["networking.k8s.io", "Ingress", "ingresses"],
 ];
 const MAX_TARGETS: usize = 16;
+/// The field of a stand-in that describes the policy which haptic cannot enforce. Only files have such policies.
+pub(crate) const STANDS_IN_FOR: &str = "standsInFor";
+const TOP_LEVEL_FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 /// The limit for the options as JSON. It leaves room for the rest of a map line.
 const MAX_BYTES: usize = 14_000;
 
@@ -66,6 +69,9 @@ const MAX_BYTES: usize = 14_000;
 pub(crate) struct PolicyInput {
     metadata: Metadata,
     spec: Value,
+    /// The names of the unknown fields beside `spec`.
+    #[serde(default)]
+    misplaced: Vec<String>,
     /// `None` without the library `annotations`.
     settings: Option<AnnotationSettings>,
 }
@@ -82,7 +88,7 @@ pub(crate) struct ParsedPolicy {
     invalid: Vec<String>,
     /// Why references have no result.
     unresolved: Vec<String>,
-    /// Whether a field that may restrict access is invalid.
+    /// Whether a field that may restrict access or edit a header is invalid.
     is_closed: bool,
     lacks_library: bool,
 }
@@ -106,8 +112,14 @@ pub(crate) fn publish(translation: &mut Translation, mut policy: Value) -> Resul
     } else {
         None
     };
+    let fields = policy.as_object().into_iter().flat_map(serde_json::Map::keys);
+    let misplaced = fields
+        .filter(|name| !TOP_LEVEL_FIELDS.contains(&name.as_str()))
+        .cloned()
+        .collect();
     let input = PolicyInput {
         metadata: parse(&policy["metadata"])?,
+        misplaced,
         spec: policy["spec"].take(),
         settings,
     };
@@ -166,16 +178,38 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
         invalid: invalid.map(Finding::message_with_hint).collect(),
         ..parsed?
     };
+    for field in &input.misplaced {
+        let hint = "check the indentation; the options belong in `spec`";
+        let finding = Finding::invalid(format!("{field} is not a known field"), hint).at(field);
+        translation.warn(&finding);
+        parsed.invalid.push(finding.message_with_hint());
+        parsed.is_closed = true;
+    }
+
     let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, name));
     parsed.resolved = resolved?;
     parsed.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
     if !parsed.is_closed {
-        alternatives::report(translation, &parsed.options, Notation::Policy);
+        satisfy::report(translation, &parsed.options, Notation::Policy);
     }
     let restricts = parsed.is_closed || parsed.restricts();
     RESTRICTS_ACCESS.emit(translation, (namespace, name), &restricts);
     POLICIES.emit(translation, (namespace, name), &parsed);
     Ok(())
+}
+
+/// Lets the webhook admit the first version of a policy that has errors. A denial would leave its targets unprotected,
+/// whereas a denied update leaves the previous version in place.
+pub(crate) fn admit_first_version(translation: &mut Translation, policy: &Value) {
+    if policy["metadata"]["generation"] == 1 {
+        let message =
+            "the first version of this policy is admitted with its errors, so that its targets are not unprotected";
+        translation.warn(&Finding::warning(
+            Reason::AdmittedWithErrors,
+            message,
+            "fix the policy's other findings",
+        ));
+    }
 }
 
 // === impl ParsedPolicy ===
@@ -198,6 +232,14 @@ impl ParsedPolicy {
         spec: &Value,
         settings: Option<AnnotationSettings>,
     ) -> Result<Self> {
+        // Its status reports a stand-in, once it is known whether haptic serves a target.
+        if spec[STANDS_IN_FOR].is_string() {
+            return Ok(Self {
+                is_closed: true,
+                ..Self::default()
+            });
+        }
+
         let Some(settings) = settings else {
             // The policy may be meant for another installation, so there is no finding here. Its status reports the
             // missing library once a route uses the policy.
@@ -243,8 +285,9 @@ impl ParsedPolicy {
                 message,
                 "shorten the lists, for example by merging networks",
             ));
+            let has_edit = parsed.options.names().iter().any(|name| is_edit(name));
             return Ok(Self {
-                is_closed: parsed.is_closed || parsed.restricts(),
+                is_closed: parsed.is_closed || parsed.restricts() || has_edit,
                 ..Self::default()
             });
         }
@@ -291,7 +334,7 @@ impl ParsedPolicy {
     }
 
     fn restricts(&self) -> bool {
-        self.options.restricts_access()
+        self.options.restricts_access() || self.options.has_fixed_denial()
     }
 }
 

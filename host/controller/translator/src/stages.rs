@@ -9,13 +9,13 @@ mod step;
 
 use self::step::{
     Condition::{
-        DefaultAnnotations, EarlyClaims, GatewayClasses, GatewayLibrary, GatewayServices, GatewaysWatched, OwnPorts,
+        DefaultAnnotations, EarlyClaims, GatewayClasses, GatewayServices, GatewaysWatched, Isolated, OwnPorts,
         SharedGateways, UntrustedTenants,
     },
     Run::{Gateway, Ingress, Item, Template},
     Source::{
-        AnnotatedIngresses, ClaimedPorts, Classes, Contested, Gateways, Ingresses, IngressesIn, Keys, Objects,
-        OwnServices, RoutesIn, SuspectBackends, Values,
+        AnnotatedIngresses, ClaimedPorts, Classes, Gateways, Ingresses, IngressesIn, Keys, Objects, OwnServices,
+        RoutesIn, SuspectBackends, Values,
     },
     Step, each, once,
 };
@@ -30,8 +30,8 @@ use crate::{
         route::{self, neighbours},
         services, sharing, statuses, tenants,
     },
-    ingress::{self, declarations::HOST_USERS, owners, references::SHARED_SERVICES},
-    policies,
+    ingress::{self, owners, references::SHARED_SERVICES},
+    isolation, policies,
 };
 
 struct Stage {
@@ -93,20 +93,20 @@ const STAGES: &[Stage] = &[
         each("gateway-set-listeners", Objects(SETS), Gateway(listeners::program_set)).when(&[GatewayClasses]),
     ]),
 
+    // The defaults precede users' units, because `declare_route` applies their access control.
+    stage(ANNOTATIONS, "units/00-haptic-defaults", &[
+        once(defaults::read),
+        each("_default-access", Values(&["true", "false"]), Item(defaults::access)).when(&[DefaultAnnotations]),
+        each("_default-checks", Values(SINGLE), Item(checks::declare_defaults)).when(&[DefaultAnnotations]),
+    ]),
+
     // Options are read before any route, because canaries and client CAs concern other Ingresses too.
     stage(INGRESS, "units/37-haptic-backend-lines", &[once(backends::publish_common_lines)]),
-    stage(ANNOTATIONS, "units/38-default-annotations", &[once(defaults::read)]),
     stage(INGRESS, "units/39-route-policies", &[
         each("_route-policy", Objects(POLICIES), Item(policies::publish)).on_failure("_route-policy-targets", policies::publish_targets),
     ]),
     stage(ANNOTATIONS, "units/40-annotations", &[
         each("_annotations-reader", AnnotatedIngresses, Ingress(ingress::summary::publish)),
-    ]),
-    stage(ANNOTATIONS, "units/41-default-access", &[
-        each("_default-access", Values(&["true", "false"]), Item(defaults::access)).when(&[DefaultAnnotations, GatewayLibrary]),
-    ]),
-    stage(ANNOTATIONS, "units/41-default-checks", &[
-        each("_default-checks", Values(SINGLE), Item(checks::declare_defaults)).when(&[DefaultAnnotations]),
     ]),
     stage(ANNOTATIONS, "units/42-address-lists", &[
         each("_address-list", Keys(config_maps::REQUESTED.name()), Item(config_maps::share)),
@@ -114,19 +114,16 @@ const STAGES: &[Stage] = &[
 
     // Ingresses.
     stage(GATEWAY, "units/45-gateway-shared-tenants", &[
-        each("_gateway-shared-tenant", Objects(HTTP_ROUTES), Gateway(sharing::claims::claim_for_tenant)).when(&[SharedGateways, UntrustedTenants]),
+        each("_gateway-shared-tenant", Objects(HTTP_ROUTES), Gateway(sharing::claims::claim_for_tenant)).when(&[SharedGateways, Isolated]),
     ]),
     stage(INGRESS, "units/46-ingress-host-owners", &[
-        each("_ingress-host-claims", Ingresses, Ingress(owners::claim)).when(&[UntrustedTenants]),
-        each("_ingress-host-owner", Keys(owners::CLAIMS.name()), Item(owners::decide_owner)).when(&[UntrustedTenants]),
+        each("_ingress-host-claims", Ingresses, Ingress(owners::claim)).when(&[Isolated]),
+        each("_ingress-wide-use", Keys(owners::WIDE_NAMES.name()), Item(owners::decision::publish_wide_use)).when(&[Isolated]),
+        each("_ingress-host-owner", Keys(owners::CLAIMS.name()), Item(owners::decision::publish_owner)).when(&[Isolated]),
     ]),
     stage(INGRESS, "units/50-ingress", &[
         each("ingress", Ingresses, Ingress(ingress::declarations::declare)).on_failure("_ingress-closed", ingress::closed::close),
     ]),
-    stage(INGRESS, "units/54-ingress-shared-paths", &[
-        each("_ingress-shared-paths", Contested(HOST_USERS), Ingress(ingress::sharing::publish_shared_paths)),
-    ]),
-    stage(INGRESS, "units/55-ingress-sharing", &[each("_ingress-sharing", Contested(HOST_USERS), Template)]),
     stage(ANNOTATIONS, "units/56-login-callbacks", &[
         each("_login-callbacks", IngressesIn(checks::ingress::CALLBACKS.name()), Ingress(checks::ingress::report_taken_callbacks)),
     ]),
@@ -193,6 +190,10 @@ const STAGES: &[Stage] = &[
         each("_gateway-route-hosts", Objects(HTTP_ROUTES), Gateway(sharing::holders::route_entries)).when(&[SharedGateways]),
         each("_gateway-moved-paths", RoutesIn(sharing::moving::MOVING_ROUTES.name()), Gateway(sharing::moving::declare)).when(&[SharedGateways]),
         once(sharing::report_settings).when(&[SharedGateways]),
+    ]),
+    stage(INGRESS, "units/69-haptic-isolation", &[
+        once(isolation::check_values),
+        each("_isolation-mode", Values(SINGLE), Item(isolation::record_mode)),
     ]),
     stage(INGRESS, "units/69-route-policy-statuses", &[
         each("_route-policy-status", Objects(POLICIES), Item(policies::status::report)),

@@ -40,6 +40,7 @@ fn plan(options: Value, path: &str, world: Value) -> Translated {
     let settings = json!({
         "setting external_names cluster_domain": "cluster.local", "setting public_https_port": 443, "haproxy ": [3, 4],
         "setting-keys annotation_vocabularies": ["a", "b"], "setting normalize_paths": true, "setting _ingress_outlines": true,
+        "first ingress-claimed-hosts shop web": [],
         "first ingress-options shop web": { "options": options },
     });
 
@@ -389,7 +390,11 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
 
 fn ingress_with(spec: Value) -> Translated {
     let ingress = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": spec });
-    translate(crate::ingress::declarations::declare, &ingress, &json!({}))
+    translate(
+        crate::ingress::declarations::declare,
+        &ingress,
+        &json!({ "first ingress-claimed-hosts shop web": [] }),
+    )
 }
 
 #[test]

@@ -144,9 +144,9 @@ impl OutputState {
         while let Some(lines) = log_file.as_mut().and_then(|file| file.read_lines(buffer)) {
             for line in lines.split_inclusive(|byte| *byte == b'\n') {
                 if line.starts_with(b"[") {
-                    messages.feed(line)
+                    messages.feed(line);
                 } else {
-                    records.feed(line)
+                    records.feed(line);
                 }
             }
         }

@@ -19,9 +19,9 @@ pub(crate) fn encode(text: &[u8], is_escaped: impl Fn(u8) -> bool) -> Vec<u8> {
     let mut encoded = Vec::with_capacity(text.len());
     for &byte in text {
         if is_escaped(byte) {
-            encoded.extend(percent_encode_byte(byte).bytes())
+            encoded.extend(percent_encode_byte(byte).bytes());
         } else {
-            encoded.push(byte)
+            encoded.push(byte);
         }
     }
     encoded

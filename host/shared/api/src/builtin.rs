@@ -45,11 +45,11 @@ pub fn validate(object: &Value) -> Vec<Violation> {
     if let Some(intended) = intended {
         let predicate = format!("is `{kind}`, which {api_version} does not have");
         validator.within("kind", |validator| {
-            validator.reject(&predicate, &format!("write `{intended}`"))
+            validator.reject(&predicate, &format!("write `{intended}`"));
         });
     }
     validator.within("metadata", |validator| {
-        validator.value(metadata.root(), &object["metadata"])
+        validator.value(metadata.root(), &object["metadata"]);
     });
 
     if is_gateway_api && let Some(schema) = gateway::for_kind(kind) {

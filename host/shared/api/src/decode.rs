@@ -47,7 +47,7 @@ pub fn decode<T: Kind>(value: &Value, source: &ManifestSource) -> Result<T, Vec<
     for (field, expected) in [("apiVersion", format!("{GROUP}/{VERSION}")), ("kind", kind.to_string())] {
         if value[field] != expected {
             validator.within(field, |validator| {
-                validator.error(&format!("must be `{expected}`"), None)
+                validator.error(&format!("must be `{expected}`"), None);
             });
         }
     }

@@ -427,7 +427,7 @@ fn unsupported_server_changes_need_a_reload() {
         reload(&after_on(MinorVersion::new(3, 0), change), *code, words);
     }
     let with_system_ca = after_on(MinorVersion::new(3, 0), |b| {
-        b.add_server_with(0, "ca-file", Some("@system-ca"))
+        b.add_server_with(0, "ca-file", Some("@system-ca"));
     });
     assert_eq!(with_system_ca.verdict, Verdict::Runtime);
     assert_eq!(

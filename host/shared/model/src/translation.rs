@@ -67,11 +67,7 @@ pub enum Action<'a> {
         lines: &'a str,
         servers: Vec<Server>,
     },
-    /// Emits the unit's item, so that a later stage can render it.
-    EmitItem {
-        collection: &'a str,
-        key: &'a [String],
-    },
+
     /// Protects the objects that the unit of this snippet has declared for the item.
     KeepResources {
         snippet: &'a str,
@@ -113,9 +109,7 @@ pub enum Items<'a> {
     Keys {
         collection: &'a str,
     },
-    Contested {
-        collection: &'a str,
-    },
+
     Values(Vec<Value>),
 }
 

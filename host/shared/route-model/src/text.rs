@@ -157,9 +157,9 @@ fn encode_unless(text: &str, is_kept: impl Fn(u8) -> bool) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         if is_kept(byte) {
-            encoded.push(char::from(byte))
+            encoded.push(char::from(byte));
         } else {
-            encoded.push_str(percent_encode_byte(byte))
+            encoded.push_str(percent_encode_byte(byte));
         }
     }
     encoded

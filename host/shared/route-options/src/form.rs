@@ -58,6 +58,7 @@ forms! {
     Plugins = "plugins",
     Secret = "secret",
     ConfigMap = "config-map",
+    ConfigMaps = "config-maps",
     Service = "service",
 }
 

@@ -107,9 +107,9 @@ cases:
     ingresses: [{paths: [/beside]}, {paths: [/both], annotations: {haptic.rs/route-policy: targeted}}]
     policies:
       - {name: targeted, targets: [Ingress/ingress-1, Ingress/ingress-3], allowList: [<net>.9], denyList: [<net>.6]}
-      - {name: label, allowList: [<net>.10], responseHeaders: *a}
-      - {name: office, allowList: [<net>.6, <net>.7]}
-    findings: [Conflicted ingress-1 ... spec.allowList of RoutePolicy label, IgnoredAnnotation haptic.rs/allow-list]
+      - {name: label, maxBodySize: 1k, responseHeaders: *a}
+      - {name: office, allowList: [<net>.6, <net>.7], maxBodySize: 2k}
+    findings: [Conflicted ingress-1 ... spec.maxBodySize of RoutePolicy label, IgnoredAnnotation haptic.rs/allow-list]
     forbidden_findings: [UnusedPolicy, RouteClosed, InvalidValue]
     statuses:
       haptic_routepolicies/office: {Ingress/ingress-1: *accepted}
@@ -223,13 +223,34 @@ cases:
     policies:
       - {name: older, targets: [Ingress/ingress-1], allowList: [<net>.7]}
       - {name: newer, targets: [Ingress/ingress-1], allowList: [<net>.8], responseHeaders: *c}
-    findings: [Conflicted newer ... allowList]
+    findings: [Conflicted newer ... allowList, RouteClosed]
     statuses:
       haptic_routepolicies/older: {Ingress/ingress-1: *accepted}
       haptic_routepolicies/newer: {Ingress/ingress-1: Accepted=False/Conflicted}
     requests:
-      - {source: 7, expect: {headers: {x-from: c}}}
+      - {source: 7, expect: 403}
       - {source: 8, expect: 403}
+
+  - name: protections-of-the-same-rank
+    annotations: {haptic.rs/route-policy: "office, home"}
+    host: named.<host>
+    routes:
+      - rules:
+          - {path: /lists, filters: [&office {type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: office}}, &home {type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: home}}]}
+          - {path: /headers, policy: user, filters: [{type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: role}}]}
+          - {path: /equal, policy: copy, filters: [*office]}
+          - {path: /narrower, filters: [*office], backendRefs: [{name: app, port: 9000, filters: [*home]}]}
+    policies:
+      - {name: office, allowList: [<net>.7]}
+      - {name: copy, allowList: [<net>.7]}
+      - {name: home, allowList: [<net>.7, <net>.8]}
+      - {name: user, removeRequestHeaders: [X-User]}
+      - {name: role, removeRequestHeaders: [X-Role]}
+    findings: [RouteClosed spec.allowList ... /office, RouteClosed spec.allowList ... /home, RouteClosed spec.removeRequestHeaders]
+    requests:
+      - {path: [/lists, /headers], source: 7, expect: 403}
+      - {path: /equal, source: 7, expect: {backend: app}}
+      - {path: /narrower, source: 8, expect: {backend: app}}
 
   - name: missing-targets
     gateway: {}

@@ -58,18 +58,37 @@ cases:
       - {path: [/key, /auth], headers: {X-API-Key: the-key, Cookie: session=alice, X-User: a}, expect: 429}
 
   - name: one-policy-of-an-object-sets-a-whole-check
-    routes: [{rules: [{name: blog, path: /blog}, {}]}]
+    routes: [{rules: [{name: blog, path: /blog}, {}]}, {rules: [{path: /both}]}]
     policies:
-      - {<<: *jwt, name: older, targets: [HTTPRoute/route-1], jwtRequiredClaims: [org.role]}
-      - {<<: *jwt, name: newer, targets: [HTTPRoute/route-1], jwtClaimHeaders: [{name: X-User, claim: sub}]}
+      - {<<: *jwt, name: older, targets: [HTTPRoute/route-1, HTTPRoute/route-2], jwtRequiredClaims: [org.role]}
+      - {<<: *jwt, name: newer, targets: [HTTPRoute/route-2], jwtClaimHeaders: [{name: X-User, claim: sub}]}
       - {<<: *jwt, name: rule, targets: [HTTPRoute/route-1/blog], jwtAudiences: [blog]}
-    findings: [Conflicted spec.jwtClaimHeaders]
-    statuses: {haptic_routepolicies/newer: {HTTPRoute/route-1: Accepted=False/Conflicted}}
+    findings: [Conflicted spec.jwtClaimHeaders, RouteClosed spec.jwtClaimHeaders]
+    statuses: {haptic_routepolicies/newer: {HTTPRoute/route-2: Accepted=False/Conflicted}}
     requests:
-      - {headers: *alice, expect: {saw: {headers: {x-user: null}}}}
+      - {path: /both, headers: *alice, expect: 403}
+      - {headers: *alice}
       - {headers: *bob, expect: 403}
       - {path: /blog, headers: *bob}
       - {path: /blog, headers: *alice, expect: 401}
+
+  - name: a-token-cannot-skip-the-claims-of-a-login
+    secrets: {client: {client-secret: <x100>}}
+    routes: [{hostnames: [route.<host>]}]
+    annotations:
+      haptic.rs/jwt-issuer: issuer
+      haptic.rs/jwt-audiences: shop
+      haptic.rs/jwt-jwks-secret: keys
+      haptic.rs/jwt-algorithms: HS256
+      haptic.rs/oidc-issuer: https://id.example
+      haptic.rs/oidc-client-id: shop
+      haptic.rs/oidc-secret: client
+      haptic.rs/oidc-required-claims: org.role=admin
+    policies:
+      - {<<: *jwt, targets: [HTTPRoute/route-1], oidcIssuer: "https://id.example", oidcClientId: shop, oidcSecret: client, oidcRequiredClaims: [org.role=admin]}
+    findings: [WeakerAlternative haptic.rs/jwt-required-claims, WeakerAlternative spec.jwtRequiredClaims, RouteClosed]
+    statuses: {haptic_routepolicies/policy-1: {HTTPRoute/route-1: Accepted=False/Invalid}}
+    requests: [{host: route.<host>, headers: *bob, expect: 403}]
 
   - name: checks-need-http
     gateway: {listeners: [{name: tcp, protocol: TCP, port: 8090}]}

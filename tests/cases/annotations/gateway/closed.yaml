@@ -57,8 +57,8 @@ cases:
       - {name: secret, targets: [HTTPRoute/route-1/secret], basicAuthSecret: absent}
       - {name: service, targets: [HTTPRoute/route-1/service], authUrl: "http://absent.<namespace>.svc/"}
       - {name: ca, targets: [HTTPRoute/route-1/ca], clientCaSecret: ca}
-      - {name: skipped, targets: [HTTPRoute/route-1/skipped], maxBodySize: huge, timeoutServer: soon, cors: "yes", allowList: [<client>]}
-    findings: [RouteClosed, InvalidValue allowList, InvalidValue allowlist, InvalidValue jwt, InvalidValue maxBodySize, InvalidValue timeoutServer, InvalidValue cors, InvalidValue, Invalid clientCaSecret, UnresolvedReference absent]
+      - {name: skipped, targets: [HTTPRoute/route-1/skipped], retries: many, timeoutServer: soon, cors: "yes", allowList: [<client>]}
+    findings: [RouteClosed, InvalidValue allowList, InvalidValue allowlist, InvalidValue jwt, InvalidValue retries, InvalidValue timeoutServer, InvalidValue cors, InvalidValue, Invalid clientCaSecret, UnresolvedReference absent]
     statuses:
       haptic_routepolicies/value: {HTTPRoute/route-1/value: *invalid}
       haptic_routepolicies/misspelt: {HTTPRoute/route-1/misspelt: *invalid}
@@ -126,7 +126,7 @@ cases:
     policies:
       - targetRefs: [{group: "", kind: Service, name: app}, {kind: HTTPRoute}, {group: gateway.networking.k8s.io, kind: HTTPRoute, name: route-1}]
         allowList: [<net>.7]
-    findings: [InvalidValue, RouteClosed]
+    findings: [InvalidValue, IgnoredPolicy, RouteClosed]
     requests: [{expect: 403}]
 
   - name: invalid-route
@@ -311,3 +311,16 @@ cases:
     requests:
       - {path: [/admin, /named, /missing], expect: 403}
       - {path: /, expect: {backend: other}}
+
+  - name: misplaced-keys-of-routes
+    service_annotations: {canary: {haptic.rs/allow-list: 192.0.2.0/24}}
+    routes:
+      - {annotations: {haptic.io/route-policy: office}, rules: [{path: /prefix}]}
+      - {annotations: {nginx.org/basic-auth-secret: users}, rules: [{path: /foreign}, {path: /protected, policy: policy-1}]}
+      - {rules: [{path: /service, service: canary}, {path: /served}]}
+      - *open
+    policies: [{allowList: [<client>]}]
+    findings: [RouteClosed haptic.io/route-policy, RouteClosed nginx.org/basic-auth-secret, RouteClosed on Service <namespace>/canary]
+    requests:
+      - {path: [/prefix, /foreign, /service], expect: 403}
+      - {path: [/protected, /served], expect: {backend: app}}

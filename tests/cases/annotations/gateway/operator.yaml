@@ -227,10 +227,11 @@ cases:
       - {<<: *tenant, name: unlimited, maxBodySize: 0}
       - {<<: *tenant, name: smaller, maxBodySize: 1k}
       - {<<: *tenant, name: invalid, maxBodySize: huge}
-    findings: [InvalidValue maxBodySize]
+    findings: [InvalidValue maxBodySize, RouteClosed]
     requests:
+      - {path: /invalid, expect: 403}
       - {path: [/larger, /unlimited], body: 2048}
-      - {path: [/larger, /unlimited, /invalid], body: 2049, expect: &too-large {status: 413, backend: none}}
+      - {path: [/larger, /unlimited], body: 2049, expect: &too-large {status: 413, backend: none}}
       - {path: [/larger, /unlimited], body: 2049, chunked: true, expect: *too-large}
       - {path: /smaller, body: 1025, expect: *too-large}
 

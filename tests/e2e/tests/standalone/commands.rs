@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use haptic_e2e::{CONFIG, CommandOutput, Shop, binary, builds, modules};
 use haptic_test_support::repository_path;
 
-fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
+pub(crate) fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     let newest = builds(&["3.4"]).remove(0);
     let mut command = Command::new(binary());
     command.args(arguments);

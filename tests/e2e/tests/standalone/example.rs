@@ -16,21 +16,23 @@ pub(crate) const ADMIN: &str = "admin:open-sesame";
 async fn admin_needs_the_password(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open_with_admin().await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    for admin in [Shop::curl, Shop::curl_tls].map(|curl| {
-        let shop = &shop;
-        move || curl(shop, "shop.localhost", "/admin")
-    }) {
-        assert_eq!(admin().send().await?.status, 401);
-        assert_eq!(admin().arguments(&["--user", "admin:wrong"]).send().await?.status, 401);
-        assert!(
-            admin()
-                .arguments(&["--user", ADMIN])
-                .send()
-                .await?
-                .served_by()
-                .is_some()
-        );
-    }
+    let redirect = shop.curl("shop.localhost", "/admin").send().await?;
+    assert_eq!(
+        (redirect.status, redirect.header("location")),
+        (308, Some("https://shop.localhost:8443/admin"))
+    );
+
+    let admin = || shop.curl_tls("shop.localhost", "/admin");
+    assert_eq!(admin().send().await?.status, 401);
+    assert_eq!(admin().arguments(&["--user", "admin:wrong"]).send().await?.status, 401);
+    assert!(
+        admin()
+            .arguments(&["--user", ADMIN])
+            .send()
+            .await?
+            .served_by()
+            .is_some()
+    );
     assert_eq!(haptic.lines_with(0, &["WARN"]), [""; 0]);
     Ok(())
 }

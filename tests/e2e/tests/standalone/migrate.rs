@@ -357,7 +357,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
             "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"], "backend_idle_seconds": 30,
             "max_header_bytes": 65536, "compression": { "enabled": true }, "minimum_tls_version": "TLSv1.3",
             "default_certificate": { "namespace": "edge", "name": "wildcard" }, "tls_passthrough": true,
-            "nginx_defaults": { "underscores_in_headers": true },
+            "nginx_defaults": { "underscores_in_headers": true, "forwarded_host": true },
             "trusted_proxy_headers": [
                 "X-Forwarded-User", "X-Forwarded-Email", "X-Forwarded-Groups", "X-Forwarded-Preferred-Username",
                 "X-Forwarded-Access-Token",

@@ -22,6 +22,7 @@ fn configuration(rules: &Value) -> Vec<Value> {
     let config = json!({
         "libraryRefs": libraries, "plugins": [{ "name": "route-rules" }],
         "validators": [{ "plugin": "route-rules", "routes": "v1", "annotations": ["*"], "mode": "Audit" }],
+        "extraContext": { "untrusted_tenants": false },
         "watchedResources": { "namespaces": { "apiVersion": "v1", "resources": "namespaces" } },
     });
     let plugin = json!({ "module": { "builtin": { "name": "route-rules" } }, "config": { "rules": rules } });

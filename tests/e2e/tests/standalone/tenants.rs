@@ -4,6 +4,7 @@
 mod bad_objects;
 mod fixtures;
 mod guards;
+mod hosts;
 mod ingress;
 mod limits;
 mod tls;

@@ -6,6 +6,8 @@ metadata:
   namespace: shop
   creationTimestamp: "2026-01-01T00:00:02Z"
   annotations:
+    # A password is requested only over HTTPS, because the host has a certificate.
+    haptic.rs/https-redirect-port: "8443"
     haptic.rs/basic-auth-secret: admin-users
 spec:
   ingressClassName: haptic

@@ -16,6 +16,7 @@ const INTRODUCTION: &str = "\
 Each section lists the keys of one library, without their prefix. If keys of two libraries set the same option, the one in the
 earlier section wins. [Annotations](../routing/annotations.md) explains the features and how to load the libraries.
 The key `haptic.rs/route-policy` sets no option itself, but [names RoutePolicies](../routing/route-policies.md#attaching-a-policy).
+The keys `haptic.rs/share-hosts-with` and `haptic.rs/move-hosts-from` concern [the owner of a host](../routing/access-control.md#hosts).
 
 A key is supported, and works as in the controller that defines it, unless it has one of the first three marks.
 

@@ -34,6 +34,7 @@ const MAX_REPETITIONS: u64 = 1000;
 const LINE: &str = r"[^\x00-\x1f\x7f]*";
 const URL: &str = r"(?:https?|\$scheme)://[^/\s]\S*";
 const NAMESPACE: &str = "(?:[a-z0-9-]{1,63}/)?";
+const CONFIG_MAP_KEY: &str = "[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?";
 const OCTET: &str = "(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])";
 const IPV6_NETWORK: &str = "[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?";
 const LABEL: &str = "[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
@@ -169,9 +170,10 @@ impl PolicyField {
             Form::Url => self.text(URL, MAX_TEMPLATE_CHARACTERS),
             Form::Location => self.text(&format!(r"{URL}|[/$]\S*"), MAX_TEMPLATE_CHARACTERS),
             Form::Secret => self.text(&format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}"), MAX_CHARACTERS),
-            Form::ConfigMap => self.text(
-                &format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}(?::[A-Za-z0-9._-]{{1,253}})?"),
-                MAX_CONFIG_MAP_CHARACTERS,
+            Form::ConfigMap => self.text(&format!("{NAMESPACE}{CONFIG_MAP_KEY}"), MAX_CONFIG_MAP_CHARACTERS),
+            Form::ConfigMaps => self.text(
+                &format!("{NAMESPACE}{CONFIG_MAP_KEY}(?:[ ,]+{NAMESPACE}{CONFIG_MAP_KEY})*"),
+                MAX_TEMPLATE_CHARACTERS,
             ),
             Form::Service => self.text(
                 &format!("{NAMESPACE}[a-z0-9-]{{1,63}}(?::[a-z0-9-]{{1,15}})?"),

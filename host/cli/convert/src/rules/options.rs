@@ -239,7 +239,7 @@ impl IngressConverter<'_> {
             None => {
                 _ = converted
                     .options
-                    .get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone())
+                    .get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone());
             }
         }
         let client_ca = converted.take_client_ca();
@@ -287,9 +287,13 @@ impl IngressConverter<'_> {
             filters.retain(|other| *other != filter);
             filters.push(filter);
             // The lists of all policies and annotations add up.
-            let has_more = |value: &Value| items(value).len() != items(&policy.spec()["denyList"]).len();
-            options.retain(|option, value| {
-                !own.contains(&option) || (option == OptionName::DenyList.as_str() && has_more(value))
+            let config_maps = text(&policy.spec()["denyListConfigMap"]).split([',', ' ']);
+            let config_map_count = config_maps.filter(|name| !name.is_empty()).count();
+            options.retain(|option, value| match OptionName::find(option) {
+                _ if !own.contains(&option) => true,
+                Some(OptionName::DenyList) => items(value).len() != items(&policy.spec()["denyList"]).len(),
+                Some(OptionName::DenyListConfigMap) => items(value).len() != config_map_count,
+                _ => false,
             });
             provided.extend(own.into_iter().map(str::to_owned));
         }

@@ -244,9 +244,9 @@
   when: {global:enable-real-ip: *on}
   unless: {global:use-forwarded-headers: *on, global:use-proxy-protocol: *on}
   harm: change
-  request: "GET http://<host><path> from a trusted proxy, with X-Forwarded-Proto: https or X-Forwarded-Host"
-  old: the headers are ignored
-  new: they set the scheme and the host
+  request: "GET http://<host><path> from a trusted proxy, with X-Forwarded-Proto: https"
+  old: the header is ignored
+  new: it sets the scheme
 - id: untrusted-proxy
   libraries: *nginx
   when: {global:use-forwarded-headers: *on, global:proxy-real-ip-cidr: .}
@@ -975,7 +975,7 @@
   harm: exposure
   request: GET https://<host><path> without a valid client certificate
   old: <key> of Ingress <other> verifies the clients of the whole host
-  new: this Ingress does not
+  new: this Ingress does not, because it is in another namespace or has its own keys
   hint: &copy if this Ingress relies on <key>, copy the annotation here
   reason: LessProtected
 - id: client-ca-of-host

@@ -343,7 +343,7 @@ fn invalid_calls(good: &Call) -> Vec<(String, bool, Call)> {
         }
     }
     add("nine extra arguments".to_owned(), true, &|call| {
-        call.positional.extend(vec![json!(1); 9])
+        call.positional.extend(vec![json!(1); 9]);
     });
     add("an argument `no_such_argument`".to_owned(), true, &|call| {
         call.named.insert("no_such_argument".to_owned(), json!(1));

@@ -171,7 +171,7 @@ fn reissues_certificate_with_wrong_names() {
 fn ca_with_lost_key_stays_trusted_until_everything_is_reissued() {
     let lost: [(&str, Lose); 3] = [
         ("ca.key is missing or invalid", |world| {
-            world.put(CertificateRole::Authority, "ca.key", "")
+            world.put(CertificateRole::Authority, "ca.key", "");
         }),
         ("ca.key does not match ca.crt", |world| {
             let other = world.entry(CertificateRole::Agent, "tls.key");

@@ -31,6 +31,8 @@ pub(crate) async fn restore<S: Storage>(
     let last_good = read(storage, Section::LastGood, &mut damaged).await?;
     let plugins = read(storage, Section::Plugins, &mut damaged).await?;
     let outdated = storage.index().outdated.clone();
+    // Only a release without decisions omits the whole section for its size.
+    let is_omitted = storage.index().parts.get(&Section::LastGood).is_some_and(Vec::is_empty);
     let unpack = move || {
         let files = |archive: &[u8]| decode(archive).unwrap_or_else(|_| FileSet::new());
         for file in files(&plugins).values() {
@@ -38,7 +40,8 @@ pub(crate) async fn restore<S: Storage>(
                 tracing::warn!(%error, "cannot restore a plugin's module; it is fetched again");
             }
         }
-        let last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
+        let mut last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
+        last_good.predates_decisions |= is_omitted;
         let objects = objects::from_files(&files(&config), &live);
         if objects.is_none() && !config.is_empty() {
             damaged.push("config".to_owned());

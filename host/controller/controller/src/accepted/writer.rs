@@ -143,11 +143,15 @@ impl RetainedConfigWriter {
             return Ok(None);
         };
         self.encoder = encoder;
-        let parts = self.within_limit(
+        let mut parts = self.within_limit(
             Section::LastGood,
             parts,
             "the last good certificates, objects and URL contents",
         );
+        if parts.is_empty() {
+            let decisions = last_good.only_decisions().to_files();
+            parts = archive::parts(&decisions.values().collect::<Vec<_>>());
+        }
         write(storage, &[(Section::LastGood, parts)]).await?;
         self.last_good = Some(last_good.clone());
         self.next_write = next_write(started);

@@ -24,13 +24,7 @@ pub(super) fn perform(state: &mut State, action: Action<'_>) -> Result<Value, Er
             lines,
             servers,
         } => backend(state, name, &keywords, lines, servers),
-        Action::EmitItem { collection, key } => {
-            let key = key.iter().map(String::as_str).collect();
-            values::emit(
-                collection.into(),
-                Kwargs::from_iter([("key", key), ("value", item(state))]),
-            )
-        }
+
         Action::KeepResources { snippet } => {
             let arguments = [snippet.into(), item(state)];
             function(state, "keep_resources").call(state, &arguments)
@@ -123,7 +117,7 @@ fn resolve(state: &mut State, items: Items<'_>) -> Result<Option<Value>, Error> 
             Ok(Some(objects.into()))
         }
         Items::Keys { collection } => values::collected_keys(Arc::from(collection), Rest(Vec::new())).map(Some),
-        Items::Contested { collection } => values::contested(Arc::from(collection)).map(Some),
+
         Items::Values(items) => convert(&items.into()).map(Some),
     }
 }

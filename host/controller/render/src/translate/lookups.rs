@@ -9,6 +9,7 @@ use minijinja::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    decisions::Decision,
     filters::dig,
     macro_result,
     resources::{Haproxy, Resources},
@@ -41,8 +42,16 @@ impl Query {
             )
         };
         Ok(match kind.as_str() {
-            "object" | "objects" if resource()?.is_undefined() => Value::from(()),
+            "object" | "object-keys" | "objects" if resource()?.is_undefined() => Value::from(()),
             "object" => dig(&resource()?.call_method(state, "get_single", key)?, path),
+            "object-keys" => {
+                let map = dig(&resource()?.call_method(state, "get_single", key)?, path);
+                map.try_iter()
+                    .into_iter()
+                    .flatten()
+                    .filter(|_| map.kind() == ValueKind::Map)
+                    .collect()
+            }
             "objects" => resource()?
                 .call_method(state, "fetch", key)?
                 .try_iter()?
@@ -55,6 +64,17 @@ impl Query {
             "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?
                 .len()
                 .into(),
+            "recall" => with(|session| session.memo.history.newest.decisions.get(name.as_str()).cloned())?.into(),
+            "predates-decisions" => with(|session| session.memo.history.newest.predates_decisions)?.into(),
+            "decide" => {
+                let value = key.first().and_then(Value::as_str).unwrap_or_default().into();
+                let decision = Decision {
+                    key: name.as_str().into(),
+                    value,
+                };
+                with(|session| session.frame().decision = Some(Box::new(decision)))?;
+                Value::from(())
+            }
             "is-watched" => (!resource()?.is_undefined()).into(),
             "is-blank" => with(|session| session.names.is_blank(name))?.into(),
             "item-list" => {

@@ -515,7 +515,7 @@ async fn reloads_drifted_worker_without_new_render() {
         state.audit = Some(WorkerAudit {
             differing,
             ..WorkerAudit::default()
-        })
+        });
     });
     fixture.bus.publish(Event::DriftPreventionTriggered {
         correlation: Correlation(0),

@@ -561,7 +561,7 @@ async fn overlapping_timeouts_delay_a_change_for_at_most_a_second() {
 
     for name in &names {
         assert_held(&mut watcher, || {
-            fs::remove_file(d.path(&format!("{name}.yaml"))).unwrap()
+            fs::remove_file(d.path(&format!("{name}.yaml"))).unwrap();
         })
         .await;
         tokio::time::advance(Duration::from_millis(50)).await;

@@ -37,11 +37,8 @@ struct ListProblem {
 
 /// Makes a later unit load the lists that the options name.
 pub(crate) fn request(translation: &mut Translation, options: &Options) {
-    for source in options
-        .allow_list_config_map
-        .iter()
-        .chain(&options.deny_list_config_map)
-    {
+    let denied = options.deny_list_config_map.iter().flatten();
+    for source in options.allow_list_config_map.iter().chain(denied) {
         REQUESTED.insert(translation, (source,));
     }
 }
@@ -61,13 +58,14 @@ pub(crate) fn resolve(
     options: &mut Options,
     loader: Loader,
 ) -> Result<bool> {
-    let sources = [
-        ("allow-list-config-map", &mut options.allow_list_config_map),
-        ("deny-list-config-map", &mut options.deny_list_config_map),
-    ];
+    let allowed = options.allow_list_config_map.iter_mut();
+    let denied = options.deny_list_config_map.iter_mut().flatten();
+    let sources = allowed
+        .map(|source| ("allow-list-config-map", source))
+        .chain(denied.map(|source| ("deny-list-config-map", source)));
+
     let mut is_resolved = true;
     for (option, source) in sources {
-        let Some(source) = source else { continue };
         if !references.may_read_config_map(translation, option, split(source).0, source)? {
             is_resolved = false;
             continue;

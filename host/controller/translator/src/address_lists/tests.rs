@@ -26,7 +26,12 @@ fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
         "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
         "server_timeout": null,
     });
-    let row = json!({ "form": if value.is_array() { "networks" } else { "config-map" }, "access": true });
+    let form = match option {
+        "allow-list-config-map" => "config-map",
+        "deny-list-config-map" => "config-maps",
+        _ => "networks",
+    };
+    let row = json!({ "form": form, "access": true });
     world[format!("tables  {option}")] = json!([{ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } }]);
     let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
     let input =

@@ -3,6 +3,8 @@
 use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
 
+use super::{Notation, tokens};
+
 fn merged(mut object: Value, fields: &Value) -> Value {
     object
         .as_object_mut()
@@ -23,6 +25,28 @@ fn warnings(translated: &Translated) -> usize {
 fn count_warnings(options: &Value) -> usize {
     let world = json!({ "first annotation-defaults": options });
     warnings(&translate(crate::checks::declare_defaults, &Value::Null, &world))
+}
+
+fn count_bypasses(options: &Value) -> usize {
+    let options = serde_json::from_value(options.clone()).unwrap();
+    usize::from(tokens::find_bypass(&options, Notation::Annotations).is_some())
+}
+
+#[test]
+fn a_token_needs_the_claims_that_the_login_parameters_request() {
+    for (parameters, claims, expected) in [
+        ("hd=shop.example", json!([]), 1),
+        ("hd=shop.example", json!([["hd", "shop.example"]]), 0),
+        ("prompt=login&acr_values=urn%3Aloa%3A2", json!([["groups", "staff"]]), 1),
+        ("acr_values=mfa", json!([["iss", null]]), 0),
+        ("acr_values=idp:github+tenant:shop&prompt=login", json!([]), 0),
+    ] {
+        let options = json!({
+            "oidc-issuer": "https://id.example", "oidc-login-parameters": parameters, "oidc-required-claims": claims,
+            "jwt-issuer": "https://id.example", "jwt-required-claims": claims,
+        });
+        assert_eq!(count_bypasses(&options), expected, "{options}");
+    }
 }
 
 #[test]
@@ -49,7 +73,7 @@ fn a_token_or_a_login_that_requires_less_than_the_other_is_reported() {
                 "oidc-issuer": "https://id.example", "oidc-required-claims": login,
                 "jwt-issuer": "https://id.example", "jwt-required-claims": token,
             });
-            assert_eq!(count_warnings(&options), expected, "{options}");
+            assert_eq!(count_bypasses(&options), expected, "{options}");
         }
     }
 }
@@ -61,7 +85,7 @@ fn a_login_with_a_rule_for_users_needs_no_scope() {
             "oidc-issuer": "https://id.example", "oidc-required-claims": login,
             "jwt-issuer": "https://id.example", "jwt-required-claims": [["groups", "staff"], ["scope", "orders"]],
         });
-        assert_eq!(count_warnings(&options), expected, "{options}");
+        assert_eq!(count_bypasses(&options), expected, "{options}");
     }
 }
 
@@ -83,7 +107,7 @@ fn a_token_of_a_tenant_that_cannot_log_in_is_reported() {
             "oidc-issuer": "https://id.example/organizations/v2.0", "oidc-tenants": ["a"], "oidc-required-claims": role,
             "jwt-issuer": issuers, "jwt-required-claims": claims,
         });
-        assert_eq!(count_warnings(&options), expected, "{options}");
+        assert_eq!(count_bypasses(&options), expected, "{options}");
     }
 }
 

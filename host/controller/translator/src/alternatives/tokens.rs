@@ -2,9 +2,10 @@
 
 use std::slice;
 
-use crate::translation::{Translation, distinct};
+use crate::translation::{Finding, Reason, distinct};
+use route_model::text;
 
-use super::{Notation, warn};
+use super::Notation;
 use crate::{
     checks::issuers,
     options::{ClaimValues, Options, RequiredClaim},
@@ -28,32 +29,46 @@ struct ClaimRequirements<'a> {
     required: &'a [RequiredClaim],
 }
 
-pub(crate) fn report(translation: &mut Translation, options: &Options, notation: Notation) {
-    let (Some(token_issuers), Some(login_issuer)) = (&options.jwt_issuer, &options.oidc_issuer) else {
-        return;
-    };
+/// A credential that skips a restriction of the other one, without a sign that this is intended.
+pub(crate) struct Bypass {
+    /// The option that enables the credential.
+    pub(crate) option: &'static str,
+    pub(crate) finding: Finding,
+}
+
+/// Returns the first bypass in the options of one object. It closes the object's routes.
+pub(crate) fn find_bypass(options: &Options, notation: Notation) -> Option<Bypass> {
+    let token_issuers = options.jwt_issuer.as_ref()?;
+    let login_issuer = options.oidc_issuer.as_ref()?;
     let token = ClaimRequirements::new(
         "a bearer token",
         "jwt-required-claims",
         options.jwt_required_claims.as_deref(),
     );
     let login = ClaimRequirements::new("a login", LOGIN_OPTION, options.oidc_required_claims.as_deref());
-    for (credential, other) in [(&token, &login), (&login, &token)] {
+    let requested = requested_claims(options.oidc_login_parameters.as_deref().unwrap_or_default());
+    let parameters = ClaimRequirements::new("a login", "oidc-login-parameters", Some(&requested));
+    for (option, credential, other, counterpart) in [
+        ("jwt-issuer", &token, &login, &login),
+        ("jwt-issuer", &token, &parameters, &login),
+        ("oidc-issuer", &login, &token, &token),
+    ] {
         let skipped = credential.skipped_claims(other).join(", ");
-        if !skipped.is_empty() && !credential.selects_other_clients(other) {
+        if !skipped.is_empty() && !credential.selects_other_clients(counterpart) {
             let own = notation.label(credential.option);
             let others = notation.label(other.option);
             let message = format!(
-                "{} is enough for access, and skips what {others} requires of {skipped}",
+                "{} would be enough for access, and skip what {others} requires of {skipped}",
                 credential.name
             );
             let hint =
                 format!("require the same in {own}, or add the claim `{ISSUER_CLAIM}` there if this is intended");
-            warn(translation, message, &hint);
+            let finding = Finding::error(Reason::WeakerAlternative, message, &hint);
+            return Some(Bypass { option, finding });
         }
     }
 
-    let Some(tenants) = &options.oidc_tenants else { return };
+    let tenants = options.oidc_tenants.as_ref()?;
     let is_listed = |issuer: &str| {
         issuer
             .split('/')
@@ -65,15 +80,32 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
         *issuer != login_issuer && !is_listed(issuer) && (has_tenants(issuer) || !token.selects_other_clients(&login))
     };
     let unlisted = issuers(token_issuers).into_iter().find(skips_tenants);
-    if let Some(issuer) = unlisted.filter(|_| !token.requires(ISSUER_CLAIM) && !token.requires(TENANT_CLAIM)) {
-        let [issuers, tenants, claims] =
-            ["jwt-issuer", "oidc-tenants", token.option].map(|option| notation.label(option));
-        let message =
-            format!("a bearer token of {issuer} is enough for access, but {tenants} does not list its tenant");
-        let hint =
-            format!("remove it from {issuers}, or add the claim `{ISSUER_CLAIM}` to {claims} if this is intended");
-        warn(translation, message, &hint);
+    let issuer = unlisted.filter(|_| !token.requires(ISSUER_CLAIM) && !token.requires(TENANT_CLAIM))?;
+    let [issuers, tenants, claims] = ["jwt-issuer", "oidc-tenants", token.option].map(|option| notation.label(option));
+    let message =
+        format!("a bearer token of {issuer} would be enough for access, but {tenants} does not list its tenant");
+    let hint = format!("remove it from {issuers}, or add the claim `{ISSUER_CLAIM}` to {claims} if this is intended");
+    Some(Bypass {
+        option: "jwt-issuer",
+        finding: Finding::error(Reason::WeakerAlternative, message, &hint),
+    })
+}
+
+/// Returns the claims with which the parameters of a login restrict its users.
+fn requested_claims(query: &str) -> Vec<RequiredClaim> {
+    // A value such as `idp:github` only selects a login page.
+    let is_level = |value: &str| !value.contains(':') || value.starts_with("urn:") || value.contains("://");
+    let mut claims = Vec::new();
+    for parameter in query.trim_start_matches('?').split('&') {
+        let (name, value) = parameter.split_once('=').unwrap_or_default();
+        let value = text::decode(&value.replace('+', " ")).unwrap_or_default();
+        match name {
+            "hd" if !value.is_empty() => claims.push(("hd".to_owned(), None)),
+            "acr_values" if value.split_whitespace().any(is_level) => claims.push(("acr".to_owned(), None)),
+            _ => {}
+        }
     }
+    claims
 }
 
 fn issuer_host(issuer: &str) -> Option<&str> {

@@ -6,6 +6,7 @@ use crate::translation::{FIX_ANNOTATION, Finding, Reason, to_text};
 use route_model::text;
 
 use super::{
+    invalid,
     reader::{excerpt, matches_ascii},
     spellings,
 };
@@ -15,7 +16,7 @@ const PREFIX: &str = "haptic.rs/";
 const BOOLEAN: &str = "true|false";
 const NAME: &str = "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?";
 const TIME: &str = "[0-9]{1,9}(?:us|ms|s|m|h|d)?";
-/// The annotations whose invalid values are skipped with a finding. An invalid value of any other fails the Ingress,
+/// The annotations whose invalid values only get a finding. An invalid value of any other fails the Ingress,
 /// because those decide how a backend is reached and trusted.
 const DISPENSABLE: [&str; 5] = [
     "https-redirect",
@@ -97,7 +98,7 @@ pub(crate) fn parse(annotations: &OptionMap) -> BasicSettings {
 }
 
 impl BasicSettings {
-    /// Returns the value if it is valid. Otherwise records a finding for a key in `DISPENSABLE`, or else
+    /// Returns the value that applies. For an invalid one, records a finding for a key in `DISPENSABLE`, or else
     /// `policy_error`.
     fn checked(&mut self, name: &str, value: String, pattern: &str) -> Option<String> {
         if is_valid(&value, pattern) {
@@ -119,7 +120,7 @@ impl BasicSettings {
         } else {
             self.policy_error.get_or_insert(finding);
         }
-        None
+        invalid::counts_as_true(name, &value).then(|| true.to_string())
     }
 
     fn read_backend(&mut self, given: impl Fn(&str) -> Option<String>) {

@@ -1,7 +1,7 @@
 //! The setting `default_annotations`.
 
-use crate::translation::{Collection, Result, Stop, Translation};
-use route_model::{AddressAction, Policy};
+use crate::translation::{Collection, Finding, Result, Stop, Translation};
+use route_model::{AddressAction, Policy, regex};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -23,7 +23,7 @@ pub(crate) const DEFAULT_OPTIONS: Collection<(), Options> = Collection::new("ann
 /// The default access control of routes, by whether the default authentication applies: `true` or `false`.
 pub(crate) const DEFAULT_ACCESS: Collection<(String,), DefaultAccess> = Collection::new("default-access");
 
-/// The access control that the defaults give the routes of Gateways.
+/// The access control that the defaults give the routes of Gateways and of `declare_route`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DefaultAccess {
@@ -32,6 +32,21 @@ pub(crate) struct DefaultAccess {
     pub(crate) needs_host: bool,
     pub(crate) has_checks: bool,
     pub(crate) policy: Policy,
+}
+
+/// Returns whether the defaults give an option this value, or a list with it.
+pub(crate) fn has_value(translation: &mut Translation, option: &str, value: &str) -> bool {
+    match DEFAULT_OPTIONS.find_field(translation, (), option) {
+        Some(Value::Array(items)) => items.iter().any(|item| item == value),
+        Some(default) => default == value,
+        None => false,
+    }
+}
+
+/// Returns whether a client could choose a server inside the cluster through `$host` in a URL of a route with these hosts.
+pub(crate) fn has_unsafe_host(hosts: &[String]) -> bool {
+    let is_internal = |host: &String| regex!(r"\.(?:svc|pod)(?:\.|$)|\.local$").is_match(host);
+    hosts.is_empty() || hosts.iter().any(|host| host.is_empty() || is_internal(host))
 }
 
 /// Emits the options of the defaults.
@@ -51,7 +66,7 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
         ));
     }
     if parsed.summary.closed {
-        let messages: Vec<_> = parsed.findings.iter().map(|finding| finding.message.as_str()).collect();
+        let messages: Vec<_> = parsed.findings.iter().map(Finding::message_with_hint).collect();
         let problem = format!(
             "spec.extraContext.default_annotations would close every route: {}",
             messages.join("; ")
@@ -63,7 +78,7 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
     Ok(())
 }
 
-/// Emits the access control for the routes of Gateways. Client certificates need a listener's own validation.
+/// Emits the access control for routes other than Ingresses. Client certificates need a listener's own validation.
 /// The item is `"true"` if the default authentication applies.
 pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
     let default_auth = item == "true";

@@ -5,7 +5,7 @@ use crate::translation::{Finding, Query, Result, Translation, to_text};
 use route_options::{Form, Key, OptionName, field_name, key_name};
 use serde_json::Value;
 
-use super::{forms::words, table::Table};
+use super::{forms::words, invalid, table::Table};
 use crate::options::OptionMap;
 
 pub(crate) const PREFIX: &str = "haptic.rs/";
@@ -17,7 +17,7 @@ pub(crate) struct ConvertedFields {
     pub(crate) annotations: OptionMap,
     /// The native table, with the rows of the annotations.
     pub(crate) tables: Vec<Table>,
-    /// Whether a field that may restrict access is unknown or has the wrong type.
+    /// Whether a field is unknown, or a restriction, limit or edit has the wrong type.
     pub(crate) is_closed: bool,
 }
 
@@ -37,13 +37,13 @@ pub(crate) fn is_same(annotation: &Value, field: &Value) -> bool {
     text == to_text(field) || Value::from(words(&text)) == *field
 }
 
-/// Returns one list with the words of an annotation and the items of a field.
-pub(crate) fn concatenate(annotation: &Value, items: &[Value]) -> Value {
-    words(&to_text(annotation))
-        .into_iter()
-        .map(Value::from)
-        .chain(items.iter().cloned())
-        .collect()
+/// Returns one list with the items of two values. Each is a list, or a text with separators.
+pub(crate) fn concatenate(earlier: &Value, later: &Value) -> Value {
+    let items = |value: &Value| match value {
+        Value::Array(items) => items.clone(),
+        text => words(&to_text(text)).into_iter().map(Value::from).collect(),
+    };
+    [items(earlier), items(later)].concat().into()
 }
 
 /// Reports and skips each field that the API server would have rejected.
@@ -86,7 +86,10 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
             Err(_) if value.is_null() && !key.access => {}
             Err(expected) => {
                 translation.warn(&Finding::invalid(format!("{path} must be {expected}"), FIX_FIELD).at(path));
-                converted.is_closed |= key.access;
+                converted.is_closed |= key.access || invalid::is_limit(&name) || invalid::is_edit(&name);
+                if invalid::counts_as_true(&name, &to_text(value)) {
+                    converted.annotations.insert(format!("{PREFIX}{name}"), true.into());
+                }
             }
         }
     }

@@ -17,6 +17,8 @@ use crate::options::Rate;
 
 /// HAProxy's limit for a period is lower, but a shared limit may be this long.
 const MAX_PERIOD_MS: u64 = 9999 * 3_600_000;
+/// The limit for the ConfigMaps of one option. A request searches the list of each.
+const MAX_CONFIG_MAPS: usize = 64;
 const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";
 /// The variables that the request engine expands, besides those for headers, cookies and query parameters.
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
@@ -69,6 +71,7 @@ fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput
         Form::IdentityHeader => text_if(check_forms::is_identity_header(text)),
         Form::Secret => json!(reference(text, &input.namespace, is_secret)),
         Form::ConfigMap => json!(reference(text, &input.namespace, is_config_map_key)),
+        Form::ConfigMaps => json!(config_maps(list, &input.namespace)),
         Form::Service => json!(reference(text, &input.namespace, is_service)),
         Form::Plugins => unreachable!("the reader parses plugins, because their YAML needs a lookup"),
     }
@@ -345,6 +348,18 @@ fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Opti
         Some((namespace, name)) => (is_lower_word(namespace, 1..=63, "-") && is_name(name)).then(|| text.to_owned()),
         None => is_name(text).then(|| format!("{own_namespace}/{text}")),
     }
+}
+
+fn config_maps(list: ListSource<'_>, own_namespace: &str) -> Option<Vec<String>> {
+    let names = list.words()?;
+    let references = names
+        .iter()
+        .map(|name| reference(name, own_namespace, is_config_map_key));
+    let mut references: Vec<_> = references.collect::<Option<_>>()?;
+    // Unlike `distinct`, this keeps keys that differ only in case.
+    references.sort();
+    references.dedup();
+    (1..=MAX_CONFIG_MAPS).contains(&references.len()).then_some(references)
 }
 
 fn is_secret(name: &str) -> bool {

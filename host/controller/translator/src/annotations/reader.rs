@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     AnnotationInput, Origin, ParseProgress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
-    nginx_snippets, spellings,
+    invalid, nginx_snippets, spellings,
     table::{Annotation, FinishStep, Table},
 };
 use crate::options::{Fields, Options, positive};
@@ -121,8 +121,10 @@ impl<'a> TableReader<'a> {
         } else {
             (format!("annotation {}{owner}", annotation.key), FIX_ANNOTATION)
         };
-        // An empty native restriction is more likely a failed substitution than a wish for none.
-        if (text.is_empty() && !(self.table.is_native() && key.access)) || key.harmless.contains(&text.to_lowercase()) {
+        let option = key.option.as_deref().unwrap_or(annotation.name);
+        // An empty native restriction or redirect is more likely a failed substitution than a wish for none.
+        let needs_value = self.table.is_native() && (key.access || invalid::counts_as_true(option, text));
+        if (text.is_empty() && !needs_value) || key.harmless.contains(&text.to_lowercase()) {
             // The value turns nothing on, so the key is accepted without setting an option.
         } else if key.class == Class::NoEffect || (key.service == "only" && service.is_none()) {
             self.progress.ignored.push(annotation.key.to_owned());
@@ -144,7 +146,12 @@ impl<'a> TableReader<'a> {
             }
             return Ok(());
         } else if let Some(expected) = self.set_option(annotation, key)? {
-            self.is_closed |= key.access;
+            // As in ingress-nginx, a controller's own default limit replaces an invalid one.
+            let lifts_limit = invalid::is_limit(option) && !self.table.defaults.contains_key(option);
+            self.is_closed |= key.access || lifts_limit || invalid::is_edit(option);
+            if invalid::counts_as_true(option, text) {
+                self.options.set(option, &Value::Bool(true))?;
+            }
             if is_reported && (is_policy || !key.basic) {
                 let shown = if may_hold_credentials(annotation.name, key) {
                     "***".to_owned()
@@ -217,6 +224,9 @@ impl<'a> TableReader<'a> {
         if value.is_null() {
             return Ok(Some(self.expected(key)));
         }
+        if let Some(name) = required_header(option, &value) {
+            return Ok(Some(format!("headers other than {name}, which cannot be removed")));
+        }
         let is_parameter = self.table.finish.is_some_and(|finish| match finish {
             FinishStep::IngressNginx => ingress_nginx::Parameters::is_known(option),
             FinishStep::Haproxytech => haproxytech::Parameters::is_known(option),
@@ -283,6 +293,16 @@ impl<'a> TableReader<'a> {
                 .to_owned()
         })
     }
+}
+
+/// Returns a header that an option would remove, although HTTP needs it.
+fn required_header<'v>(option: &str, value: &'v Value) -> Option<&'v str> {
+    if !["remove-request-headers", "remove-response-headers"].contains(&option) {
+        return None;
+    }
+
+    let mut names = value.as_array()?.iter().filter_map(Value::as_str);
+    names.find(|name| forms::is_in("content-length transfer-encoding host", &name.to_ascii_lowercase()))
 }
 
 /// Returns whether the value of a key can contain the value of a header.

@@ -1,243 +1,135 @@
-//! The annotations that no loaded library implements.
+//! Reports the annotations and labels of an Ingress that no loaded library implements.
 
-use crate::translation::{
-    Detail, Finding, Query, Reason, Result, Translation, annotation_field, controller_key_name,
-    policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
-    to_text,
+use serde_json::Value;
+
+use super::{
+    basic,
+    fields::PREFIX,
+    unenforced::{Protection, UnenforcedKeys, meant_name, name_under_similar_prefix, native_names},
 };
-use route_model::regex;
-use serde_json::json;
+use crate::{
+    ingress::owners::{MOVE_ANNOTATION, SHARE_ANNOTATION},
+    options::OptionMap,
+    translation::{Detail, Finding, Reason, Result, Translation, annotation_field, controller_key_name},
+};
 
-use super::{basic, restricting::restricts_in_go_haptic};
-use crate::options::{self, OptionMap};
+/// The keys with which other products name objects that may or may not restrict access.
+const FOREIGN_REFERENCES: [&str; 2] = ["traefik.ingress.kubernetes.io/router.middlewares", "konghq.com/plugins"];
 
-const ALLOW_LISTS: [&str; 5] = [
-    "whitelist-source-range",
-    "allowlist-source-range",
-    "whitelist",
-    "allowlist",
-    "allow-list",
-];
-/// The other keys of other controllers that restrict access.
-const FOREIGN_ACCESS: [&str; 10] = [
-    "denylist-source-range",
-    "blacklist",
-    "denylist",
-    "deny-list",
-    "auth-url",
-    "auth-type",
-    "auth-secret",
-    "auth-tls-secret",
-    "auth-tls-match-cn",
-    "client-ca",
-];
-
-/// The unhandled keys by category.
+/// Keys, each with its text for a message.
 #[derive(Default)]
-struct UnhandledKeys {
-    access: Vec<UnhandledKey>,
-    /// Access annotations under a similar prefix. They close nothing, because a user's snippet may enforce them.
-    misplaced: Vec<UnhandledKey>,
-    foreign: Vec<UnhandledKey>,
-    unknown: Vec<UnhandledKey>,
-}
+struct KeyList(Vec<(String, String)>);
 
-struct UnhandledKey {
-    key: String,
-    /// The key for a message, with a suggestion if it looks misspelt.
-    label: String,
-}
-
-/// Reports the keys that neither the tables have `handled` nor another library. Returns whether the routes must be closed.
-pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, handled: &[String]) -> Result<bool> {
+/// Reports the keys that neither the tables have `handled` nor another library. Returns whether the routes must be
+/// closed.
+pub(crate) fn report(
+    translation: &mut Translation,
+    annotations: &OptionMap,
+    labels: &Value,
+    handled: &[String],
+    protection: Protection,
+) -> Result<bool> {
     let claimed = translation.claimed_annotations()?;
     translation.spend_comparisons(annotations.len(), handled.len() + claimed.len())?;
+    let is_handled = |key: &str| {
+        basic::is_basic(key)
+            || [SHARE_ANNOTATION, MOVE_ANNOTATION].contains(&key)
+            || handled.iter().chain(&claimed).any(|known| known == key)
+    };
+    let unenforced = UnenforcedKeys::find(translation, annotations, labels, is_handled)?;
+    let closes = unenforced.report(translation, protection)?;
 
-    let mut found = UnhandledKeys::default();
+    let mut foreign = KeyList::default();
+    let mut unknown = KeyList::default();
     for key in annotations
         .keys()
-        .filter(|key| !handled.contains(key) && !claimed.contains(key))
+        .filter(|key| !is_handled(key) && !unenforced.has_annotation(key))
     {
-        let text = annotations.get(key).map(to_text).unwrap_or_default();
-        if let Some(name) = controller_key_name(key) {
-            found.add_foreign(translation, key, name, text.trim(), annotations)?;
-        } else if let Some(name) = key.strip_prefix("haptic.rs/").filter(|_| !basic::is_basic(key)) {
-            found.add_native(translation, key, name, text.trim())?;
-        } else if let Some(name) = name_under_similar_prefix(key) {
-            found.add_misplaced(translation, key, name, text.trim())?;
+        if controller_key_name(key).is_some() || FOREIGN_REFERENCES.contains(&key.as_str()) {
+            foreign.add(key, None);
+        } else if let Some(name) = key.strip_prefix(PREFIX) {
+            unknown.add(
+                key,
+                meant_name(translation, name)?.filter(|meant| meant != name).as_deref(),
+            );
+        } else if let Some(name) = name_under_similar_prefix(key)
+            // Other names may belong to the user's own templates.
+            && is_native_name(translation, name)?
+        {
+            unknown.add(key, Some(name));
         }
     }
-    let closes = !found.access.is_empty() && translation.setting::<String>("unenforced_access_control")? != "serve";
-    if let Some((keys, field)) = list(found.access) {
-        let (state, remedy, setting) = if closes {
-            (
-                "closed with 403",
-                "correct or remove the annotation, load a library that enforces it",
-                "serve",
-            )
-        } else {
-            (
-                "open to everybody",
-                "enforce access control in the application",
-                "close",
-            )
-        };
-        let message = format!("the routes are {state}, because no loaded library enforces {keys}");
-        let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
-        let reason = if closes {
-            Reason::InvalidValue
-        } else {
-            Reason::RouteUnprotected
-        };
-        translation.warn(
-            &Finding::warning(reason, message, &hint)
-                .at(field)
-                .with_detail(Detail::UnenforcedKeys)
-                .error_if(closes),
-        );
-    }
-    if let Some((keys, field)) = list(found.misplaced) {
-        let hint = "correct the prefix; if your own snippet reads the key, list it in the hook `handled-annotations`";
-        translation.warn(
-            &Finding::invalid(format!("the routes are not protected by {keys}"), hint)
-                .at(field)
-                .with_detail(Detail::UnenforcedKeys),
-        );
-    }
-    if let Some((keys, field)) = list(found.foreign) {
-        let message = format!("annotations of another ingress controller have no effect: {keys}");
-        let hint = "load the library for that controller, or remove them";
-        translation.warn(
-            &Finding::warning(Reason::TemplateWarning, message, hint)
-                .at(field)
-                .with_detail(Detail::ForeignKeys),
-        );
-    }
-    if let Some((keys, field)) = list(found.unknown) {
-        let hint = if native_names(translation)?.is_empty() {
-            let names = basic::names().collect::<Vec<_>>().join(", ");
-            format!("load the library annotations, or use one of haptic.rs/{names}")
-        } else {
-            "`haptic docs reference/annotations` lists the keys".to_owned()
-        };
-        translation.warn(
-            &Finding::warning(
-                Reason::InvalidValue,
-                format!("unknown annotations have no effect: {keys}"),
-                &hint,
-            )
-            .at(field)
-            .with_detail(Detail::UnknownKeys),
-        );
+
+    report_foreign(translation, foreign);
+    report_unknown(translation, unknown)?;
+    if !closes {
+        report_labels(translation, annotations, labels)?;
     }
     Ok(closes)
 }
 
-/// Returns the text that lists some keys, and the path of the first.
-fn list(mut keys: Vec<UnhandledKey>) -> Option<(String, String)> {
-    keys.sort_by_key(|key| key.label.to_ascii_lowercase());
-    let field = annotation_field(&keys.first()?.key);
-    let labels: Vec<_> = keys.into_iter().map(|key| key.label).collect();
-    Some((labels.join(", "), field))
+fn is_native_name(translation: &mut Translation, name: &str) -> Result<bool> {
+    Ok(basic::names().any(|known| known == name) || native_names(translation)?.iter().any(|known| known == name))
 }
 
-/// Returns the name in a key such as `haptic.io/allow-list`, `haptic/allow-list` or `haptic.rs.allow-list`.
-fn name_under_similar_prefix(key: &str) -> Option<&str> {
-    let prefix = regex!(r"^(?i:hap[tick]{2,4}\.rs[/.:_-]|haptic[.-]?[a-z]{0,3}/|rs\.haptic/)").find(key)?;
-    (prefix.as_str() != "haptic.rs/").then(|| &key[prefix.end()..])
-}
-
-fn native_names(translation: &mut Translation) -> Result<Vec<String>> {
-    translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))
-}
-
-fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Result<Option<String>> {
-    translation.get(Query::filter("closest_name", json!([name, candidates])))
-}
-
-impl UnhandledKey {
-    fn new(key: &str, label: String) -> Self {
-        Self {
-            key: key.to_owned(),
-            label,
-        }
+fn report_foreign(translation: &mut Translation, keys: KeyList) {
+    if let Some((keys, field)) = keys.describe() {
+        let message = format!("annotations of another ingress controller have no effect: {keys}");
+        let hint = "load the library for that controller, or remove them";
+        let finding = Finding::warning(Reason::TemplateWarning, message, hint);
+        translation.warn(&finding.at(field).with_detail(Detail::ForeignKeys));
     }
 }
 
-impl UnhandledKeys {
-    fn add_foreign(
-        &mut self,
-        translation: &mut Translation,
-        key: &str,
-        name: &str,
-        text: &str,
-        all: &OptionMap,
-    ) -> Result<()> {
-        let known = [&ALLOW_LISTS[..], &FOREIGN_ACCESS].concat();
-        let has_network = |wanted| text.split(',').any(|network| network.trim() == wanted);
-        let restricts = !text.is_empty()
-            && match name {
-                // cert-manager's solver allows every address.
-                _ if ALLOW_LISTS.contains(&name) => !(has_network("0.0.0.0/0") && has_network("::/0")),
-                "auth-tls-secret" | "auth-tls-verify-client" => {
-                    all.get(&key.replace("auth-tls-secret", "auth-tls-verify-client")) != Some(&json!("off"))
-                }
-                "enable-global-auth" => ["true", "t", "1"].contains(&&*text.to_lowercase()),
-                _ if name.ends_with("snippet") || name.starts_with("config-") => regex!(concat!(
-                    r"(?:^|[\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request\w*|",
-                    r"ssl_verify_client|access_by_lua\w*|(?:return|status)\s+4\d\d)(?:[\s;{]|$)"
-                ))
-                .is_match(text),
-                _ => name == "oauth" || FOREIGN_ACCESS.contains(&name) || restricts_in_go_haptic(key, text),
-            };
-        let may_be_misspelt = !restricts && !text.is_empty() && !known.contains(&name);
-        if restricts {
-            self.access.push(UnhandledKey::new(key, key.to_owned()));
-        } else if may_be_misspelt && let Some(meant) = closest(translation, name, &known)? {
-            let label = format!("{key} (did you mean {}?)", key.replace(name, &meant));
-            self.access.push(UnhandledKey::new(key, label));
-        } else {
-            self.foreign.push(UnhandledKey::new(key, key.to_owned()));
-        }
-        Ok(())
-    }
+fn report_unknown(translation: &mut Translation, keys: KeyList) -> Result<()> {
+    let Some((keys, field)) = keys.describe() else {
+        return Ok(());
+    };
+    let hint = if native_names(translation)?.is_empty() {
+        let names = basic::names().collect::<Vec<_>>().join(", ");
+        format!("load the library annotations, or use one of haptic.rs/{names}")
+    } else {
+        "`haptic docs reference/annotations` lists the keys".to_owned()
+    };
 
-    /// Adds a key only if its name is one of haptic's. Others may belong to the user's own templates.
-    fn add_misplaced(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
-        let label = format!("{key} (did you mean haptic.rs/{name}?)");
-        if !text.is_empty() && (name == POLICY_ANNOTATION || options::restricts(name, &json!(text))) {
-            self.misplaced.push(UnhandledKey::new(key, label));
-        } else if basic::names().any(|known| known == name)
-            || native_names(translation)?.iter().any(|known| known == name)
+    let finding = Finding::warning(
+        Reason::InvalidValue,
+        format!("unknown annotations have no effect: {keys}"),
+        &hint,
+    );
+    translation.warn(&finding.at(field).with_detail(Detail::UnknownKeys));
+    Ok(())
+}
+
+/// Reports haptic's annotations that are written as labels. Other labels may be selectors.
+fn report_labels(translation: &mut Translation, annotations: &OptionMap, labels: &Value) -> Result<()> {
+    for key in labels.as_object().into_iter().flat_map(OptionMap::keys) {
+        if let Some(name) = key.strip_prefix(PREFIX)
+            && !annotations.contains_key(key)
+            && is_native_name(translation, name)?
         {
-            self.unknown.push(UnhandledKey::new(key, label));
+            let message = format!("{key} is a label; only annotations have an effect");
+            let finding = Finding::warning(Reason::IgnoredAnnotation, message, "move it to metadata.annotations");
+            translation.warn(&finding.at(format!("metadata.labels['{key}']")));
         }
-        Ok(())
+    }
+    Ok(())
+}
+
+impl KeyList {
+    fn add(&mut self, key: &str, meant: Option<&str>) {
+        let text = match meant {
+            Some(name) => format!("{key} (did you mean {PREFIX}{name}?)"),
+            None => key.to_owned(),
+        };
+        self.0.push((key.to_owned(), text));
     }
 
-    fn add_native(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
-        let loaded = native_names(translation)?;
-        let names: Vec<String> = options::restricting_options().chain(loaded).collect();
-        let known: Vec<&str> = basic::names()
-            .chain([POLICY_ANNOTATION])
-            .chain(names.iter().map(String::as_str))
-            .collect();
-        let by_start = match name {
-            _ if regex!("^(?:allow|white)-?list").is_match(name) => Some("allow-list"),
-            _ if regex!("^(?:deny|black|block)-?list").is_match(name) => Some("deny-list"),
-            "auth-secret" | "basic-auth" => Some("basic-auth-secret"),
-            _ if names_a_policy(name) => Some(POLICY_ANNOTATION),
-            _ => None,
-        };
-        let meant = closest(translation, name, &known)?.or(by_start.map(str::to_owned));
-        let label = match &meant {
-            Some(meant) if meant != name => format!("{key} (did you mean haptic.rs/{meant}?)"),
-            _ => key.to_owned(),
-        };
-        let is_access =
-            |name: &str| name == POLICY_ANNOTATION || names_a_check(name) || options::restricts(name, &json!(text));
-        let restricts = !text.is_empty() && (names_a_check(name) || meant.as_deref().is_some_and(is_access));
-        if restricts { &mut self.access } else { &mut self.unknown }.push(UnhandledKey::new(key, label));
-        Ok(())
+    /// Returns the text that lists the keys, and the path of the first.
+    fn describe(mut self) -> Option<(String, String)> {
+        self.0.sort_by_key(|(_, text)| text.to_ascii_lowercase());
+        let field = annotation_field(&self.0.first()?.0);
+        let texts: Vec<_> = self.0.into_iter().map(|(_, text)| text).collect();
+        Some((texts.join(", "), field))
     }
 }

@@ -4,6 +4,7 @@ use crate::translation::{Finding, Query, Reason, Result, Stop, Translation, to_t
 use route_model::text;
 
 use super::{Backend, Outage, ServiceSpec};
+use crate::destinations;
 
 /// Qualifies a short name as a pod's DNS search list would, if it certainly names a Service, and warns if it only
 /// might. A Service in another namespace is not enough, because a tenant could then hijack a public name by creating
@@ -68,7 +69,37 @@ pub(super) fn check(translation: &mut Translation, backend: &Backend, host: &str
             "fix the Service",
         ));
     }
+    if !is_trusted(translation, backend, host)?
+        && let Some(finding) = destinations::check(translation, &backend.label(), host)?
+    {
+        translation.warn(&finding);
+        return Ok(Some(Outage("ExternalNameNotAllowed", finding.message)));
+    }
     Ok(None)
+}
+
+/// Returns whether a permitted name may lead to a private address: that of the operator's Service, or the name of a
+/// Service that has endpoints. Another ExternalName could lead anywhere.
+pub(super) fn is_trusted(translation: &mut Translation, backend: &Backend, host: &str) -> Result<bool> {
+    if translation.own_namespace()? == backend.namespace {
+        return Ok(true);
+    }
+
+    let settings = translation.value(Query::setting("external_names"));
+    let suffix = format!(".svc.{}", to_text(&settings["cluster_domain"]));
+    let mut labels = host
+        .strip_suffix(&suffix)
+        .into_iter()
+        .flat_map(|labels| labels.rsplit('.'));
+    let (Some(namespace), Some(name)) = (labels.next(), labels.next()) else {
+        return Ok(false);
+    };
+    if namespace != backend.namespace && settings["cross_namespace"] != true {
+        return Ok(false);
+    }
+
+    let spec = translation.value(Query::object("services", &[namespace, name]).field(&["spec"]));
+    Ok(!spec.is_null() && spec["type"] != "ExternalName")
 }
 
 fn is_valid(host: &str) -> bool {

@@ -12,7 +12,6 @@ use route_model::{Filters, Match, OuterPolicy, Target};
 
 use super::{CheckFamily, CheckOwner, DeclaredCheck};
 use crate::{
-    alternatives::{Notation, tokens},
     ingress::{parent_wildcard, target::TargetSettings},
     options::Options,
     policies::{self, filters::ReservedHeaders, outer},
@@ -71,7 +70,6 @@ impl IngressChecks {
         // The options also have the fields of the policies, which have declared their checks themselves.
         let declared: Vec<_> = own.iter().map(|check| check.stage.family()).collect();
         let options = options.only(|option| !CheckFamily::includes(&declared, option));
-        tokens::report(translation, &options, Notation::Annotations);
         let Some(annotated) = super::declare(translation, CheckOwner::Object(namespace, "Ingress", name), &options)?
         else {
             return Ok(None);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{CheckFamily, CheckStage, LimitFacts};
+use super::{CheckFamily, CheckStage, LimitFacts, open_issuers};
 use crate::options::{Options, Rate, is_on};
 
 const DEFAULT_SESSION_MILLISECONDS: u64 = 24 * 3_600_000;
@@ -92,12 +92,13 @@ pub(crate) fn find_problem(
             ),
         ));
     }
-    REQUIRED.iter().find_map(|(start, required)| {
+    let incomplete = REQUIRED.iter().find_map(|(start, required)| {
         let given = names.iter().find(|option| option.starts_with(start))?;
         let is_inherited = *required == "api-key-secret" && defaults.api_key_secret.is_some();
         (!has(required) && !is_inherited)
             .then(|| (given.clone(), format!("{} needs {}", label(given), label(required))))
-    })
+    });
+    incomplete.or_else(|| open_issuers::find_in_options(own, label))
 }
 
 /// Returns the checks of some options, in their order.

@@ -5,6 +5,7 @@ mod certificates;
 mod tests;
 mod validation;
 
+use crate::annotations::unenforced::{Protection, UnenforcedKeys};
 use crate::translation::{Collection, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
@@ -51,6 +52,9 @@ pub(crate) struct RouteParent {
     pub(crate) gateway: String,
     pub(crate) client: String,
     pub(crate) listeners: Vec<ParentListener>,
+    /// The keys of the object, and of its Gateway, that ask for access control.
+    #[serde(default, skip_serializing_if = "UnenforcedKeys::is_empty")]
+    pub(crate) unenforced: UnenforcedKeys,
 }
 
 /// A listener, reduced to the fields that decide whether a route attaches to it.
@@ -106,6 +110,7 @@ struct ObjectListeners<'a> {
     settings: &'a GatewaySettings,
     /// See [`ListenerSet::host_conflicts`].
     host_conflicts: Option<Vec<String>>,
+    unenforced: UnenforcedKeys,
 }
 
 pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
@@ -117,6 +122,8 @@ pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
     let owner = ListenerOwner::from_gateway(&metadata);
+    let unenforced = UnenforcedKeys::find_on_parent(translation, "Gateway", &metadata.namespace, &metadata.name)?;
+    unenforced.report(translation, Protection::Enforced)?;
     let settings = &input.settings;
     ObjectListeners {
         id,
@@ -125,6 +132,7 @@ pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput
         all: &spec.listeners,
         settings,
         host_conflicts: None,
+        unenforced,
     }
     .declare(translation)
 }
@@ -146,6 +154,18 @@ pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) ->
     let owner = ListenerOwner::from_set(&metadata);
     let settings = &input.settings;
     let host_conflicts = set.host_conflicts;
+
+    let mut unenforced =
+        UnenforcedKeys::find_on_parent(translation, "ListenerSet", &metadata.namespace, &metadata.name)?;
+    unenforced.report(translation, Protection::Enforced)?;
+    let (namespace, name) = set.gateway.split_once('/').unwrap_or_default();
+    unenforced.extend(&UnenforcedKeys::find_on_parent(
+        translation,
+        "Gateway",
+        namespace,
+        name,
+    )?);
+
     ObjectListeners {
         id: &set.gateway,
         gateway: &gateway,
@@ -153,6 +173,7 @@ pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) ->
         all: &spec.listeners,
         settings,
         host_conflicts,
+        unenforced,
     }
     .declare(translation)
 }
@@ -277,6 +298,7 @@ impl ObjectListeners<'_> {
             gateway: self.id.to_owned(),
             client: self.gateway.client.clone(),
             listeners: sections,
+            unenforced: self.unenforced.clone(),
         };
         PARENTS.emit(translation, self.owner.key(), &parent);
         REPORTS.emit(translation, self.owner.key(), &reports);

@@ -13,6 +13,7 @@ use crate::gateway::{
     objects::{GROUP, GatewayInput, Reference, items, read},
     permissions::Referrer,
 };
+use crate::policies::{STANDS_IN_FOR, admit_first_version};
 
 /// The BackendTLSPolicies, by namespace, Service and port name, which is empty for all ports.
 pub(super) const TLS_POLICIES: Collection<(String, String, String), BackendTlsPolicy> =
@@ -65,7 +66,10 @@ pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput)
     let well_known = &validation["wellKnownCACertificates"];
     let alternatives = &validation["subjectAltNames"];
     let verified = verified_name(&hostname, alternatives);
-    let problem = if !is_dns_name(&hostname) {
+    let problem = if let Some(original) = input.item["spec"][STANDS_IN_FOR].as_str() {
+        let message = format!("haptic cannot enforce {original}; correct the error that `haptic validate` reports");
+        Some(Problem(Reason::Invalid, message))
+    } else if !is_dns_name(&hostname) {
         invalid("validation.hostname must be a lower-case DNS name")
     } else if verified.is_none() {
         invalid("HAProxy cannot verify URIs or wildcards; add a full Hostname to subjectAltNames")
@@ -134,6 +138,10 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
     let Some(policy) = own.filter(|_| !gateways.is_empty()) else {
         return Ok(());
     };
+    if policy.problem.is_some() || policy.unresolved.is_some() {
+        admit_first_version(translation, &input.item);
+    }
+
     // The policy has no condition `Programmed`. A new CA needs a reload, until which HAProxy does not verify the backend.
     let phase = if problem.is_none() && policy.problem.is_none() {
         Phase::Deployed

@@ -22,6 +22,7 @@ use self::{
     matches::RuleMatch,
     settings::{Retry, RuleSettings, Timeouts},
 };
+use crate::annotations::unenforced::Protection;
 use crate::gateway::{conditions::Problem, objects::read, route::RouteScope};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -65,8 +66,8 @@ pub(crate) struct Rule {
 #[derive(Clone, Default)]
 pub(crate) struct CombinedFilters {
     pub(crate) filters: Filters,
-    /// The RoutePolicies of its `ExtensionRef` filters.
-    pub(crate) policies: Vec<String>,
+    /// The RoutePolicies of the `ExtensionRef` filters: those of the rule, and then those of the backend.
+    pub(crate) policies: Vec<Vec<String>>,
     /// The policy options derived from other fields of the rule, such as `sessionPersistence`.
     pub(crate) options: Map<String, Value>,
     /// The access control of each of its `ExternalAuth` filters.
@@ -280,6 +281,14 @@ impl RuleTranslator<'_, '_, '_> {
             &self.output.matches,
             backend,
         )?;
+        if effect.closed.is_none() {
+            let is_protected =
+                !filtered.access_controls.is_empty() || effect.targets.iter().all(Target::restricts_access);
+            effect.closed =
+                self.scope
+                    .find_unenforced(self.translation, backend, Protection::enforced_if(is_protected))?;
+        }
+
         self.output.is_restricted |= effect.is_restricted;
         self.output.has_access_control |= effect.is_restricted;
         for _ in &effect.callbacks {
@@ -335,6 +344,7 @@ impl RuleTranslator<'_, '_, '_> {
     }
 
     fn filters(&mut self, listed: &[Value], mut filtered: CombinedFilters) -> Result<CombinedFilters> {
+        filtered.policies.push(Vec::new());
         for filter in listed {
             self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"]
                 .iter()
@@ -356,7 +366,11 @@ impl RuleTranslator<'_, '_, '_> {
 
         match (filter.kind.as_str(), &filter.request_mirror, &filter.external_auth) {
             ("ExtensionRef", ..) => match self.scope.find_policy(self.translation, &filter.extension_ref)? {
-                Ok(name) => filtered.policies.push(name),
+                Ok(name) => filtered
+                    .policies
+                    .last_mut()
+                    .expect("each list of filters has an item")
+                    .push(name),
                 Err(problem) if problem.0 == Reason::InvalidKind => {
                     self.fail(&problem.1);
                     self.report_unresolved(&problem);

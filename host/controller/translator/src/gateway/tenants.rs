@@ -145,7 +145,7 @@ pub(crate) fn competes_with_ingresses(
 fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bool) -> Result<Option<String>> {
     let mut owner = None;
     if is_shared && !name.is_empty() {
-        owner = OWNERS.first(translation, (name,))?;
+        owner = OWNERS.first(translation, (name,))?.map(|owner| owner.namespace);
     }
     Ok(owner.or(ClaimPhase::FINAL
         .for_gateway(gateway)

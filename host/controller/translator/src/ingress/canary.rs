@@ -11,6 +11,7 @@ use super::{
     facts::{HostFact, NamespaceHosts},
     summary::{IngressSummary, SUMMARIES},
 };
+use crate::annotations::unenforced::{Protection, UnenforcedKeys};
 use crate::options::{CertificateMode, Options, Satisfy};
 
 /// The options that a canary's backend does not take from the main Ingress.
@@ -50,6 +51,10 @@ pub(super) fn publish_paths(
             );
             let hint = "move those annotations to the main Ingress";
             translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, hint));
+            continue;
+        }
+        let keys = UnenforcedKeys::find_on_service(translation, "Ingress", &metadata.namespace, &service.name)?;
+        if keys.report(translation, Protection::enforced_if(summary.protected))? {
             continue;
         }
         let options = summary.options.clone().unwrap_or_default();

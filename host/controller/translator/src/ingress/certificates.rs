@@ -8,7 +8,7 @@ use crate::translation::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Spec, facts::NamespaceHosts, parent_wildcard};
+use super::{Spec, facts::NamespaceHosts, owners, parent_wildcard};
 
 /// The hosts with a client CA, by the wildcard directly above them.
 pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingress-ca-hosts");
@@ -62,6 +62,19 @@ pub(crate) fn entries(
     if let Some(spec) = &spec {
         let candidates = spec.count_certificate_hosts() + names.len() + subjects.len();
         translation.spend_comparisons(spec.hosts().count() + extra_hosts.len(), candidates)?;
+    }
+
+    // An entry without hosts has the names in its certificate, which no Ingress has claimed.
+    let listed: Vec<&str> = spec
+        .iter()
+        .flat_map(Spec::certificates)
+        .flat_map(|(_, hosts)| hosts)
+        .collect();
+    if spec.is_some() && !names.is_empty() {
+        remove_foreign_names(translation, &metadata.namespace, &listed, &mut names)?;
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
     }
 
     let covered: Vec<_> = spec
@@ -118,6 +131,40 @@ pub(crate) fn entries(
     Ok(entries)
 }
 
+fn remove_foreign_names(
+    translation: &mut Translation,
+    namespace: &str,
+    listed: &[&str],
+    names: &mut Vec<String>,
+) -> Result<()> {
+    for name in std::mem::take(names) {
+        if listed.contains(&name.as_str()) || owners::may_certify(translation, namespace, &name)? {
+            names.push(name);
+        } else {
+            let message = format!("the certificate is not used for {name}, which belongs to another namespace");
+            translation.warn(&Finding::warning(
+                Reason::RouteConflict,
+                message,
+                "list its hosts in spec.tls",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the certificate of the setting `default_certificate` has a name.
+pub(super) fn is_name_of_default(translation: &mut Translation, name: &str) -> Result<bool> {
+    Ok(read_default(translation)?.is_some_and(|default| default.names.iter().any(|own| own == name)))
+}
+
+fn read_default(translation: &mut Translation) -> Result<Option<Certificate>> {
+    let setting = translation.value(Query::setting("default_certificate"));
+    let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {
+        return Ok(None);
+    };
+    translation.get(Query::certificate("the default certificate", namespace, name))
+}
+
 /// Removes the names that this certificate does not cover but the default certificate does, so that they get the
 /// default one, as in ingress-nginx.
 fn leave_to_default(
@@ -131,13 +178,9 @@ fn leave_to_default(
     if !names.iter().any(is_foreign) {
         return Ok(());
     }
-    let setting = translation.value(Query::setting("default_certificate"));
-    let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {
+    let Some(default) = read_default(translation)? else {
         return Ok(());
     };
-    let default: Option<Certificate> =
-        translation.get(Query::certificate("the default certificate", namespace, name))?;
-    let Some(default) = default else { return Ok(()) };
     for name in std::mem::take(names) {
         let is_left = is_foreign(&name) && is_valid_for(&default.names, &name);
         if !is_left || hosts.facts(translation, &name)?.client_ca().is_some() {

@@ -9,7 +9,7 @@ use super::{
     Rule, Spec,
     facts::NamespaceHosts,
     guards::{CloseCondition, IngressPathCloser, closed_routes, has_restriction},
-    owners::OWNERS,
+    owners,
     summary::SUMMARIES,
 };
 use crate::{
@@ -81,17 +81,13 @@ fn close_paths(
     }
 
     // Only the owner of a host may claim its paths.
-    if translation.setting("untrusted_tenants")? {
-        rules.retain(|rule| {
-            let is_owner = OWNERS
-                .find(translation, (rule.host(),))
-                .is_some_and(|owner| owner == namespace);
-            if !is_owner {
-                close_host(translation, namespace, rule.host());
-            }
-            is_owner
-        });
-    }
+    rules.retain(|rule| {
+        let is_own = owners::may_use(translation, namespace, rule.host()).unwrap_or_default();
+        if !is_own {
+            close_host(translation, namespace, rule.host());
+        }
+        is_own
+    });
     if rules.is_empty() {
         return Ok(());
     }
@@ -181,8 +177,7 @@ mod tests {
     fn an_untrusted_tenant_claims_no_path_of_a_foreign_host() {
         let closed = close_with(&json!({
             "first ingress-options shop web guarded": true,
-            "setting untrusted_tenants": true,
-            "first ingress-host-owners a.test": "other",
+            "first ingress-host-owners a.test": { "namespace": "other" },
         }));
 
         assert_eq!(

@@ -5,9 +5,6 @@ mod outline;
 mod routes;
 mod tls;
 
-use std::collections::BTreeMap;
-
-use haptic_model::translation::Action;
 use serde_json::json;
 
 use self::{
@@ -18,37 +15,35 @@ use super::{
     Ingress, Spec,
     facts::NamespaceHosts,
     guards::{CloseCondition, IngressPathCloser, closed_routes},
-    owners, plan, sharing,
+    owners, plan,
 };
 use crate::{
-    annotations::labels,
+    annotations::unenforced::has_known_prefix,
     backends::rules::BackendRules,
     entries::Encoder,
+    isolation::Isolation,
     policies::ingress::{AppliedPolicies, Reporting},
-    translation::{Collection, Metadata, Result, Translation},
+    translation::{Result, Translation},
 };
-
-/// The aliases and redirecting names of each Ingress, by its namespace and name.
-pub(super) const EXTRA_HOSTS: Collection<(String, String), String> = Collection::new("_ingress-extra-hosts");
-
-/// The Ingresses by the keys of their hosts, to find those that several namespaces share.
-pub(crate) const HOST_USERS: &str = "_ingress-host-users";
 
 pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result<()> {
     let Ingress {
         mut metadata,
         spec: mut given_spec,
     } = ingress;
-    let untrusted_tenants: bool = translation.setting("untrusted_tenants")?;
-    if untrusted_tenants {
-        given_spec = owners::remove_foreign_hosts(translation, &metadata, &given_spec)?;
+    let isolation = Isolation::read(translation)?;
+    let mut spec = Spec::read(&given_spec)?;
+    if isolation != Isolation::Off
+        && let Some(own) = owners::foreign::remove(translation, &metadata, &given_spec, &spec, isolation)?
+    {
+        spec = Spec::read(&own)?;
+        given_spec = own;
     }
-    let spec = &Spec::read(&given_spec)?;
+    let spec = &spec;
 
-    labels::report(translation, &metadata)?;
     let own_annotations = metadata.take_annotations();
     let metadata = &metadata;
-    let has_annotations = !own_annotations.is_empty();
+    let has_annotations = !own_annotations.is_empty() || metadata.label_keys().any(has_known_prefix);
     let policies = AppliedPolicies::read(translation, metadata, own_annotations, Reporting::Findings)?;
 
     let has_facts = translation.count_vocabularies()? > 0;
@@ -68,13 +63,13 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
 
     let allowed = AllowedFeatures {
         passthrough: translation.setting("tls_passthrough")?,
-        directives: !untrusted_tenants,
+        directives: isolation != Isolation::Strict,
     };
     let has_options = has_annotations || policies.exist || hosts.has_facts() || translation.has_options_for_all()?;
     let mut applied = AppliedAnnotations::default();
     if has_options {
         let annotations = IngressAnnotations::read(translation, metadata, &closer, &policies)?;
-        applied = annotations.apply(translation, &closer, allowed)?;
+        applied = annotations.apply(translation, &metadata.labels, &closer, allowed)?;
     }
 
     let needs_outline: bool = translation.setting("_ingress_outlines")?;
@@ -85,13 +80,17 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
             .map(plan::PlanContext::keep_options)
             .unwrap_or_default()
     });
+    let may_serve_unknown_hosts = has_options
+        && isolation != Isolation::Strict
+        && spec.has_default_backend()
+        && owners::may_use(translation, &metadata.namespace, "")?;
     let mut plan = plan::build(
         translation,
         metadata,
         spec,
         hosts,
         applied.context.take(),
-        allowed.directives,
+        may_serve_unknown_hosts,
     )?;
     if applied.is_closed && plan.annotated.is_none() {
         closer.close(translation, CloseCondition::Now)?;
@@ -111,15 +110,18 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         .as_mut()
         .map(|annotated| std::mem::take(&mut annotated.extra_hosts));
     let extra_hosts = extra_hosts.unwrap_or_default();
-    if !untrusted_tenants && !applied.is_canary {
-        publish_hosts(translation, metadata, spec, &extra_hosts)?;
-    }
 
     let mut routes = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(closer.normalize_paths));
     routes.add_plan(translation, plan)?;
     if let Some(backend) = &applied.passthrough {
         tls::report_unused(translation, spec, closer.annotations);
-        routes.add_passthrough(spec, backend);
+        let mut is_closed = false;
+        for path in spec.paths() {
+            is_closed |= routes.is_closed_by_service(translation, &path.backend)?;
+        }
+        if !is_closed {
+            routes.add_passthrough(spec, backend);
+        }
     } else if allowed.passthrough && !applied.is_canary {
         tls::claim_connections(translation, spec);
     }
@@ -132,25 +134,6 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     routes.declare(translation)?;
     for certificate in &certificates {
         certificate.declare(translation, &given_spec, &extra_hosts, &applied)?;
-    }
-    Ok(())
-}
-
-/// Emits the hosts of an Ingress, so that later stages can compare it with other namespaces' Ingresses for them.
-fn publish_hosts(
-    translation: &mut Translation,
-    metadata: &Metadata,
-    spec: &Spec,
-    extra_hosts: &BTreeMap<String, String>,
-) -> Result<()> {
-    for key in &sharing::host_keys(spec, extra_hosts.keys()) {
-        translation.perform(Action::EmitItem {
-            collection: HOST_USERS,
-            key,
-        })?;
-    }
-    for host in extra_hosts.keys() {
-        EXTRA_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), host);
     }
     Ok(())
 }

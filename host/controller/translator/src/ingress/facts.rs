@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Collection, Metadata, Result, Translation};
+use crate::translation::{Collection, Metadata, Result, Translation, controller_key_name};
 use route_model::text;
+use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
     parent_wildcard,
     references::References,
 };
-use crate::options::Options;
+use crate::options::{CertificateMode, OptionMap, Options};
 
 /// The facts about hosts, by namespace and host.
 const HOST_FACTS: Collection<(String, String), HostFact> = Collection::new("ingress-hosts");
@@ -31,6 +32,8 @@ pub(super) enum HostFact {
     Alias(String),
     /// The Secret that verifies its clients.
     Ca(String),
+    /// The options with which all its paths require client certificates. They have no CA if one of them is invalid.
+    Requirement(Box<Options>),
     Canary(Box<CanaryPath>),
 }
 
@@ -89,6 +92,38 @@ pub(super) fn publish(
     Ok(())
 }
 
+/// Emits the options for client certificates if another controller's key sets them, because those controllers apply
+/// them to the whole host.
+pub(super) fn publish_client_requirement(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    options: &Options,
+    annotations: &OptionMap,
+) {
+    let has_key = |name: &str| {
+        let mut set = annotations
+            .iter()
+            .filter(|(_, value)| value.as_str().is_none_or(|text| !text.trim().is_empty()));
+        set.any(|(key, _)| controller_key_name(key) == Some(name))
+    };
+    if !has_key("auth-tls-secret")
+        || annotations.contains_key("haptic.rs/client-ca-secret")
+        || options.client_certificate == Some(CertificateMode::Off)
+    {
+        return;
+    }
+
+    let mut required = options.only(|name| OptionGroup::ClientCertificate.contains(name));
+    if has_key("auth-tls-match-cn") && required.client_subject_pattern.is_none() {
+        required.client_ca_secret = None;
+    }
+    let fact = HostFact::Requirement(Box::new(required));
+    for host in spec.served_hosts().iter().filter(|host| !host.is_empty()) {
+        fact.emit(translation, &metadata.namespace, host);
+    }
+}
+
 // === impl HostFact ===
 
 impl HostFact {
@@ -128,6 +163,13 @@ impl HostFacts {
         })
     }
 
+    pub(super) fn client_requirement(&self) -> Option<&Options> {
+        self.0.iter().find_map(|fact| match fact {
+            HostFact::Requirement(options) => Some(&**options),
+            _ => None,
+        })
+    }
+
     pub(super) fn canary(&self, path: &str) -> Option<&CanaryPath> {
         self.0.iter().find_map(|fact| match fact {
             HostFact::Canary(canary_path) if canary_path.path == path => Some(&**canary_path),
@@ -159,6 +201,10 @@ impl<'a> NamespaceHosts<'a> {
         }
     }
 
+    pub(super) fn any_requires_clients(&self) -> bool {
+        self.known.values().any(|facts| facts.client_requirement().is_some())
+    }
+
     pub(super) fn any_needs_policy(&self) -> bool {
         self.known.values().any(HostFacts::need_policy)
     }
@@ -181,7 +227,7 @@ impl<'a> NamespaceHosts<'a> {
     /// Returns whether no rule of the namespace has the name, and no other namespace owns it.
     pub(super) fn is_available(&self, translation: &mut Translation, host: &str) -> Result<bool> {
         let owner = OWNERS.first(translation, (host,))?;
-        Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner == self.namespace))
+        Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner.admits(self.namespace)))
     }
 
     pub(super) fn filter_available(

@@ -1,227 +1,240 @@
-//! Gives each host name to one namespace, for the setting `untrusted_tenants`. The empty name stands for rules without
-//! a host.
+//! Gives each host name on the ports of the Ingresses to one namespace. The empty name stands for rules without a host.
+//!
+//! Each Ingress [claims](claim) its names, [`decision`] selects their owners, and [`foreign`] removes the names of
+//! other namespaces from the Ingress.
 
-use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, non_empty, parse};
+pub(crate) mod decision;
+pub(super) mod foreign;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::{Ingress, Spec, Tls, parent_wildcard, redirects::www_counterpart, summary::SUMMARIES};
-use crate::options::{OptionMap, Options, is_on};
+use super::{Ingress, Spec, parent_wildcard, redirects::www_counterpart, summary::SUMMARIES};
+use crate::{
+    isolation::Isolation,
+    options::{Options, is_on},
+    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Result, Translation, to_text},
+};
 
-/// The claims of Ingresses and of routes on the shared ports, by host name.
+/// The annotation with the namespaces that may use the hosts of an Ingress too.
+pub(crate) const SHARE_ANNOTATION: &str = "haptic.rs/share-hosts-with";
+/// The annotation with the namespace that is about to give up the hosts of an Ingress.
+pub(crate) const MOVE_ANNOTATION: &str = "haptic.rs/move-hosts-from";
+
+/// The claims of Ingresses and of routes on the shared ports, by name.
 pub(crate) const CLAIMS: Collection<(String,), Claim> = Collection::new("ingress-host-claims");
 
-/// The claims of routes to wildcards, by wildcard and namespace.
-pub(crate) const DOMAIN_CLAIMS: Collection<(String, String), Claim> = Collection::new("_ingress-domain-claims");
+/// The set of the claimed names that stand for several hosts.
+pub(crate) const WIDE_NAMES: Collection<(String,), bool> = Collection::new("_ingress-wide-names");
 
-/// The sorted host names that each Ingress claims, by its namespace and name.
+/// The values of [`SHARE_ANNOTATION`], by name and by the namespace that has the annotation.
+const SHARES: Collection<(String, String), Vec<String>> = Collection::new("_ingress-host-shares");
+
+/// The sorted names that each Ingress claims, by its namespace and name.
 pub(crate) const CLAIMED_HOSTS: Collection<(String, String), Vec<String>> = Collection::new("ingress-claimed-hosts");
 
-/// The namespace that owns each claimed host name, by that name.
-pub(crate) const OWNERS: Collection<(String,), String> = Collection::new("ingress-host-owners");
+/// The owner of each claimed name, by that name.
+pub(crate) const OWNERS: Collection<(String,), HostOwner> = Collection::new("ingress-host-owners");
 
-/// The claim of an object to a host name.
-#[derive(Serialize, Deserialize)]
+/// The start of the name for a wildcard's certificate. Many namespaces have a copy of one, so it claims no host.
+const CERTIFICATE_PREFIX: &str = "tls:";
+const MAX_SHARES: usize = 256;
+
+/// The claim of an object to a name.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Claim {
     namespace: String,
     age: String,
-    /// Whether the Ingress handles the requests that no path matches.
-    has_default: bool,
+    kind: ClaimKind,
+    /// Whether the Ingress has a certificate for the name.
+    has_certificate: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum ClaimKind {
+    /// An Ingress has paths or a certificate for the name.
+    #[default]
+    Paths,
+    /// It also handles the requests that no path matches.
+    Whole,
+    /// Its default backend gets unknown hosts, unless another namespace has rules without a host.
+    Fallback,
+    Route,
+}
+
+/// The namespaces that use a name.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HostOwner {
+    pub(crate) namespace: String,
+    /// The other namespaces that claim the name and may use it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    guests: Vec<String>,
+    /// Whether a Gateway's `allowedRoutes` decide which routes have the name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) admits_routes: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_certificate: bool,
 }
 
 pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
-    let spec = Spec::read(&spec)?;
-    let options: Option<Options> =
-        SUMMARIES.first_field(translation, (&metadata.namespace, &metadata.name), "options")?;
-    let options = options.unwrap_or_default();
+    // The Ingress's own unit reports the error.
+    let Ok(spec) = Spec::read(&spec) else {
+        return Ok(());
+    };
+    let key = (&metadata.namespace, &metadata.name);
+    let options: Options = SUMMARIES.first_field(translation, key, "options")?.unwrap_or_default();
+    let isolation = Isolation::read(translation)?;
+    translation.spend_names(spec.count_certificate_hosts())?;
 
+    let claims = list_claims(&Claim::new(&metadata), &spec, options, isolation);
+    let shares = read_shares(translation, &metadata);
+    for (name, claim) in &claims {
+        claim.emit(translation, name);
+        if !shares.is_empty() {
+            SHARES.emit(translation, (name, &metadata.namespace), &shares);
+        }
+    }
+
+    let names = claims
+        .into_iter()
+        .filter(|(_, claim)| claim.kind != ClaimKind::Fallback)
+        .map(|(name, _)| name);
+    CLAIMED_HOSTS.emit(translation, key, &names.collect::<Vec<_>>());
+    Ok(())
+}
+
+fn list_claims(plain: &Claim, spec: &Spec, options: Options, isolation: Isolation) -> BTreeMap<String, Claim> {
+    let with_kind = |kind| Claim { kind, ..plain.clone() };
     let hosts = spec.served_hosts();
-    let mut redirected = options.redirect_from.unwrap_or_default();
-    redirected.extend(
-        hosts
-            .iter()
-            .filter(|host| is_on(options.www_redirect) && !host.is_empty())
-            .map(|host| www_counterpart(host)),
-    );
+    let mut claims = BTreeMap::new();
+    if is_on(options.default_backend_for_all) && spec.has_default_backend() && isolation == Isolation::Default {
+        claims.insert(String::new(), with_kind(ClaimKind::Fallback));
+    }
+
+    for alias in options.host_aliases.unwrap_or_default() {
+        claims.insert(alias, plain.clone());
+    }
     let serves_whole_hosts = !spec.default_backend.is_null() || is_on(options.like_nginx);
-    let with_tls = spec
-        .tls
-        .iter()
-        .flatten()
-        .flat_map(Tls::hosts)
-        .map(str::to_owned)
-        .collect();
-    let mut names = [
-        hosts.clone(),
-        redirected.clone(),
-        options.host_aliases.unwrap_or_default(),
-        with_tls,
-    ]
-    .concat();
-    names.sort();
-    names.dedup();
-    translation.spend_comparisons(names.len(), redirected.len() + hosts.len())?;
-    for name in &names {
-        let has_default = redirected.contains(name) || (serves_whole_hosts && hosts.contains(name));
-        CLAIMS.emit(
-            translation,
-            (name,),
-            &Claim {
-                has_default,
-                ..Claim::new(&metadata)
-            },
+    for host in &hosts {
+        let kind = if serves_whole_hosts {
+            ClaimKind::Whole
+        } else {
+            ClaimKind::Paths
+        };
+        claims.insert(host.clone(), with_kind(kind));
+    }
+
+    let mut redirected = options.redirect_from.unwrap_or_default();
+    if is_on(options.www_redirect) {
+        redirected.extend(
+            hosts
+                .iter()
+                .filter(|host| !host.is_empty())
+                .map(|host| www_counterpart(host)),
         );
     }
-    CLAIMED_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), &names);
-    Ok(())
+    for name in redirected {
+        claims.entry(name).or_insert_with(|| with_kind(ClaimKind::Whole));
+    }
+
+    for host in spec.certificates().flat_map(|(_, hosts)| hosts) {
+        let claim = claims
+            .entry(certificate_name(host, isolation))
+            .or_insert_with(|| plain.clone());
+        claim.has_certificate = true;
+    }
+    claims
 }
 
-/// Emits the namespace that owns a host name. The oldest claim wins, whether it is for the name or for a wildcard that
-/// covers it.
-pub(crate) fn decide_owner(translation: &mut Translation, key: Value) -> Result<()> {
-    let (host,): (String,) = parse(&key)?;
-    let wildcard = if host.is_empty() || host.starts_with('.') {
-        host.clone()
-    } else {
-        parent_wildcard(&host)
+/// Returns the name that a certificate for a host claims.
+fn certificate_name(host: &str, isolation: Isolation) -> String {
+    if host.starts_with('*') && isolation == Isolation::Default {
+        return [CERTIFICATE_PREFIX, host].concat();
+    }
+    host.to_owned()
+}
+
+fn read_shares(translation: &mut Translation, metadata: &Metadata) -> Vec<String> {
+    let text = metadata.annotation(SHARE_ANNOTATION).map(to_text).unwrap_or_default();
+    let names = text
+        .split(|c: char| c == ',' || c.is_whitespace())
+        .filter(|name| !name.is_empty());
+    let names: Vec<String> = names.map(str::to_owned).collect();
+    if names.len() <= MAX_SHARES && names.iter().all(|name| text::is_lower_word(name, 1..=63, "-")) {
+        return names;
+    }
+
+    let message = format!(
+        "annotation {SHARE_ANNOTATION} must have the names of up to {MAX_SHARES} namespaces, separated by commas"
+    );
+    translation.warn(&Finding::invalid(message, FIX_ANNOTATION).at_annotation(SHARE_ANNOTATION));
+    Vec::new()
+}
+
+/// Returns whether a namespace may use a host that it has not claimed.
+pub(super) fn may_use(translation: &mut Translation, namespace: &str, host: &str) -> Result<bool> {
+    let owner = match OWNERS.first(translation, (host,))? {
+        None if !host.is_empty() => OWNERS.first(translation, (parent_wildcard(host),))?,
+        owner => owner,
     };
-    let wider = CLAIMS.first(translation, (&wildcard,))?;
-    let widest = CLAIMS.first(translation, ("",))?;
-    let claims = CLAIMS.all(translation, (&host,))?;
-    let domains = domain_claims(translation, &host)?;
-    let Some(own) = claims.first() else { return Ok(()) };
-    let older = wider.iter().chain(&domains).filter(|wider| wider.age < own.age);
-    let owner = &older.min_by_key(|wider| &wider.age).unwrap_or(own).namespace;
-    OWNERS.emit(translation, (&host,), owner);
-    // The host's other paths must not reach another namespace's wildcard, or its rules without a host.
-    let is_exposed = wider.iter().chain(&widest).any(|claim| claim.namespace != *owner);
-    let is_covered = (host != wildcard && wider.as_ref().is_some_and(|wider| wider.namespace == *owner))
-        || claims
-            .iter()
-            .any(|claim| claim.namespace == *owner && claim.has_default);
-    if is_exposed && !is_covered && text::is_lower_word(&host, 1..=253, "*.-") {
-        translation.guard_entry("host-default.map", &host, "haptic-default");
-    }
-    Ok(())
+    Ok(owner.is_none_or(|owner| owner.admits(namespace)))
 }
 
-/// Returns the claims of routes whose wildcards cover a name. Unlike that of an Ingress, such a wildcard stands for any
-/// number of labels. It does not count if another namespace has claimed the same wildcard earlier.
-fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>> {
-    let mut claims = Vec::new();
-    for (dot, _) in host.rmatch_indices('.').take_while(|(dot, _)| host.len() - dot < 253) {
-        let wildcard = format!("*{}", &host[dot..]);
-        if let Some(oldest) = CLAIMS.first(translation, (&wildcard,))? {
-            claims.extend(DOMAIN_CLAIMS.first(translation, (wildcard, oldest.namespace))?);
-        }
-    }
-    Ok(claims)
+/// Returns whether a namespace may present a certificate for a name that it has not claimed.
+pub(super) fn may_certify(translation: &mut Translation, namespace: &str, name: &str) -> Result<bool> {
+    let claimed = certificate_name(name, Isolation::read(translation)?);
+    let owner = OWNERS.first(translation, (claimed,))?;
+    Ok(owner.is_none_or(|owner| owner.admits(namespace)) && may_use(translation, namespace, name)?)
 }
 
-/// Returns the spec with the rules and certificates for the hosts that the namespace owns.
-pub(crate) fn remove_foreign_hosts(translation: &mut Translation, metadata: &Metadata, spec: &Value) -> Result<Value> {
-    let mut spec = parse::<Option<OptionMap>>(spec)
-        .map_err(|error| format!("spec: {error}"))?
-        .unwrap_or_default();
-    let mut foreign = CLAIMED_HOSTS
-        .first(translation, (&metadata.namespace, &metadata.name))?
-        .unwrap_or_default();
-    foreign.retain(|host| {
-        let owner = OWNERS.find(translation, (host,)).unwrap_or_default();
-        if owner != metadata.namespace {
-            let subject = if host.is_empty() {
-                "rules without a host are".to_owned()
-            } else {
-                format!("host {host} is")
-            };
-            let message = format!("{subject} skipped, because the older namespace {owner} has that name");
-            let hint = "use another host; the setting untrusted_tenants gives each host to one namespace";
-            translation.warn(&Finding::error(Reason::RouteConflict, message, hint));
-        }
-        owner != metadata.namespace
-    });
-    let is_own = |host: &Value| {
-        foreign
-            .binary_search_by(|other| other.as_str().cmp(host.as_str().unwrap_or_default()))
-            .is_err()
-    };
-    let list = |field: Option<&Value>| field.and_then(Value::as_array).cloned().unwrap_or_default();
-    let rules: Vec<_> = list(spec.get("rules"))
-        .into_iter()
-        .filter(|rule| is_own(&rule["host"]))
-        .collect();
-    let mut certificates = Vec::new();
-    for (index, mut tls) in list(spec.get("tls")).into_iter().enumerate() {
-        let rule_hosts = || {
-            rules
-                .iter()
-                .map(|rule| rule["host"].clone())
-                .filter(|host| !host.is_null() && host != "")
-                .collect()
-        };
-        let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(rule_hosts);
-        translation.spend_names(names.len())?;
-        names.retain(is_own);
-        if !names.is_empty() && tls.is_object() {
-            tls["hosts"] = names.into();
-            certificates.push(tls);
-        } else if foreign.is_empty() {
-            translation.warn(
-                &Finding::invalid(
-                    format!("spec.tls[{index}] is skipped, because it names no host"),
-                    "list its hosts",
-                )
-                .at(format!("spec.tls[{index}]")),
-            );
+/// Returns whether an Ingress that may use a host has a certificate for it or for its wildcard.
+pub(super) fn has_certificate(translation: &mut Translation, namespace: &str, host: &str) -> Result<bool> {
+    let wildcard = certificate_name(&parent_wildcard(host), Isolation::read(translation)?);
+    for name in [host, &wildcard] {
+        let owner = OWNERS.first(translation, (name,))?;
+        if owner.is_some_and(|owner| owner.has_certificate && owner.admits(namespace)) {
+            return Ok(true);
         }
     }
-    if rules.is_empty() && !foreign.is_empty() {
-        spec.clear();
-    }
-    spec.extend([
-        ("rules".to_owned(), rules.into()),
-        ("tls".to_owned(), certificates.into()),
-    ]);
-    Ok(spec.into())
+    Ok(false)
 }
+
+// === impl Claim ===
 
 impl Claim {
-    pub(crate) fn new(metadata: &Metadata) -> Self {
+    fn new(metadata: &Metadata) -> Self {
         Self {
             namespace: metadata.namespace.clone(),
             age: metadata.age(),
-            has_default: false,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn for_route(metadata: &Metadata) -> Self {
+        Self {
+            kind: ClaimKind::Route,
+            ..Self::new(metadata)
+        }
+    }
+
+    pub(crate) fn emit(&self, translation: &mut Translation, name: &str) {
+        CLAIMS.emit(translation, (name,), self);
+        if name.is_empty() || name.starts_with('*') {
+            WIDE_NAMES.insert(translation, (name,));
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::translation::testing::translate;
-    use serde_json::json;
+// === impl HostOwner ===
 
-    #[test]
-    fn only_the_wildcard_of_a_route_covers_all_depths() {
-        let claim = |namespace: &str, age: &str| json!({ "namespace": namespace, "age": age, "has_default": false });
-        for (route, host, age, expected) in [
-            ("old", "a.b.test", "2025", "old"),
-            ("old", "*.b.test", "2025", "old"),
-            ("old", "a.b.test", "2019", "own"),
-            ("loser", "a.b.test", "2025", "own"),
-            ("loser", "b.test", "2025", "old"),
-        ] {
-            let world = json!({
-                "first ingress-host-claims *.test": claim("old", "2020"),
-                format!("first _ingress-domain-claims *.test {route}"): claim(route, "2021"),
-                format!("collected ingress-host-claims {host}"): [claim("own", age)],
-            });
-            let decision = translate(super::decide_owner, &json!([host]), &world);
-            assert_eq!(
-                decision.emitted("ingress-host-owners"),
-                [expected],
-                "{route} {host} {age}"
-            );
-        }
+impl HostOwner {
+    pub(crate) fn admits(&self, namespace: &str) -> bool {
+        self.namespace == namespace || self.guests.iter().any(|guest| guest == namespace)
     }
 }

@@ -105,7 +105,7 @@ pub(super) fn build(
     spec: &Spec,
     hosts: &NamespaceHosts<'_>,
     context: Option<PlanContext>,
-    shares_hosts: bool,
+    may_serve_unknown_hosts: bool,
 ) -> Result<Plan> {
     Ok(match context.filter(|context| context.has_options(hosts)) {
         Some(PlanContext { summary, .. }) if summary.is_canary() => {
@@ -115,7 +115,7 @@ pub(super) fn build(
                 annotated: Some(AnnotatedPlan::default()),
             }
         }
-        Some(context) => annotated::translate(translation, metadata, spec, hosts, context, shares_hosts)?,
+        Some(context) => annotated::translate(translation, metadata, spec, hosts, context, may_serve_unknown_hosts)?,
         None => {
             let paths = paths::list(spec, None, &HostMarks::default());
             let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));

@@ -14,12 +14,14 @@ use super::{
     api_keys,
     facts::NamespaceHosts,
     passwords,
-    trust::{SharedProtocol, Trust},
+    trust::{SharedProtocol, Trust, UrlAuthor},
     url,
 };
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
     checks::DeclaredCheck,
+    destinations,
+    isolation::Isolation,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
 };
 
@@ -368,7 +370,7 @@ impl References<'_> {
             .clone()
             .filter(|name| url.is_internal || !service_spec(translation, name).is_null());
         let Some(service) = service else {
-            return Ok(Some(trust.remote(translation, source.0, url)));
+            return self.locate_by_dns(translation, source, trust, url, hosts);
         };
         if !self.is_permitted(translation, "Service", &service, source)? {
             return Ok(None);
@@ -383,7 +385,7 @@ impl References<'_> {
             share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)
         };
         let Some(backend) = shared else {
-            return Ok(Some(trust.remote(translation, source.0, url)));
+            return self.locate_by_dns(translation, source, trust, url, hosts);
         };
         Ok(Some(Destination {
             backend,
@@ -391,6 +393,42 @@ impl References<'_> {
             path: url.remote.path,
             ..Destination::default()
         }))
+    }
+
+    /// Returns the destination for a URL that names no Service, or `None` if it is a forbidden address.
+    fn locate_by_dns(
+        self,
+        translation: &mut Translation,
+        ReferringOption(option, value): ReferringOption<'_>,
+        trust: &Trust,
+        url: url::Url,
+        hosts: &[String],
+    ) -> Result<Option<Destination>> {
+        let is_default = DEFAULT_OPTIONS.find_field::<String>(translation, (), option).as_deref() == Some(value);
+        let is_operators = is_default || translation.own_namespace()? == self.namespace;
+        if is_operators && Isolation::read(translation)? != Isolation::Off {
+            return Ok(Some(trust.remote(translation, option, url, UrlAuthor::Operator)));
+        }
+
+        let name = url
+            .remote
+            .address
+            .as_ref()
+            .or(url.remote.name.as_ref())
+            .cloned()
+            .unwrap_or_default();
+        let names = if name == "$host" {
+            hosts
+        } else {
+            std::slice::from_ref(&name)
+        };
+        for name in names {
+            if let Some(finding) = destinations::check(translation, &format!("the {option}"), name)? {
+                translation.warn_at_option(option, finding.error_if(true));
+                return Ok(None);
+            }
+        }
+        Ok(Some(trust.remote(translation, option, url, UrlAuthor::Tenant)))
     }
 
     /// Returns the backend for `NAMESPACE/NAME[:PORT]`.
@@ -425,10 +463,7 @@ impl References<'_> {
             .any(|pattern| pattern == "*" || pattern == reference || pattern.strip_suffix("/*") == Some(owner));
         let is_open = kind == "Service"
             && translation.value(Query::setting("external_names").field(&["cross_namespace"])) == true;
-        if is_shared
-            || is_open
-            || DEFAULT_OPTIONS.find_field::<String>(translation, (), option).as_deref() == Some(value)
-        {
+        if is_shared || is_open || crate::annotations::defaults::has_value(translation, option, value) {
             return Ok(true);
         }
         let message = format!("{option} refers to {kind} {reference} in another namespace");

@@ -12,7 +12,9 @@ use super::{Ingress, Spec, canary, facts, guards, marks};
 use crate::{
     address_lists::config_maps,
     alternatives::satisfy,
-    annotations::{self, AnnotationSettings, Origin, Table, defaults::DEFAULT_OPTIONS, unhandled},
+    annotations::{
+        self, AnnotationSettings, Origin, Table, defaults::DEFAULT_OPTIONS, unenforced::Protection, unhandled,
+    },
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
     policies::ingress::{AppliedPolicies, Reporting, has_policies},
 };
@@ -114,7 +116,14 @@ pub(crate) fn publish(translation: &mut Translation, Ingress { mut metadata, spe
     SUMMARIES.emit(translation, (&metadata.namespace, &metadata.name), &summary);
 
     if summary.is_canary() {
-        let is_unenforced = unhandled::report(translation, &policies.annotations, &summary.handled)?;
+        let protection = Protection::enforced_if(summary.protected);
+        let is_unenforced = unhandled::report(
+            translation,
+            &policies.annotations,
+            &metadata.labels,
+            &summary.handled,
+            protection,
+        )?;
         if !is_unenforced && !summary.closed {
             canary::publish_paths(translation, &metadata, &Spec::read(&spec)?, &summary)?;
         }
@@ -157,6 +166,7 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     };
     if let Some(options) = summary.options.as_ref().filter(|_| !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
+        facts::publish_client_requirement(translation, &metadata, &reader.spec, options, &all);
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
     }
     if let Some(options) = &summary.options {

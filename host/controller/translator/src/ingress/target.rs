@@ -124,7 +124,8 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
         policy.variables = input.service_variables();
         policy.variables.retain(|[name, _]| texts.may_use_variable(name));
     }
-    target.guard = input.is_protected && !lookup.normalized().path.starts_with(CHALLENGE_PATH);
+    let is_protected = input.is_protected || options.blocks(input.path.matching);
+    target.guard = is_protected && !lookup.normalized().path.starts_with(CHALLENGE_PATH);
     Ok((target, findings))
 }
 

@@ -12,8 +12,9 @@ use crate::backends::shortened;
 /// The set of the ports of the servers that the system's CAs verify.
 const REMOTE_PORTS: Collection<(u64,), bool> = Collection::new("_remote-ports");
 
-/// The set of the backends that a Secret's CAs verify, by backend and the Secret's namespace and name.
-const REMOTE_AUTHORITIES: Collection<(String, String, String), bool> = Collection::new("_remote-authorities");
+/// The set of the further backends, by name and by how they verify: `none` without TLS, `any`, `system`, or a Secret's
+/// `NAMESPACE/NAME`.
+const REMOTE_BACKENDS: Collection<(String, String), bool> = Collection::new("_remote-backends");
 
 pub(crate) const SYSTEM_CA: &str = "@system-ca";
 
@@ -24,6 +25,13 @@ pub(super) enum Trust {
     /// Those of the CAs in the Secret `NAMESPACE/NAME`.
     Authority(String),
     Any,
+}
+
+/// Who has written a URL.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum UrlAuthor {
+    Operator,
+    Tenant,
 }
 
 /// Warns if the name to verify is an IP address, because HAProxy compares it only with a certificate's DNS names and
@@ -46,38 +54,48 @@ pub(crate) fn list_for_preflight(translation: &mut Translation, server: &str) {
 
 impl Trust {
     /// Returns the destination through DNS, and declares its backend or server.
-    pub(super) fn remote(&self, translation: &mut Translation, option: &str, url: Url) -> Destination {
+    pub(super) fn remote(
+        &self,
+        translation: &mut Translation,
+        option: &str,
+        url: Url,
+        author: UrlAuthor,
+    ) -> Destination {
         let mut remote = url.remote;
-        if url.scheme != "https" {
-            return remote;
-        }
-
-        match self {
+        let verification = match self {
+            _ if url.scheme != "https" => "none",
             Self::Any => {
-                return Destination {
-                    backend: "haptic-remote-unverified".to_owned(),
-                    ..remote
-                };
+                "haptic-remote-unverified".clone_into(&mut remote.backend);
+                "any"
             }
             Self::Default => {
                 REMOTE_PORTS.insert(translation, (remote.port,));
                 // The path and the query may have a credential.
                 list_for_preflight(translation, &format!("https://{} ({option})", remote.host));
+                "system"
             }
             Self::Authority(secret) => {
-                let (namespace, name) = secret.split_once('/').unwrap_or_default();
-                remote.backend = shortened(format!("haptic-remote-tls:{namespace}:{name}"));
-                REMOTE_AUTHORITIES.insert(translation, (&remote.backend, namespace, name));
+                remote.backend = shortened(format!("haptic-remote-tls:{}", secret.replace('/', ":")));
+                secret
             }
-        }
+        };
 
-        let opt_out = option.replace("-url", "-skip-tls-verify");
-        report_address(
-            translation,
-            &format!("the {option}"),
-            remote.name.as_deref().unwrap_or_default(),
-            &opt_out,
-        );
+        if author == UrlAuthor::Operator {
+            // This name has the same length, and lets the backend connect to private addresses.
+            remote.backend = remote.backend.replacen("haptic-remote", "haptic-direct", 1);
+        }
+        if author == UrlAuthor::Operator || verification.contains('/') {
+            REMOTE_BACKENDS.insert(translation, (&remote.backend, verification));
+        }
+        if !["none", "any"].contains(&verification) {
+            let opt_out = option.replace("-url", "-skip-tls-verify");
+            report_address(
+                translation,
+                &format!("the {option}"),
+                remote.name.as_deref().unwrap_or_default(),
+                &opt_out,
+            );
+        }
         remote
     }
 

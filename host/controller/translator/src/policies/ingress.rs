@@ -150,11 +150,8 @@ fn apply(
             ));
         }
         if let Some(own) = annotations.get(&key).filter(|own| !fields::is_same(own, &value)) {
-            if let Some(items) = value
-                .as_array()
-                .filter(|_| is_cumulative(key.trim_start_matches(PREFIX)))
-            {
-                value = fields::concatenate(own, items);
+            if is_cumulative(key.trim_start_matches(PREFIX)) {
+                value = fields::concatenate(own, &value);
             } else {
                 let message = format!(
                     "annotation {key} has no effect, because a RoutePolicy sets {}",

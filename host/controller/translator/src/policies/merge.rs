@@ -6,12 +6,12 @@ use crate::translation::{
 };
 use route_options::{Inheritance, OptionName};
 
-use super::ParsedPolicy;
+use super::{POLICIES, ParsedPolicy};
 use crate::{
     alternatives::satisfy::AccessContribution,
-    annotations::fields::{annotation_key, option_path},
+    annotations::fields::{annotation_key, concatenate, option_path},
     checks::CheckFamily,
-    options::{Options, is_cumulative, option_role, positive},
+    options::{Options, Role, is_cumulative, option_role, positive, restricts},
 };
 
 /// The result of merging all policies of one object.
@@ -68,6 +68,9 @@ impl MergedPolicies {
                 ));
             }
         }
+        for names in scopes.iter().filter(|names| names.len() > 1) {
+            merged.invalid = find_conflict(translation, namespace, names)?.or(merged.invalid);
+        }
         for name in scopes.iter().flat_map(|names| names.iter().rev()) {
             let parsed = ParsedPolicy::find(translation, namespace, name)?;
             let problem = |cause: &str| format!("RoutePolicy {namespace}/{name} {cause}; see its status");
@@ -93,6 +96,10 @@ impl MergedPolicies {
             match option.inheritance() {
                 Inheritance::Cumulative if own.has(option) && later.has(option) => {
                     later.options.accumulate(option.as_str(), &own.options);
+                    let key = annotation_key(option);
+                    if let Some((earlier, value)) = own.annotations.get(&key).zip(later.annotations.get_mut(&key)) {
+                        *value = concatenate(earlier, value);
+                    }
                 }
                 Inheritance::Accompanies(main) if later.has(main) => own.remove(option),
                 Inheritance::Accompanies(main) if own.has(main) => later.remove(option),
@@ -116,19 +123,57 @@ impl MergedPolicies {
     }
 }
 
+/// Returns why the routes are closed, if one of these policies would replace the protection of another. They have the
+/// same rank, so nothing shows that this is intended.
+fn find_conflict(translation: &mut Translation, namespace: &str, names: &[String]) -> Result<Option<String>> {
+    let mut winner = Options::default();
+    for name in names {
+        let mut options: Options = POLICIES
+            .first_field(translation, (namespace, name), "options")?
+            .unwrap_or_default();
+        let lost = lost_protections(&options, &winner).join(", ");
+        if !lost.is_empty() {
+            let cause =
+                format!("another policy of the same rank would replace {lost} of RoutePolicy {namespace}/{name}");
+            return Ok(Some(format!("{cause}; set each field in one policy")));
+        }
+        options.overlay(winner);
+        winner = options;
+    }
+    Ok(None)
+}
+
 /// Returns the fields of a policy that have no effect beside a policy that wins over it.
 pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
-    let families = CheckFamily::from_options(winner);
-    let conflicts = options.conflicts(winner);
-    let is_lost = |option: &&String| {
-        (conflicts.contains(option) && !is_cumulative(option)) || CheckFamily::includes(&families, option)
-    };
-    options
-        .differences(winner)
+    lost_options(options, winner)
         .iter()
-        .filter(is_lost)
         .map(|option| option_path(option))
         .collect()
+}
+
+/// Returns the lost fields that take part in access control, or that replace a client's headers.
+pub(super) fn lost_protections(options: &Options, winner: &Options) -> Vec<String> {
+    let protects = |option: &&String| match option_role(option) {
+        Some(Role::Restriction | Role::Parameter) => true,
+        Some(Role::Switch) => restricts(option, &options.get(option)),
+        Some(Role::Limit) => false,
+        None => ["request-headers", "remove-request-headers"].contains(&option.as_str()),
+    };
+    lost_options(options, winner)
+        .iter()
+        .filter(protects)
+        .map(|option| option_path(option))
+        .collect()
+}
+
+fn lost_options(options: &Options, winner: &Options) -> Vec<String> {
+    let families = CheckFamily::from_options(winner);
+    let conflicts = options.conflicts(winner);
+    let mut lost = options.differences(winner);
+    lost.retain(|option| {
+        (conflicts.contains(option) && !is_cumulative(option)) || CheckFamily::includes(&families, option)
+    });
+    lost
 }
 
 /// Applies the options of a parent's policies, except its access control. Returns the names of the options of `inner`

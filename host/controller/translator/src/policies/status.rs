@@ -7,7 +7,9 @@ use crate::translation::{
 use serde_json::{Value, json};
 
 use super::{
-    GATEWAY_GROUP, MAX_TARGETS, POLICIES, ParsedPolicy, TARGET_KINDS, TargetRef, merge::lost_fields, ownership,
+    GATEWAY_GROUP, MAX_TARGETS, POLICIES, ParsedPolicy, STANDS_IN_FOR, TARGET_KINDS, TargetRef, admit_first_version,
+    merge::{lost_fields, lost_protections},
+    ownership,
 };
 use crate::{
     gateway::listeners::{PARENTS, ParentListener},
@@ -40,6 +42,10 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
     let targets: Vec<TargetRef> = listed
         .filter_map(|target| crate::translation::parse(target).ok())
         .collect();
+    if let Some(original) = policy["spec"][STANDS_IN_FOR].as_str() {
+        return reporter.report_stand_in(translation, original, &targets);
+    }
+
     let mut ancestors = Vec::new();
     for target in &targets {
         let Some(problem) = reporter.check(translation, target)? else {
@@ -92,6 +98,15 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
         ));
         reporter.parsed.invalid.push(format!("{cause}; {hint}"));
     }
+    let has_invalid_target = ancestors
+        .iter()
+        .any(|(_, problem)| matches!(problem, Some((Reason::Invalid, _))));
+    let ParsedPolicy { invalid, resolved, .. } = &reporter.parsed;
+    let has_errors = has_invalid_target || !invalid.is_empty() || resolved.is_closed;
+    if has_errors && reporter.parsed.protects() && !targets.is_empty() {
+        admit_first_version(translation, &policy);
+    }
+
     for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
         let mut reference = json!(target);
         reference["namespace"] = json!(namespace);
@@ -110,6 +125,26 @@ fn condition(kind: &str, problem: Option<Problem>) -> Value {
 }
 
 impl StatusReporter<'_> {
+    /// Reports that a policy which haptic cannot enforce closes its targets, unless all are another controller's.
+    fn report_stand_in(&self, translation: &mut Translation, original: &str, targets: &[TargetRef]) -> Result<()> {
+        let mut closed = Vec::new();
+        for target in targets {
+            if self.check(translation, target)?.is_some() {
+                closed.push(format!("{} {}", target.kind, target.name));
+            }
+        }
+
+        if !closed.is_empty() {
+            let message = format!(
+                "haptic cannot enforce {original}, which therefore closes {}",
+                closed.join(", ")
+            );
+            let hint = "correct that policy, or replace it with a RoutePolicy; `haptic validate` has the cause";
+            translation.warn(&Finding::error(Reason::IgnoredPolicy, message, hint));
+        }
+        Ok(())
+    }
+
     /// Returns whether the policy applies to a target, or `None` if the target belongs to another controller.
     fn check(
         &self,
@@ -187,6 +222,12 @@ impl StatusReporter<'_> {
             let options: Options = POLICIES
                 .first_field(translation, (self.namespace, &older.name), "options")?
                 .unwrap_or_default();
+            let protections = lost_protections(&self.parsed.options, &options).join(", ");
+            if !protections.is_empty() {
+                let cause = format!("the older policy {} would replace {protections}", older.name);
+                let message = format!("{kind} {name} is closed, because {cause}; set each field in one policy");
+                return Ok(Some((Reason::Conflicted, message)));
+            }
             let lost = lost_fields(&self.parsed.options, &options).into_iter();
             conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }

@@ -78,9 +78,13 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         .map(|table| ingress_defaults::find(translation, table))
         .transpose()?
         .flatten();
-    let is_restricted = levels
-        .last()
-        .is_some_and(|own| own.parsed.restricts() || own.invalid.is_some());
+    let is_restricted = levels.last().is_some_and(|own| {
+        let options = &own.parsed.options;
+        let is_blocked = |matching| options.blocks(&as_path(matching));
+        options.restricts_access()
+            || own.invalid.is_some()
+            || (options.has_fixed_denial() && request.matches.iter().any(is_blocked))
+    });
     let closed = levels
         .iter()
         .find_map(|level| find_problem(level, &request))

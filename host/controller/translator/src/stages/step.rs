@@ -9,6 +9,7 @@ use crate::{
         claims::claimed_ports, class::CLASSES, objects::GatewayInput, route::backends::suspect_backends, tenants,
     },
     ingress::Ingress,
+    isolation::Isolation,
     policies::TARGETED_KINDS,
     translation::{Query, Result, Translation, decode, run_with},
 };
@@ -58,8 +59,7 @@ pub(super) enum Source {
     Objects(&'static [&'static str]),
     /// The keys of a collection.
     Keys(&'static str),
-    /// The objects in a collection whose keys overlap with another namespace's.
-    Contested(&'static str),
+
     /// The Ingresses whose namespace and name are a key of a collection.
     IngressesIn(&'static str),
     /// The routes whose kind or resource, namespace and name are a key of a collection.
@@ -81,10 +81,12 @@ pub(super) enum Source {
 
 #[derive(Clone, Copy)]
 pub(super) enum Condition {
+    /// The setting `untrusted_tenants` is not false.
+    Isolated,
+    /// It is true.
     UntrustedTenants,
     DefaultAnnotations,
     SharedGateways,
-    GatewayLibrary,
     GatewaysWatched,
     /// A GatewayClass belongs to this installation.
     GatewayClasses,
@@ -209,7 +211,7 @@ impl Source {
                 return render_ingresses(translation, snippet, (!concerns_all).then_some("metadata.annotations"));
             }
             Self::Keys(collection) => Items::Keys { collection },
-            Self::Contested(collection) => Items::Contested { collection },
+
             Self::IngressesIn(collection) => {
                 let keys: Vec<(String, String)> = translation.get(Query::new("keys", collection, json!([])))?;
                 Items::Named(
@@ -274,10 +276,10 @@ impl Condition {
     fn holds(self, translation: &mut Translation) -> Result<bool> {
         let has_services = Query::setting("gateway_services").field(&["enabled"]);
         match self {
+            Self::Isolated => Ok(Isolation::read(translation)? != Isolation::Off),
             Self::UntrustedTenants => translation.setting("untrusted_tenants"),
             Self::DefaultAnnotations => Ok(!translation.default_annotations().is_empty()),
             Self::SharedGateways => Ok(!translation.setting::<Vec<String>>("shared_gateways")?.is_empty()),
-            Self::GatewayLibrary => Ok(translation.setting::<Option<String>>("gateway_controller")?.is_some()),
             Self::GatewaysWatched => translation.get(Query::is_watched("gateways")),
             Self::GatewayClasses => Ok(CLASSES.count_keys(translation, ())? > 0),
             Self::GatewayServices => translation.get(has_services),

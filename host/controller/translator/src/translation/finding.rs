@@ -40,6 +40,8 @@ pub(crate) enum Detail {
     ConflictingKeys,
     /// No EndpointSlice has the Service's port.
     EndpointPortNotFound,
+    /// Another namespace owns the host.
+    ForeignHost,
     /// The annotations belong to a controller whose library is not loaded.
     ForeignKeys,
     /// An annotation allows larger headers than the setting `max_header_bytes`.
@@ -74,7 +76,9 @@ pub(crate) enum Severity {
 /// The reason of a finding, or of a condition in a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reason {
+    AdmittedWithErrors,
     IgnoredAnnotation,
+    IgnoredPolicy,
     InvalidValue,
     LimitExceeded,
     ReferenceNotPermitted,

@@ -8,8 +8,12 @@ use serde_json::{Value, json};
 
 use super::{Result, Translation, parse, without_nulls};
 
-/// The kinds of lookups that only read, so that repeating them changes nothing.
-const READS: [&str; 15] = [
+/// The kinds of lookups that can be repeated without changing anything.
+const READS: [&str; 19] = [
+    "recall",
+    "decide",
+    "predates-decisions",
+    "object-keys",
     "item",
     "item-list",
     "is-blank",
@@ -72,6 +76,20 @@ impl Query {
     /// Requests the objects whose index starts with `key`.
     pub(crate) fn objects(resource: &str, key: &[&str]) -> Self {
         Self::new("objects", resource, json!(key))
+    }
+
+    /// Turns the request for a map in one object into that for its keys.
+    #[must_use]
+    pub(crate) fn keys(self) -> Self {
+        Self(Lookup {
+            kind: "object-keys",
+            ..self.0
+        })
+    }
+
+    /// Requests whether the last render was one of a release that kept no decisions.
+    pub(crate) fn predates_decisions() -> Self {
+        Self::new("predates-decisions", "", json!([]))
     }
 
     /// Requests a field of the unit's item.
@@ -193,6 +211,16 @@ impl Translation<'_> {
             Value::Null => Ok(T::default()),
             value => parse(&value).map_err(|error| format!("cannot read from {}: {error}", lookup.name).into()),
         }
+    }
+
+    /// Records the unit's decision, which later renders and processes can recall.
+    pub(crate) fn decide(&mut self, key: &str, value: &str) {
+        self.value(Query::new("decide", key, json!([value])));
+    }
+
+    /// Returns a decision of the last render. The unit does not run again when only that changes.
+    pub(crate) fn recall(&mut self, key: &str) -> Result<Option<String>> {
+        self.get(Query::new("recall", key, json!([])))
     }
 
     fn look_up(&mut self, lookup: &Lookup) -> Result<Value> {

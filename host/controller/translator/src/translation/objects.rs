@@ -43,6 +43,14 @@ impl Metadata {
         self.annotations.iter().flatten()
     }
 
+    pub(crate) fn label_keys(&self) -> impl Iterator<Item = &str> {
+        self.labels
+            .as_object()
+            .into_iter()
+            .flat_map(Map::keys)
+            .map(String::as_str)
+    }
+
     pub(crate) fn take_annotations(&mut self) -> Map<String, Value> {
         self.annotations.take().unwrap_or_default()
     }

@@ -128,7 +128,7 @@ async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
     let full = json!({ "sub": "ada", "groups": ["staff"], "email": "ada@shop.example" });
     let log_in = async || {
         logged_in(&settings, |provider| {
-            (provider.claims, provider.tokens) = (full.clone(), json!({ "expires_in": 1 }))
+            (provider.claims, provider.tokens) = (full.clone(), json!({ "expires_in": 1 }));
         })
         .await
     };
@@ -270,7 +270,7 @@ async fn a_login_without_user_info_leaves_no_session_and_links_to_a_new_one() {
 #[tokio::test]
 async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
     let (provider, _, browser) = logged_in(&json!({}), |provider| {
-        provider.user_info = json!({ "sub": "ada", "team": "a" })
+        provider.user_info = json!({ "sub": "ada", "team": "a" });
     })
     .await;
     for (changes, expected) in [

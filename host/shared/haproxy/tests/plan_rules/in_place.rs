@@ -165,7 +165,7 @@ fn operation_limit_also_applies_in_place() {
     let decided = after(|b| {
         b.backends[0]
             .servers
-            .extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1)))
+            .extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1)));
     });
     reload(&decided, ReasonCode::TooManyOperations, "slower than a reload");
     assert!(decided.in_place_ops.is_empty());

@@ -86,7 +86,7 @@ fn long_map_entry_is_not_truncated_as_a_command_or_a_payload() {
             |build, size| {
                 build
                     .map(MAP)
-                    .insert(1, ("/m", format!("{start}{}", "v".repeat(size - 3)).leak()))
+                    .insert(1, ("/m", format!("{start}{}", "v".repeat(size - 3)).leak()));
             },
             |worker, size| {
                 has_value_with_size(worker, "/m", size)

@@ -40,11 +40,12 @@ macro_rules! access {
                      Beside `allow-list`, a client must be in both.",
                 ).closes_if_invalid()),
             }
-            DenyListConfigMap(deny_list_config_map: String) = "deny-list-config-map" {
+            DenyListConfigMap(deny_list_config_map: Vec<String>) = "deny-list-config-map" {
                 access: Restriction, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Cumulative,
                 key: Some(NativeKey::form(
-                    Form::ConfigMap,
-                    "Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`.",
+                    Form::ConfigMaps,
+                    "Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`.",
                 ).closes_if_invalid()),
             }
             Satisfy(satisfy: Satisfy) = "satisfy" {

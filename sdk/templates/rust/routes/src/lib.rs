@@ -17,13 +17,10 @@ impl RenderedOutputValidator for Validator {
         let mut routes = Routes::changed(request)?;
         while let Some(route) = routes.next_route()? {
             let is_challenge = route.is_under("/.well-known/acme-challenge/") && !route.rewrites_path();
-            // A route without an owner, such as a TCP service, is the operator's own and can have no label.
-            let is_exempt = is_challenge || route.owner.is_none();
+            let is_exempt = is_challenge || route.owner.is_none(); // Such a route is the operator's, and has no labels.
             if route.is_public() && !is_exempt && !route.has_label("example.com/public", "true")? {
-                report.error(
-                    route.position(),
-                    format!("{route} needs a login, or the label example.com/public=true"),
-                );
+                let message = format!("{route} needs a login, or the label example.com/public=true");
+                report.error(route.position(), message);
             }
         }
         Ok(report)

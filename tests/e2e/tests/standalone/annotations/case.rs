@@ -44,6 +44,8 @@ pub(super) struct Case {
     pub(super) edited_library: Option<LibraryEdit>,
     pub(super) without: Vec<String>,
     alone: bool,
+    /// Whether the namespaces of the case do not share their hosts.
+    pub(super) isolated: bool,
     pub(super) once: bool,
     pub(super) oauth2_proxy: bool,
     pub(super) reload: bool,

@@ -66,6 +66,7 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
         .map(|source| source.expand(&stage.placeholders))
         .collect::<Result<Vec<_>>>()?;
     stage.configure(&cases[0])?;
+    stage.share_hosts(sources.iter().zip(&cases))?;
     let mut objects = Vec::new();
     for (source, case) in sources.iter().zip(&cases) {
         objects.extend(manifests::objects(&stage, source, case)?);

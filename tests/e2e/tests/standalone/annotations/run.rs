@@ -168,6 +168,7 @@ async fn prepare<'a>(
         .map(|source| Ok((source, source.expand(&stage.placeholders)?)));
     let expanded = expanded.collect::<Result<Vec<_>>>()?;
     stage.configure(&expanded[0].1)?;
+    stage.share_hosts(expanded.iter().map(|(source, case)| (*source, case)))?;
     if variants.iter().any(|variant| variant.version == Version::Http3) {
         stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
     }

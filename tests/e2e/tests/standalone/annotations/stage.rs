@@ -206,6 +206,28 @@ impl Stage {
         shop.apply("fixtures", &objects)
     }
 
+    /// Lets the two namespaces of a case use each other's hosts, unless the case is about their isolation.
+    pub(super) fn share_hosts<'a>(&self, cases: impl IntoIterator<Item = (&'a Source, &'a Case)>) -> Result<()> {
+        let mut shared = serde_json::Map::new();
+        for (source, case) in cases {
+            let has_tenant = case.ingresses.iter().any(|ingress| ingress.namespace.is_some());
+            if !has_tenant || case.isolated || case.settings.contains_key("untrusted_tenants") {
+                continue;
+            }
+
+            let named = case.ingresses.iter().filter_map(|ingress| ingress.host.as_ref());
+            for host in named.flat_map(|hosts| hosts.as_slice().to_vec()).chain([source.host()]) {
+                let key = if host.is_empty() { "*".to_owned() } else { host };
+                shared.insert(key, json!([source.namespace, source.other_namespace()]));
+            }
+        }
+
+        if shared.is_empty() {
+            return Ok(());
+        }
+        self.shop.configure(&json!({ "shared_hosts": shared }))
+    }
+
     /// Adds the library and the shared Gateway, and returns the listeners to which it has moved the Ingresses.
     pub(super) fn add_gateways(&self) -> Result<Proxy> {
         let mut ingresses = self.haptic();

@@ -25,7 +25,7 @@ async fn a_change_that_would_close_a_served_route_is_rejected() -> Result<()> {
     shop.edit(CONFIG, "    - {name: annotations, bundled: true}\n", "")?;
     haptic.wait_for_message(0, &["was rejected", "shop/admin"]).await;
 
-    let admin = shop.curl("shop.localhost", "/admin");
+    let admin = shop.curl_tls("shop.localhost", "/admin");
     assert_eq!(admin.send().await?.status, 401);
     assert!(admin.arguments(&["--user", ADMIN]).send().await?.served_by().is_some());
     assert_eq!(haptic.deployed_plan(), Some(plan));

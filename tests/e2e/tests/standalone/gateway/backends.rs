@@ -26,7 +26,7 @@ const CERTIFIED: &str = "backend.test";
 async fn backends_follow_their_services_and_policies_and_report_their_problems() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;
-    shop.configure(&json!({ "external_names": { "denied_networks": [shop.address(32)] } }))?;
+    shop.configure(&json!({ "external_names": { "denied_networks": [shop.address(32)], "allowed_networks": ["127.0.0.0/8", "::1"] } }))?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     external_names(&shop, &haptic).await?;
     websockets(&shop).await?;

@@ -16,13 +16,14 @@ use crate::product::{
 };
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 8] = [
+const OTHER_WORDS: [&str; 9] = [
     "ConfigMap",
     "DaemonSet",
     "ExtensionRef",
     "GatewayClass",
     "IngressClass",
     "ListenerSet",
+    "MissingValue",
     "RoutePolicy",
     "VerifiedServer",
 ];

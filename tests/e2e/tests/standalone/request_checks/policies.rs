@@ -186,6 +186,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         ("haptic.rs/oidc-id-token-header", "X-Token"),
         ("haptic.rs/oidc-pass-preflight", "true"),
         ("haptic.rs/jwt-issuer", "https://a.test, a.test"),
+        ("haptic.rs/jwt-required-claims", "iss"),
         ("haptic.rs/jwt-audiences", "b"),
         ("haptic.rs/jwt-jwks-url", &keys),
     ];
@@ -197,7 +198,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         "oidcClientMethod": "post", "oidcLoginParameters": "prompt=login&hd=a", "oidcPostLogoutUrl": "/bye",
         "oidcCookieDomain": "shop.test", "oidcRedirectHost": "login.shop.test",
         "oidcIdTokenHeader": "X-Token", "oidcPassPreflight": true,
-        "jwtIssuer": "https://a.test, a.test", "jwtAudiences": ["b"], "jwtJwksUrl": keys,
+        "jwtIssuer": "https://a.test, a.test", "jwtAudiences": ["b"], "jwtJwksUrl": keys, "jwtRequiredClaims": ["iss"],
     });
     let jwt = [
         ("haptic.rs/jwt-issuer", "a"),
@@ -246,7 +247,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         "redirect_host": "login.shop.test", "id_token_header": "X-Token", "pass_preflight": true,
         "bearer": {
             "issuer": "https://a.test", "other_issuers": ["a.test"], "audiences": ["b"], "jwks_url": keys,
-            "algorithms": ["RS256"], "required_claims": [], "claim_headers": [],
+            "algorithms": ["RS256"], "required_claims": [["iss", null]], "claim_headers": [],
         },
         "claim_headers": [["X-User", "sub"]], "forward_token": true, "session_seconds": 7200,
     });

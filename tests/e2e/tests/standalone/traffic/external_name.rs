@@ -78,7 +78,7 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
         ipv6_port.map_or(PORT, |address| address.port()),
     )?);
     shop.apply("external", &objects)?;
-    shop.configure(&json!({ "dns_servers": [name_server], "external_names": { "denied_networks": [new_2] } }))?;
+    shop.configure(&json!({ "dns_servers": [name_server], "external_names": { "denied_networks": [new_2], "allowed_networks": ["127.0.0.0/8", "::1"] } }))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
     // Nothing listens on the IPv6 address of `dual`.
@@ -118,7 +118,11 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
         report.requests
     );
 
-    reconfigure(&shop, json!({ "external_names": { "prefer": "ipv6" } })).await?;
+    reconfigure(
+        &shop,
+        json!({ "external_names": { "prefer": "ipv6", "allowed_networks": ["127.0.0.0/8", "::1"] } }),
+    )
+    .await?;
     assert_eq!(shop.curl("dual.test", "/").send().await?.status, 503);
     assert_eq!(shop.curl("denied.test", "/").send().await?.served_by(), Some("new-2"));
     Ok(())

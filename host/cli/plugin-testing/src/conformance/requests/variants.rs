@@ -26,21 +26,21 @@ pub(super) fn targets(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::new(request);
     for method in ["HEAD", "OPTIONS", "PROPFIND"] {
         variants.add(format!("with the method {method}"), |variant| {
-            method.clone_into(&mut variant.method)
+            method.clone_into(&mut variant.method);
         });
     }
     for target in ["/", "*", "//", "/?", "/a/../..", "/ü"] {
         variants.add(format!("with the target {target}"), |variant| {
-            target.clone_into(&mut variant.target)
+            target.clone_into(&mut variant.target);
         });
     }
     for suffix in ["%", "%zz", "%00", "%ff%fe", "%0d%0a", "?&=&&a", "?a=1&a=2", ";a"] {
         variants.add(format!("with {suffix} after its target"), |variant| {
-            variant.target.push_str(suffix)
+            variant.target.push_str(suffix);
         });
     }
     variants.add("with a long target", |variant| {
-        variant.target.push_str(&"/a".repeat(LONG_BYTES / 2))
+        variant.target.push_str(&"/a".repeat(LONG_BYTES / 2));
     });
     for authority in ["", "[::1]:8080", "SHOP.EXAMPLE."] {
         variants.add(format!("with the host {authority:?}"), |variant| {
@@ -49,7 +49,7 @@ pub(super) fn targets(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
         });
     }
     variants.add("from an IPv6 client", |variant| {
-        variant.client = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()
+        variant.client = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into();
     });
     variants.add("on a route without a name", |variant| variant.route.clear());
     variants.list
@@ -69,17 +69,17 @@ pub(super) fn headers(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     // The first header is `host`.
     for (index, (name, value)) in request.headers.iter().enumerate().skip(1) {
         variants.add(format!("without `{name}`"), |variant| {
-            drop(variant.headers.remove(index))
+            drop(variant.headers.remove(index));
         });
         variants.add(format!("with `{name}` twice"), |variant| {
-            variant.headers.push((name.clone(), value.clone()))
+            variant.headers.push((name.clone(), value.clone()));
         });
         variants.add(format!("with `{name}` cut in half"), |variant| {
-            variant.headers[index].1.truncate(value.len() / 2)
+            variant.headers[index].1.truncate(value.len() / 2);
         });
         for (description, value) in values {
             variants.add(format!("with `{name}` {description}"), |variant| {
-                variant.headers[index].1 = value.to_vec()
+                variant.headers[index].1 = value.to_vec();
             });
         }
     }
@@ -192,7 +192,7 @@ pub(super) fn environments(environment: &HandlerEnvironment) -> Vec<(String, Han
     let mut variants = Variants::new(environment);
     for name in environment.secrets.keys() {
         variants.add(format!("without the Secret `{name}`"), |variant| {
-            drop(variant.secrets.remove(name))
+            drop(variant.secrets.remove(name));
         });
         variants.add(format!("with the Secret `{name}` empty"), |variant| {
             variant.secrets.insert(name.clone(), String::new());

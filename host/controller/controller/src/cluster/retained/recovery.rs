@@ -198,7 +198,7 @@ impl Recovery {
                     outcome = Err(Unavailable::Apply {
                         pod: pod.name.clone(),
                         error,
-                    })
+                    });
                 }
             }
         }

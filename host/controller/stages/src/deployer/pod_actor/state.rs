@@ -99,7 +99,7 @@ impl PodState {
                 self.retry = Some(Retry {
                     due: now + BACKOFF.initial,
                     assignment,
-                })
+                });
             }
             PodEvent::Deployed(assignment) => {
                 self.failures = 0;

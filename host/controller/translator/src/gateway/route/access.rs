@@ -2,18 +2,19 @@
 
 use crate::translation::{
     Finding, Query, Reason, Result, Translation, controller_key_name,
-    policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, POLICY_ANNOTATION},
+    policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION},
     to_text,
 };
-use route_model::{AddressAction as Verdict, Policy, regex};
-use serde_json::{Map, Value, json};
+use route_model::{AddressAction as Verdict, Policy};
+use serde_json::{Map, Value};
 
-use super::{Route, parents::Attachment, problems::RouteProblems};
+use super::{Route, RouteScope, parents::Attachment, problems::RouteProblems};
 use crate::closing::{ClosedRequests, close_route};
 use crate::{
     annotations::{
         defaults::{DEFAULT_ACCESS, DefaultAccess},
         restricting::suggests_restriction,
+        unenforced::{Protection, UnenforcedKeys},
     },
     gateway::rule::RouteKind,
 };
@@ -27,6 +28,8 @@ pub(super) struct RouteAccess {
     pub(super) defaults: [Policy; 2],
     pub(super) has_default_checks: bool,
     pub(super) is_closed: bool,
+    /// The keys of the route. Those of other products close only the rules without access control.
+    pub(super) unenforced: UnenforcedKeys,
 }
 
 /// Returns the annotation keys that restrict access.
@@ -76,7 +79,8 @@ impl Route<'_> {
                 "the route is closed, because haptic cannot enforce the access control in default_annotations on it";
             problems.limited.push(message.to_owned());
         }
-        let mut unenforced = self.restricting_keys(translation)?;
+        let keys = self.restricting_keys(translation)?;
+        let mut unenforced = keys.labels(Protection::Enforced);
         if default.closed || (!is_http && (default.has_checks || !default.policy.is_empty())) {
             unenforced.push("the access control in default_annotations".to_owned());
         }
@@ -88,6 +92,7 @@ impl Route<'_> {
             },
             has_default_checks: is_http && default.has_checks,
             is_closed: closes && !unenforced.is_empty(),
+            unenforced: keys,
         };
         let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
         if access.is_closed {
@@ -118,8 +123,7 @@ impl Route<'_> {
 
     /// Returns whether a client could choose a server inside the cluster through `$host` in a URL.
     pub(super) fn has_unsafe_hosts(&self) -> bool {
-        let is_internal = |host: &String| regex!(r"\.(?:svc|pod)(?:\.|$)|\.local$").is_match(host);
-        self.hostnames.is_empty() || self.hostnames.iter().any(is_internal)
+        crate::annotations::defaults::has_unsafe_host(&self.hostnames)
     }
 
     fn default_access(&self, translation: &mut Translation, with_auth: bool) -> Result<DefaultAccess> {
@@ -148,43 +152,24 @@ impl Route<'_> {
 
     /// Returns the route's annotations that would restrict access on an Ingress, including likely misspellings of them.
     /// Warns that the other Ingress annotations have no effect on a route.
-    fn restricting_keys(&self, translation: &mut Translation) -> Result<Vec<String>> {
-        let mut given = Map::new();
-        for (key, value) in self.metadata.annotations() {
-            let is_set = access_option_name(key).is_some_and(|name| !OWN_ANNOTATIONS.contains(&name))
-                && !to_text(value).trim().is_empty();
-            if is_set && !translation.claimed_annotations()?.contains(key) {
-                given.insert(key.clone(), value.clone());
-            }
-        }
-        let restricting = restrictions(&given);
-        let mut keys = Vec::new();
-        for key in given.keys() {
-            let misspelt = Query::filter(
-                "closest_name",
-                json!([
-                    access_option_name(key),
-                    [
-                        "allow-list",
-                        "deny-list",
-                        "auth-url",
-                        "basic-auth-secret",
-                        POLICY_ANNOTATION
-                    ]
-                ]),
-            );
-            if restricting.contains(key) || !translation.value(misspelt).is_null() {
-                keys.push(key.clone());
-            } else {
+    fn restricting_keys(&self, translation: &mut Translation) -> Result<UnenforcedKeys> {
+        let is_own = |key: &str| access_option_name(key).is_some_and(|name| OWN_ANNOTATIONS.contains(&name));
+        let annotations = self
+            .metadata
+            .annotations()
+            .filter(|(key, _)| !key.starts_with("kubectl.kubernetes.io/"));
+        let annotations: Map<_, _> = annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let keys = UnenforcedKeys::find(translation, &annotations, &self.metadata.labels, is_own)?;
+
+        for (key, value) in annotations
+            .iter()
+            .filter(|(key, _)| access_option_name(key).is_some() && !is_own(key))
+        {
+            let is_set = !to_text(value).trim().is_empty();
+            if is_set && !keys.has_annotation(key) && !translation.claimed_annotations()?.contains(key) {
                 let message = format!("annotation {key} has no effect on this {}", self.kind);
-                translation.warn(
-                    &Finding::warning(
-                        Reason::IgnoredAnnotation,
-                        message,
-                        "use a RoutePolicy or a filter of the route",
-                    )
-                    .at_annotation(key),
-                );
+                let hint = "use a RoutePolicy or a filter of the route";
+                translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint).at_annotation(key));
             }
         }
         Ok(keys)
@@ -198,5 +183,37 @@ impl Route<'_> {
                 close_route(translation, namespace, ClosedRequests::on_listener(listener, host, "/"));
             }
         }
+    }
+}
+
+impl RouteScope<'_> {
+    /// Returns why a rule is closed if a key of the route, a parent or the backend asks for access control in vain.
+    pub(crate) fn find_unenforced(
+        &self,
+        translation: &mut Translation,
+        backend: Option<&Value>,
+        protection: Protection,
+    ) -> Result<Option<String>> {
+        let mut keys = UnenforcedKeys::default();
+        if self.access.unenforced.labels(Protection::Enforced).is_empty() {
+            keys.extend(&self.access.unenforced);
+        }
+        if let Some(attachment) = self.group.first() {
+            keys.extend(&attachment.context.unenforced);
+        }
+        if let Some(backend) = backend {
+            keys.extend(&self.route.service_keys(translation, backend)?);
+        }
+
+        let labels = keys.labels(protection);
+        if labels.is_empty() {
+            return Ok(None);
+        }
+        if self.route.settings.unenforced_access_control == "serve" {
+            keys.report(translation, protection)?;
+            return Ok(None);
+        }
+        let hint = "use a RoutePolicy and remove the key, or list it in the hook `handled-annotations`";
+        Ok(Some(format!("haptic cannot enforce {}; {hint}", labels.join(", "))))
     }
 }

@@ -5,6 +5,7 @@ use route_model::text;
 use serde_json::Value;
 
 use super::{Route, RouteScope};
+use crate::annotations::unenforced::UnenforcedKeys;
 use crate::backends::{
     Backend, BackendKind, GatewayUse, OUTAGES, RENDERED_BACKENDS,
     declaration::{self, BackendOwner},
@@ -125,6 +126,21 @@ impl RouteScope<'_> {
 }
 
 impl Route<'_> {
+    /// Returns the keys with which the Service of a backend asks for access control.
+    pub(super) fn service_keys(&self, translation: &mut Translation, backend: &Value) -> Result<UnenforcedKeys> {
+        let reference: Reference = read("a reference to a backend", backend)?;
+        let namespace = reference.namespace_or(&self.metadata.namespace);
+        let keys = UnenforcedKeys::find_on_service(translation, self.kind, namespace, &reference.name)?;
+        if !keys.is_empty()
+            && self
+                .check_backend_reference(translation, &reference, namespace)
+                .is_err()
+        {
+            return Ok(UnenforcedKeys::default());
+        }
+        Ok(keys)
+    }
+
     /// Checks that the route may use the referenced Service port, and returns the port's name.
     fn check_backend_reference(
         &self,

@@ -135,6 +135,10 @@ impl Route<'_> {
             || access.has_default_checks
             || !access.defaults[0].is_empty()
             || !self.policies.is_empty()
+            || !access.unenforced.is_empty()
+            || attachments
+                .iter()
+                .any(|attachment| !attachment.context.unenforced.is_empty())
             || attachments
                 .iter()
                 .any(|attachment| !attachment.context.policies.is_empty())

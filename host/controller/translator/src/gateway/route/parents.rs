@@ -7,6 +7,7 @@ use crate::translation::{
 use serde_json::{Map, Value, json};
 
 use super::{Route, policies::gateway_policy_level};
+use crate::annotations::unenforced::UnenforcedKeys;
 use crate::gateway::{
     claims::HOST_CLAIMS,
     conditions::{ACCEPTED, Problem},
@@ -42,6 +43,7 @@ pub(super) struct ListenerContext {
     pub(super) port: ListenerPort,
     /// The RoutePolicies of the Gateway, and then those of a ListenerSet.
     pub(super) policies: Vec<Level>,
+    pub(super) unenforced: UnenforcedKeys,
 }
 
 /// A parent that haptic serves.
@@ -243,6 +245,7 @@ impl Route<'_> {
             client,
             port: ListenerPort { default_port, port },
             policies,
+            unenforced: parent.unenforced.clone(),
         }
     }
 }

@@ -80,8 +80,10 @@ impl RouteScope<'_> {
             .unwrap_or_default();
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
+        // The last filter wins, whereas a scope starts with its winner.
+        let referenced = filtered.policies.iter().filter(|names| !names.is_empty());
         own.scopes
-            .extend(filtered.policies.iter().map(|name| vec![name.clone()]));
+            .extend(referenced.map(|names| names.iter().rev().cloned().collect()));
         // The policies of the replaced Ingresses override the converted annotations, as they did on the Ingress.
         let inheritance = &self.route.inheritance;
         own.scopes

@@ -85,23 +85,19 @@ pub(crate) struct IngressInput {
     spec: Value,
     options: Value,
     is_protected: bool,
-    untrusted_tenants: bool,
 }
 
-/// Claims a route's hosts for its namespace under `untrusted_tenants`. It uses the same collections as the Ingresses,
+/// Claims a route's hosts for its namespace. It uses the same collections as the Ingresses,
 /// so that routes and Ingresses compete for a host.
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let claim = Claim::new(&metadata);
+    let claim = Claim::for_route(&metadata);
     for name in parent_names(translation, &input)?
         .iter()
         .flat_map(|parent| &parent.names)
         .filter(|name| !name.is_empty())
     {
-        owners::CLAIMS.emit(translation, (claimed_host(name),), &claim);
-        if name.starts_with('*') {
-            owners::DOMAIN_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
-        }
+        claim.emit(translation, claimed_host(name));
     }
     Ok(())
 }
@@ -137,7 +133,7 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
             is_protected: false,
         };
         for name in &*names {
-            if other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
+            if owner_against_route(translation, &metadata, name).is_none() {
                 ROUTE_CLAIMS.emit(translation, (name,), &claim);
                 TENANT_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
                 if protected.contains(name) {
@@ -167,7 +163,6 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, Ingress { mut met
         ),
     };
 
-    let untrusted_tenants = translation.setting("untrusted_tenants")?;
     claim_ingress_names(
         translation,
         IngressInput {
@@ -175,7 +170,6 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, Ingress { mut met
             spec,
             options,
             is_protected,
-            untrusted_tenants,
         },
     );
     Ok(())
@@ -187,10 +181,9 @@ pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressI
         spec,
         options,
         is_protected,
-        untrusted_tenants,
     } = input;
     let mut names = ingress_names(&spec, &options);
-    names.retain(|name| other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none());
+    names.retain(|name| owner_against_ingress(translation, &metadata, name).is_none());
     let object = format!("Ingress {}", metadata.id());
     let created = metadata.created().to_owned();
     let claim = HostClaim {
@@ -214,27 +207,25 @@ pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressI
     }
     names.remove("");
     for name in certified_names(&spec, &names) {
-        if other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none() {
+        if owner_against_ingress(translation, &metadata, name).is_none() {
             INGRESS_CERTIFICATES.insert(translation, (name,));
         }
     }
     INGRESS_NAMES.emit(translation, (metadata.id(),), &Vec::from_iter(names));
 }
 
-/// Returns the namespace that owns a name under `untrusted_tenants`, unless it is the object's own namespace.
-pub(super) fn other_owning_namespace(
-    translation: &mut Translation,
-    untrusted_tenants: bool,
-    metadata: &Metadata,
-    name: &str,
-) -> Option<String> {
-    if !untrusted_tenants {
-        return None;
-    }
+/// Returns the namespace that owns a name, unless an Ingress may use the name.
+pub(super) fn owner_against_ingress(translation: &mut Translation, ingress: &Metadata, name: &str) -> Option<String> {
+    let owner = owners::OWNERS.find(translation, (claimed_host(name),))?;
+    (!owner.admits(&ingress.namespace)).then_some(owner.namespace)
+}
 
-    owners::OWNERS
+/// Returns the namespace that owns a name, unless a route may use the name.
+pub(super) fn owner_against_route(translation: &mut Translation, route: &Metadata, name: &str) -> Option<String> {
+    let owner = owners::OWNERS
         .find(translation, (claimed_host(name),))
-        .filter(|owner| *owner != metadata.namespace)
+        .filter(|_| !name.is_empty())?;
+    (!owner.admits(&route.namespace) && !owner.admits_routes).then_some(owner.namespace)
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.

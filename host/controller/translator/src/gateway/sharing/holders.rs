@@ -7,7 +7,7 @@ use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
     claims::{
         COVERED_HOSTS, HostClaim, INGRESS_CLAIMS, INGRESS_NAMES, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS,
-        ROUTE_NAMES, TENANT_CLAIMS, claimed_names, other_owning_namespace,
+        ROUTE_NAMES, TENANT_CLAIMS, claimed_names, owner_against_ingress, owner_against_route,
     },
     moving::{self, GatewayHost},
 };
@@ -119,7 +119,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
         let is_foreign = gateway_owned_names(translation, &name)?
             .first()
             .is_some_and(|(_, host_owner)| host_owner.namespace != metadata.namespace);
-        if is_foreign && other_owning_namespace(translation, true, metadata, &name).is_none() {
+        if is_foreign && owner_against_ingress(translation, metadata, &name).is_none() {
             exposed.push(name);
         }
     }
@@ -148,7 +148,7 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
         let mut conflicts = Vec::new();
         for name in names {
             if !name.contains('/')
-                && other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, &name).is_none()
+                && owner_against_route(translation, &metadata, &name).is_none()
                 && find_host_owner(translation, &name)?.is_some_and(|host_owner| host_owner.gateway.is_none())
             {
                 ingress_owned.push(GatewayHost {
@@ -156,7 +156,7 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
                     gateway: gateway.clone(),
                 });
             }
-            match conflict(translation, &input, &metadata, &gateway, &name)? {
+            match conflict(translation, &metadata, &gateway, &name)? {
                 Some(message) => conflicts.push(message),
                 None => gateway_owned.push((name, gateway.clone())),
             }
@@ -194,16 +194,10 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
 }
 
 /// Returns why a name does not belong to a route's Gateway.
-fn conflict(
-    translation: &mut Translation,
-    input: &GatewayInput,
-    metadata: &Metadata,
-    own: &str,
-    name: &str,
-) -> Result<Option<String>> {
-    if let Some(owner) = other_owning_namespace(translation, input.settings.untrusted_tenants, metadata, name) {
+fn conflict(translation: &mut Translation, metadata: &Metadata, own: &str, name: &str) -> Result<Option<String>> {
+    if let Some(owner) = owner_against_route(translation, metadata, name) {
         return Ok(Some(format!(
-            "host {name} belongs to the older namespace {owner}; use another host"
+            "host {name} belongs to the namespace {owner}; use another host"
         )));
     }
     Ok(find_host_owner(translation, name)?

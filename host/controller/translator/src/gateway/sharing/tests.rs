@@ -32,8 +32,7 @@ fn with_route(name: &str) -> Value {
 fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
     let metadata = json!({ "namespace": namespace, "name": host, "creationTimestamp": created });
     let spec = json!({ "rules": [{ "host": host }], "tls": [{ "secretName": "own" }] });
-    let input =
-        json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true, "untrusted_tenants": false });
+    let input = json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true });
     claim_ingress(&input, world).publish(world);
     run(holders::assign_host, &json!([host]), world).publish(world);
     run(holders::ingress_entries, &json!({ "metadata": metadata }), world).publish(world);
@@ -103,7 +102,7 @@ fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
     let metadata = json!({ "namespace": namespace, "name": "old", "creationTimestamp": "2019" });
     let spec = json!({ "rules": [{ "host": "a.test", "http": { "paths": [{ "path": path }] } }] });
     let input = json!({
-        "metadata": metadata, "spec": spec, "options": {}, "is_protected": is_protected, "untrusted_tenants": false,
+        "metadata": metadata, "spec": spec, "options": {}, "is_protected": is_protected,
     });
     claim_ingress(&input, &world).publish(&mut world);
     run(holders::assign_host, &json!(["a.test"]), &world).publish(&mut world);

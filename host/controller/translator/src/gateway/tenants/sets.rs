@@ -8,6 +8,7 @@ use crate::translation::{Collection, Metadata, Result, Translation, parse};
 use serde_json::Value;
 
 use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, OwnedName, is_tenant, wider_wildcards};
+use crate::annotations::unenforced::UnenforcedKeys;
 use crate::gateway::{
     claims::ListenerOwner,
     listeners::{ParentListener, RouteParent},
@@ -68,6 +69,7 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
         gateway,
         client: String::new(),
         listeners,
+        unenforced: UnenforcedKeys::default(),
     };
     ClaimPhase::EARLY.parents.emit(translation, owner.key(), &parent);
     Ok(())

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::translation::{Finding, Metadata, PartLabel, Query, Result, Stop, Translation, annotation_field, to_text};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
-    annotations::{basic, unhandled},
+    annotations::{basic, unenforced::Protection, unhandled},
     backends::{
         Backend, BackendKind,
         rules::{BackendRules, HaproxyVersion},
@@ -45,6 +45,7 @@ pub(super) struct AppliedAnnotations {
     pub(super) context: Option<PlanContext>,
     pub(super) is_closed: bool,
     pub(super) is_canary: bool,
+    pub(super) protection: Protection,
     pub(super) is_like_nginx: bool,
     /// The settings that all its backends have.
     pub(super) backend: Backend,
@@ -85,6 +86,7 @@ impl<'a> IngressAnnotations<'a> {
     pub(super) fn apply(
         self,
         translation: &mut Translation,
+        labels: &Value,
         path_closer: &IngressPathCloser<'_>,
         allowed: AllowedFeatures,
     ) -> Result<AppliedAnnotations> {
@@ -104,7 +106,11 @@ impl<'a> IngressAnnotations<'a> {
         translation.revoke_failure_snippet();
 
         let mut is_closed = summary.closed || policies.is_closed;
-        is_closed |= unhandled::report(translation, annotations, &summary.handled)?;
+        let protection = Protection::enforced_if(summary.protected);
+        is_closed |= unhandled::report(translation, annotations, labels, &summary.handled, protection)?;
+        if is_closed && !summary.guarded && !policies.is_closed {
+            path_closer.close(translation, CloseCondition::Failed)?;
+        }
         let basic = if is_closed {
             None
         } else {
@@ -131,6 +137,7 @@ impl<'a> IngressAnnotations<'a> {
             ..Backend::default()
         });
         let is_canary = summary.is_canary();
+
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
         let settings = TargetSettings {
             https_redirect: translation.setting("https_redirect")?,
@@ -151,6 +158,7 @@ impl<'a> IngressAnnotations<'a> {
             context,
             is_closed,
             is_canary,
+            protection,
             is_like_nginx,
             backend,
             passthrough,

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::admission::AppliedAnnotations;
 use crate::{
+    annotations::unenforced::UnenforcedKeys,
     backends::{
         Backend, BackendKind,
         declaration::{self, BackendOwner},
@@ -38,6 +39,8 @@ pub(super) struct RouteBuilder<'a> {
     /// The position of each backend, by its name.
     positions: BTreeMap<String, usize>,
     backends: Vec<UsedBackend>,
+    /// Whether the keys of a Service close its paths, by its name.
+    closed_services: BTreeMap<String, bool>,
     parts: Vec<Part>,
 }
 
@@ -125,6 +128,7 @@ impl<'a> RouteBuilder<'a> {
             encoder,
             positions: BTreeMap::new(),
             backends: Vec::new(),
+            closed_services: BTreeMap::new(),
             parts: Vec::new(),
         }
     }
@@ -132,7 +136,16 @@ impl<'a> RouteBuilder<'a> {
     pub(super) fn add_plan(&mut self, translation: &mut Translation, Plan { paths, annotated }: Plan) -> Result<()> {
         let mut bytes = 0;
         for path in paths {
-            let routed = self.route(translation, &path, annotated.as_ref());
+            let routed = if path.problem.is_none() && self.is_closed_by_service(translation, &path.backend)? {
+                path.route
+                    .hosts
+                    .iter()
+                    .for_each(|host| guard_all_spellings(translation, host));
+                let entries = encode(translation, self.encoder, &path.route, Target::new(CLOSED_BACKEND));
+                entries.map(|entries| (Vec::new(), entries))
+            } else {
+                self.route(translation, &path, annotated.as_ref())
+            };
             bytes += routed
                 .iter()
                 .flat_map(|(_, groups)| groups)
@@ -171,6 +184,21 @@ impl<'a> RouteBuilder<'a> {
             });
         }
         Ok(())
+    }
+
+    /// Returns whether the Service of a backend asks for access control that nothing enforces.
+    pub(super) fn is_closed_by_service(&mut self, translation: &mut Translation, backend: &Value) -> Result<bool> {
+        let Some(ServiceRef { name, .. }) = ServiceRef::parse(backend) else {
+            return Ok(false);
+        };
+        if let Some(is_closed) = self.closed_services.get(&name) {
+            return Ok(*is_closed);
+        }
+
+        let keys = UnenforcedKeys::find_on_service(translation, "Ingress", &self.metadata.namespace, &name)?;
+        let is_closed = keys.report(translation, self.applied.protection)?;
+        self.closed_services.insert(name, is_closed);
+        Ok(is_closed)
     }
 
     /// Sends the TLS connections for each host to its only path.

@@ -79,7 +79,7 @@ pub(super) fn certificates(
                 .into_iter()
                 .partition(|host| text::is_host(host));
             let has_wildcard = ingress.has_facts && hosts.iter().any(|host| host.starts_with("*."));
-            let entries = if annotated.is_some() || has_wildcard {
+            let entries = if annotated.is_some() || has_wildcard || hosts.is_empty() {
                 Entries::Annotated
             } else {
                 Entries::Plain

@@ -62,11 +62,13 @@ pub(super) fn translate(
     spec: &Spec,
     hosts: &NamespaceHosts<'_>,
     context: PlanContext,
-    shares_hosts: bool,
+    may_serve_unknown_hosts: bool,
 ) -> Result<Plan> {
     let summary = context.summary;
     let mut main = ScopedOptions::new(summary.options.unwrap_or(summary.own));
-    main.options.default_backend_for_all.take_if(|_| !shares_hosts);
+    main.options
+        .default_backend_for_all
+        .take_if(|_| !may_serve_unknown_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
     let wanted = main
         .options
@@ -122,7 +124,7 @@ pub(super) fn translate(
         balance: &context.balance,
         own_hosts,
         aliases,
-        is_protected: summary.protected || main.resolved.is_none(),
+        is_protected: summary.protected || main.resolved.is_none() || hosts.any_requires_clients(),
         checks: &checks,
         keeps_options: context.keeps_options,
         annotated: AnnotatedPlan::default(),
@@ -258,11 +260,10 @@ impl Planner<'_> {
             translation.spend(lists.into_iter().flatten().map(Vec::len).sum())?;
         }
 
-        let host_options = self.marks.apply(translation, host, &scope.options)?;
-        let options = host_options.as_ref().unwrap_or(&scope.options);
-        if is_on(options.server_block_closes) {
+        let Some(options) = self.options_on_host(translation, host, &facts, &scope.options, resolved)? else {
             return Ok(PathTarget::default());
-        }
+        };
+        let options = &*options;
         let canary_path = facts.canary(&path.text).filter(|_| service.is_some());
         let canary_path = canary_path.filter(|canary_path| {
             canary_path.is_protected_by_main(translation, namespace, &scope.as_written(&scope.options))

@@ -124,8 +124,8 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        // The release verifies no server, and lacks the options for that.
-        let is_comparable = !source.label.contains("verification.yaml");
+        // The release verifies no server, and isolates no tenants by default.
+        let is_comparable = !source.label.contains("verification.yaml") && !source.case.isolated;
         if (wants_all || is_sampled) && is_comparable && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
@@ -150,6 +150,10 @@ async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks
         ("the checkout", RunOptions::default()),
         ("the release", RunOptions::previous_release()),
     ] {
+        if options.program.is_some() {
+            // The release reaches private networks without a setting.
+            stage.shop.configure(&serde_json::json!({ "external_names": {} }))?;
+        }
         let haptic = Haptic::start(&stage.shop, haproxy, options)?;
         let mut run = Run {
             stage,

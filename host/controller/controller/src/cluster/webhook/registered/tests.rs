@@ -34,7 +34,7 @@ fn widgets() -> RegisteredResources {
             spec.enable_validation_webhook = false;
         }),
         pinned("others", &["example.org/v1"], "example.org/v1", |spec| {
-            spec.enable_validation_webhook = false
+            spec.enable_validation_webhook = false;
         }),
     ])
 }

@@ -1,14 +1,20 @@
 //! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
+use std::borrow::Cow;
+
 use crate::closing::guard_all_spellings;
-use crate::translation::{Result, Translation};
+use crate::translation::{Detail, Finding, Reason, Result, Translation};
 use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
 
 use super::{Planner, ScopedOptions};
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
-    ingress::{certificates, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
+    checks::CheckStage,
+    ingress::{
+        certificates, facts::HostFacts, owners, parent_wildcard, paths::IngressPath, plan::implicit, redirects,
+        references::ResolvedReferences,
+    },
     options::{HttpsRedirect, Options, is_on},
 };
 
@@ -38,6 +44,48 @@ impl Planner<'_> {
         Ok(names)
     }
 
+    /// Returns the options with what other Ingresses set for the whole host, or `None` if its paths must be closed.
+    pub(super) fn options_on_host<'o>(
+        &self,
+        translation: &mut Translation,
+        host: &str,
+        facts: &HostFacts,
+        own: &'o Options,
+        resolved: &ResolvedReferences,
+    ) -> Result<Option<Cow<'o, Options>>> {
+        let mut options = self
+            .marks
+            .apply(translation, host, own)?
+            .map_or(Cow::Borrowed(own), Cow::Owned);
+        if is_on(options.server_block_closes) {
+            return Ok(None);
+        }
+
+        if let Some(required) = facts.client_requirement().filter(|_| options.client_ca().is_none()) {
+            if required.client_ca().is_none() || required.client_ca() != facts.client_ca() {
+                let message = format!("another Ingress has auth-tls-secret for host {host}, and cannot enforce it");
+                let finding = Finding::warning(Reason::RouteClosed, message, "fix the findings of that Ingress");
+                translation.warn(&finding.with_detail(Detail::ClosedByNeighbour));
+                return Ok(None);
+            }
+            options.to_mut().client_certificate = None;
+            options.to_mut().overlay(required.clone());
+        }
+
+        if options.https_redirect.is_none() && self.asks_for_credential(&options, resolved) {
+            options.to_mut().https_redirect = Some(HttpsRedirect::WithTls);
+        }
+        Ok(Some(options))
+    }
+
+    fn asks_for_credential(&self, options: &Options, resolved: &ResolvedReferences) -> bool {
+        let mut checks = resolved.checks.iter().chain(&self.checks.defaults);
+        options.basic_auth_secret.is_some()
+            || options.api_key_secret.is_some()
+            || options.auth_url.is_some()
+            || checks.any(|check| check.stage == CheckStage::Login)
+    }
+
     /// Returns whether a host counts as having a certificate for the HTTPS redirect.
     pub(super) fn has_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
         let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*parent_wildcard(host));
@@ -46,7 +94,11 @@ impl Planner<'_> {
             _ if is_on(options.redirect_by_own_tls) => self.spec.has_tls(),
             _ if host.is_empty() => false,
             _ if is_on(options.like_nginx) => self.spec.has_tls() || self.marks.has_tls(host),
-            _ => self.spec.certificates().any(covers) || self.hosts.has_tls(translation, host)?,
+            _ => {
+                self.spec.certificates().any(covers)
+                    || self.hosts.has_tls(translation, host)?
+                    || owners::has_certificate(translation, self.hosts.namespace, host)?
+            }
         })
     }
 
