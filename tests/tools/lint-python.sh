@@ -23,6 +23,6 @@ mapfile -t scripts < <(find . ../../host/haptic/packaging -maxdepth 1 -name '*.p
 
 # The other templates are older too. The bindings exist only during a build.
 cd ../../sdk/templates/python
-"$ROOT/bin/ruff" check --quiet --no-cache request routes/src/plugin.py routes/src/haptic_routes.py routes/tests
+"$ROOT/bin/ruff" check --quiet --no-cache request routes/src/plugin.py routes/src/haptic_routes.py routes/tests common/tests
 MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --ignore-missing-imports --cache-dir "$ROOT/cache" request/src/*.py
 MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --cache-dir "$ROOT/cache" routes/src/plugin.py routes/src/haptic_routes.py

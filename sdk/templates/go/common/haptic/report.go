@@ -4,15 +4,15 @@ import "fmt"
 
 // Position is a position in a file. The line and byte column start at 1, and are 0 if unknown.
 type Position struct {
-	Path   string `json:"path"`
-	Line   int    `json:"line"`
-	Column int    `json:"column"`
+	Path   string
+	Line   int
+	Column int
 }
 
 // Finding is an error or warning about a file.
 type Finding struct {
 	Position
-	Message string `json:"message"`
+	Message string
 }
 
 // Report holds a validator's findings. The verdict is derived from them.

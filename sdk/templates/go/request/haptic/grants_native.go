@@ -2,85 +2,40 @@
 
 package haptic
 
-// This file replaces the state, the data files and the effects in local tests. The state never expires.
+// This file lets a handler compile for unit tests, which have no grants. The files that end in _wasm.go document these
+// functions.
 
 import (
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
 	"time"
 )
 
-var (
-	state         = map[string][]byte{}
-	dataDirectory = "data"
-	// effects has those of the current call, as the lines of a case.
-	effects []string
-)
+var errNoGrants = errors.New("unit tests have no grants; add a case to cases/, and run `haptic plugin test`")
 
-// GetState returns a value of the current case's state.
-func GetState(key string) (value []byte, found bool, err error) {
-	value, found = state[key]
-	return value, found, nil
+func Secret(name string) (value []byte, found bool) { return nil, false }
+
+func Send(method, url string, headers Headers, body []byte) (Response, error) {
+	return Response{}, errNoGrants
 }
 
-// SetState sets the value of a key.
-func SetState(key string, value []byte, _ time.Duration) error {
-	state[key] = value
-	return nil
-}
+func GetState(key string) (value []byte, found bool, err error) { return nil, false, errNoGrants }
 
-// Increment adds to a counter, and returns the sum.
-func Increment(key string, amount int64, ttl time.Duration) (int64, error) {
-	if value, found := state[key]; found {
-		number, err := strconv.ParseInt(string(value), 10, 64)
-		if err != nil {
-			return 0, errors.New("the value is not a counter, or the counter would overflow")
-		}
-		amount += number
-	}
-	return amount, SetState(key, strconv.AppendInt(nil, amount, 10), ttl)
-}
+func SetState(key string, value []byte, ttl time.Duration) error { return errNoGrants }
 
-// RemoveState removes a key, if it exists.
-func RemoveState(key string) error {
-	delete(state, key)
-	return nil
-}
+func Increment(key string, amount int64, ttl time.Duration) (int64, error) { return 0, errNoGrants }
 
-// DataSize returns the length of a file in the project's directory `data`.
-func DataSize(name string) (uint64, error) {
-	content, err := os.ReadFile(filepath.Join(dataDirectory, name))
-	return uint64(len(content)), err
-}
+func RemoveState(key string) error { return errNoGrants }
 
-// ReadData returns a part of such a file.
-func ReadData(name string, offset uint64, length uint32) ([]byte, error) {
-	content, err := os.ReadFile(filepath.Join(dataDirectory, name))
-	rest := content[min(offset, uint64(len(content))):]
-	return rest[:min(int(length), len(rest))], err
-}
+func DataSize(name string) (uint64, error) { return 0, errNoGrants }
 
-// SetPath records the path.
-func SetPath(path string) error { return record("path: %s", path) }
+func ReadData(name string, offset uint64, length uint32) ([]byte, error) { return nil, errNoGrants }
 
-// SetQuery records the query.
-func SetQuery(query string) error { return record("query: %s", query) }
+func SetPath(path string) error { return errNoGrants }
 
-// SetContext records the context.
-func SetContext(context []byte) error { return record("context: %s", context) }
+func SetQuery(query string) error { return errNoGrants }
 
-// Count records the addition to a counter.
-func Count(name, label string, amount uint32) error {
-	return record("count: %s(%s) +%d", name, label, amount)
-}
+func SetContext(context []byte) error { return errNoGrants }
 
-// SetLogField records the field.
-func SetLogField(name, value string) error { return record("log: %s=%s", name, value) }
+func Count(name, label string, amount uint32) error { return errNoGrants }
 
-func record(format string, arguments ...any) error {
-	effects = append(effects, fmt.Sprintf(format, arguments...))
-	return nil
-}
+func SetLogField(name, value string) error { return errNoGrants }

@@ -3,7 +3,7 @@
 // A handler has a response phase if it has the method `handleResponse`. That gets `{status, headers, context, request}`,
 // where the request has no headers, body or claims, and returns a decision.
 //
-// This module does not depend on WebAssembly, so a plugin can be tested locally. See tests/.
+// This module does not depend on WebAssembly, so a unit test can call the handler.
 // Header values and bodies arrive as Uint8Arrays. You can pass them as strings or as Uint8Arrays.
 
 const encoder = new TextEncoder();

@@ -1,6 +1,6 @@
 """Requests, responses, decisions and grants of a request handler.
 
-This module does not depend on WebAssembly, so a plugin can be tested locally. See tests/.
+This module does not depend on WebAssembly, so a unit test can call the handler. It sets `host` to fake the grants.
 """
 
 from __future__ import annotations

@@ -6,9 +6,10 @@ import json
 import unittest
 from pathlib import Path
 
-from test_plugin import file, haptic_plugin, plugin
+from support import file, haptic_plugin
 
 haptic_routes = importlib.import_module("haptic_routes")
+plugin = importlib.import_module("plugin")
 EVERY_FIELD = Path(__file__).parent.parent / "cases/every-field/files/routes.v1.jsonl"
 
 
