@@ -13,8 +13,8 @@ spec:
       type: string
       pattern: ^[A-Za-z0-9._-]{1,128}$
   templateSnippets:
-    units/00-default-annotations:
-      template: '{{ translate("haptic:units/00-default-annotations", none) }}'
+    units/00-haptic-defaults:
+      template: '{{ translate("haptic:units/00-haptic-defaults", none) }}'
     _default-access:
       template: '{{ translate("haptic:_default-access", item) }}'
     _default-checks:

@@ -200,7 +200,7 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
             (&json!(verdict), classes),
             "{found:#}"
         );
-        assert_eq!(found["closed"], name == "closed", "{found:#}");
+        assert_eq!(found["closed"], ["closed", "also-bad"].contains(&name), "{found:#}");
     }
     let ingress_report = |name| find(&report["ingresses"], "name", name);
     assert!(column(&ingress_report("approximated")["keys"], "detail").contains("ewma"));
@@ -228,7 +228,7 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
         "keys",
     ]
     .map(|field| &summary[field]);
-    assert_eq!(json!(totals), json!([13, 7, 1, 5, 1, 12, 18]));
+    assert_eq!(json!(totals), json!([13, 7, 1, 5, 2, 12, 18]));
     let counts: Value = items(&summary["classes"])
         .map(|class| json!([class["class"], class["ingresses"], class["keys"]]))
         .collect();

@@ -219,7 +219,7 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
     let output = directory.run("haptic validate site")?;
     for expected in [
         "did you mean haptic.rs/allow-list?",
-        "basic-auth-secret is a label",
+        "basic-auth-secret as a label",
         "such as `10/s`",
         "max-age=31536000",
     ] {

@@ -72,6 +72,7 @@ async fn default_access_rules_apply_to_routes(haproxy: HaproxyBuild) -> Result<(
         "    - {name: annotations, bundled: true}\n  plugins:\n",
     )?;
     let defaults = json!({ "haptic.rs/deny-list": shop.address(7), "haptic.rs/basic-auth-secret": "shop/users", "haptic.rs/satisfy": "any",
+        "haptic.rs/https-redirect": "false",
         "haptic.rs/allow-list": "127.0.0.0/8" });
     shop.configure(&json!({ "default_annotations": defaults }))?;
     let users = json!({

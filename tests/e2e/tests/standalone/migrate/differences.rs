@@ -157,12 +157,15 @@ fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn a_path_that_relied_on_the_client_certificates_of_its_host_is_less_protected() -> Result<()> {
     let client = [("auth-tls-secret", "ca")];
+    let mut lost = tenant("lost", 2, "mtls.example/api", &[]);
+    lost["metadata"]["namespace"] = "blog".into();
     let mut other_class = tenant("other-class", 3, "mtls.example/other", &[]);
     other_class["spec"]["ingressClassName"] = "internal".into();
     let objects = [
         tenant("mtls", 0, "mtls.example/", &client),
         tenant("too", 1, "mtls.example/too", &client),
-        tenant("lost", 2, "mtls.example/api", &[]),
+        tenant("covered", 2, "mtls.example/covered", &[]),
+        lost,
         other_class,
         workload("edge", &["--default-ssl-certificate=edge/wildcard"]),
     ];
@@ -171,13 +174,13 @@ fn a_path_that_relied_on_the_client_certificates_of_its_host_is_less_protected()
         let reasons = if found["name"] == "lost" { "LessProtected" } else { "" };
         assert_eq!(column(&found["findings"], "reason"), reasons, "{found:#}");
     }
-    let first = json!({ "harm": "exposure", "id": "client-certificate-of-host", "ingresses": ["shop/lost"] });
+    let first = json!({ "harm": "exposure", "id": "client-certificate-of-host", "ingresses": ["blog/lost"] });
     assert_eq!(report["summary"]["differences"][0], first);
 
     let text = run(&[&objects], &[])?.out;
-    assert!(text.starts_with("Summary of 4 Ingresses\n"), "{text}");
+    assert!(text.starts_with("Summary of 5 Ingresses\n"), "{text}");
     assert!(
-        text.lines().find(|line| line.starts_with("Ingress ")) == Some("Ingress shop/lost: unsupported"),
+        text.lines().find(|line| line.starts_with("Ingress ")) == Some("Ingress blog/lost: unsupported"),
         "{text}"
     );
     Ok(())

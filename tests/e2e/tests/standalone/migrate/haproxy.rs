@@ -260,6 +260,9 @@ fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result
     for object in &mut objects {
         object["spec"]["ingressClassName"] = "haproxy".into();
     }
+    assert_eq!(reasons(&report(&objects, &[], 0)?, "api"), "");
+
+    objects[1]["metadata"]["namespace"] = "blog".into();
     assert_eq!(reasons(&report(&objects, &[], 1)?, "api"), "LessProtected");
     Ok(())
 }

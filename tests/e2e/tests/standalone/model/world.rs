@@ -407,7 +407,14 @@ impl Tenant {
         let timeout = route
             .timeout
             .map(|seconds| ("haptic.rs/timeout-server", format!("{seconds}s")));
-        let annotations: Value = timeout.into_iter().chain(self.policy.annotation()).collect();
+        // The model's client uses HTTP, also for hosts with a certificate.
+        let plain_http =
+            matches!(self.policy, Policy::Password).then(|| ("haptic.rs/https-redirect", "false".to_owned()));
+        let annotations: Value = timeout
+            .into_iter()
+            .chain(self.policy.annotation())
+            .chain(plain_http)
+            .collect();
         let object = json!({
             "apiVersion": "networking.k8s.io/v1",
             "kind": "Ingress",

@@ -48,7 +48,7 @@ fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
     };
     let backend = constant("const BACKEND")?.split('"').skip(1).step_by(2);
     let policy = constant("const POLICY")?
-        .lines()
+        .split("),\n")
         .filter_map(|row| row.split('"').nth(3));
     ensure_listed(TABLE, keys.iter().map(|(key, _)| key.as_str()), backend.chain(policy))?;
     Ok(())

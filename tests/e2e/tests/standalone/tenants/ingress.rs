@@ -144,6 +144,7 @@ async fn service_ports(haproxy: HaproxyBuild) -> Result<()> {
         &format!("  extraContext:\n    dns_servers: ['{}:5353']\n", shop.address(1)),
     )?;
     let service = |name: &str, spec: Value| json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": name, "namespace": "shop" }, "spec": spec });
+    shop.configure(&json!({ "external_names": { "allowed_networks": [shop.address(31)] } }))?;
     let ports = |udp: u16, tcp: u16| json!([{ "name": "quic", "port": udp, "protocol": "UDP" }, { "name": "http", "port": tcp }]);
     let mut external = ingress(
         "external",

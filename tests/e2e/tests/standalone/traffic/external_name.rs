@@ -137,7 +137,11 @@ on_haproxy!(resolved_names:
 
 async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let mut objects = vec![external("address", &shop.address(31), PORT)?];
+    shop.configure(&json!({ "external_names": { "allowed_networks": [shop.address(31)] } }))?;
+    let mut objects = vec![
+        external("address", &shop.address(31), PORT)?,
+        external("private", &shop.address(32), PORT)?,
+    ];
     for (name, target) in [
         ("foreign", "db.other.svc.cluster.local"),
         ("foreign-short", "db.other.svc"),
@@ -155,6 +159,7 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
         .wait_for_message(0, &["shop/foreign ", "ExternalName for another namespace"])
         .await;
     assert_eq!(shop.curl("foreign.test", "/").send().await?.status, 503);
+    assert_eq!(shop.curl("private.test", "/").send().await?.status, 503);
     let config = haptic.config()?;
     assert!(
         config.contains("parse-resolv-conf") && !config.contains("db.other"),
@@ -176,9 +181,9 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(default_settings:
     #[ignore = "make test-proxy, long"]
-    needs_no_setting_on_3_2 = "3.2",
+    needs_no_name_server_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
-    needs_no_setting_on_3_4 = "3.4",
+    needs_no_name_server_on_3_4 = "3.4",
 );
 
 async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {

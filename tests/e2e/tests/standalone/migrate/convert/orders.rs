@@ -61,6 +61,7 @@ const REQUEST_PATHS: [&str; 9] = [
     "/API/ADMIN",
 ];
 const HEADERS: [Option<&str>; 3] = [None, Some("x-canary: always"), Some("x-bot: 1")];
+const LONG_RUN_HOSTS: usize = 60;
 const MAX_INGRESSES: usize = 4;
 
 #[test]
@@ -68,7 +69,7 @@ const MAX_INGRESSES: usize = 4;
 fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
     let mut rng = Rng::with_seed(seed()?);
     let installation = Installation::new()?;
-    let (host_count, order_count) = if is_long_run() { (60, 6) } else { (12, 2) };
+    let (host_count, order_count) = if is_long_run() { (LONG_RUN_HOSTS, 6) } else { (12, 2) };
     let hosts: Vec<_> = (0..host_count).map(|number| format!("h{number}.example")).collect();
     let by_host: Vec<_> = hosts.iter().map(|host| generate(host, &mut rng)).collect();
     let ingresses = by_host.concat();
@@ -203,10 +204,16 @@ fn requests_for(hosts: &[String], rng: &mut Rng) -> Vec<Request> {
 impl Installation {
     pub(super) fn new() -> Result<Self> {
         let libraries = ["base", "ssl", "ingress", "annotations", "ingress-nginx", "gateway"];
+        let shared_hosts: Value = (0..LONG_RUN_HOSTS)
+            .map(|number| (format!("h{number}.example"), json!(NAMESPACES)))
+            .collect();
         let config = json!({
             "libraryRefs": libraries.map(|name| json!({ "name": name, "bundled": true })),
             "plugins": [{ "name": "nginx" }],
-            "extraContext": { "shared_gateways": ["haptic/haptic"], "request_checks": { "allowed_urls": ["https://id.example"] } },
+            "extraContext": {
+                "shared_gateways": ["haptic/haptic"], "shared_hosts": shared_hosts,
+                "request_checks": { "allowed_urls": ["https://id.example"] },
+            },
         });
         let class = |group: &str, kind: &str, name: &str, spec: Value| json!({ "apiVersion": format!("{group}/v1"), "kind": kind, "metadata": { "name": name }, "spec": spec });
         let mut objects = vec![
