@@ -156,9 +156,12 @@ async fn a_restored_installation_uses_its_stored_state_and_leaves_no_orphans() -
     kubectl("delete secret haptic-authority haptic-controller haptic-agent").await?;
     let leftovers = async || {
         let names = kubectl("get secrets,hpcfg,hpmap,hpgf,hpcl --output name").await.ok()?;
+        // The copies of the cluster's policies must outlive the CRDs, and so have no owner.
         names
             .lines()
-            .all(|name| !name.contains("haptic") || name.contains("sh.helm"))
+            .all(|name| {
+                !name.contains("haptic") || name.contains("sh.helm") || name == "secret/haptic-retained-objects"
+            })
             .then_some(())
     };
     within(TIMEOUT, "the garbage collection", leftovers).await;

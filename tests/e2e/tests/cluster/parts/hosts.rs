@@ -13,8 +13,15 @@ use serde_json::{Value, json};
 
 const HOST: &str = "pay.localhost";
 
-fn configured(object: &mut Value) {
+fn configure(object: &mut Value, rival: &str) {
     enable_webhook(object);
+    if object["kind"] == "HAProxyTemplateConfig" {
+        let watched = &mut object["spec"]["watchedResources"]["ingresses"]["namespaces"];
+        watched
+            .as_array_mut()
+            .expect("the watches are restricted")
+            .push(rival.into());
+    }
     if object["kind"] == "Deployment" && object["metadata"]["name"] == "haproxy" {
         object["spec"]["replicas"] = 1.into();
     }
@@ -25,6 +32,12 @@ fn configured(object: &mut Value) {
 async fn a_host_leaves_its_namespace_only_by_a_move() -> Result<()> {
     let stack = Stack::prepare("host-owners").await?;
     let env = &stack.env;
+    let namespace = format!("{}-rival", env.shop());
+    env.objects
+        .apply(&json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }))
+        .await?;
+    let configured = |object: &mut Value| configure(object, &namespace);
+
     let webhook = Webhook::prepare(&stack).await?;
     webhook.renew().await?;
     stack.finish(&configured).await?;
@@ -37,7 +50,7 @@ async fn a_host_leaves_its_namespace_only_by_a_move() -> Result<()> {
     };
 
     // The rival's Ingress is the older one. It has no Service, so it gives 503.
-    let namespace = format!("{}-rival", env.shop());
+
     let rival = |host: &str, annotations: &[(&str, &str)]| -> Result<Value> {
         let mut object = env
             .manifest(&ingress("old", host, "/", annotations, "absent"))?
@@ -45,9 +58,7 @@ async fn a_host_leaves_its_namespace_only_by_a_move() -> Result<()> {
         object["metadata"]["namespace"] = json!(namespace);
         Ok(object)
     };
-    env.objects
-        .apply(&json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }))
-        .await?;
+
     env.objects.apply(&rival("old.localhost", &[])?).await?;
     stack.add_route("between", "between.localhost").await?;
     env.apply_text(&ingress("pay", HOST, "/", &[], "web")).await?;
