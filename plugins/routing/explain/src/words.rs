@@ -1,6 +1,8 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
-use route_model::{AddressAction, Block, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target};
+use route_model::{
+    AddressAction, Block, Canary, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target,
+};
 
 #[derive(Default)]
 struct Sentences(Vec<String>);
@@ -66,6 +68,35 @@ fn describe_check(Check { id, name, .. }: &Check) -> String {
     format!("{action} (ID {id})")
 }
 
+fn describe_address_rule((access, list): &(AddressAction, String)) -> String {
+    let verb = if *access == AddressAction::Allow {
+        "allows"
+    } else {
+        "denies"
+    };
+    if list == "all" {
+        format!("{verb} all other clients")
+    } else if let Some(ListReference { digest, is_inverted }) = ListReference::parse(list) {
+        format!(
+            "{verb} clients {} the stored list @{digest}",
+            if is_inverted { "outside" } else { "in" }
+        )
+    } else {
+        format!("{verb} clients in {}", list.replace(',', ", "))
+    }
+}
+
+fn describe_canary(canary: &Canary) -> String {
+    let header = canary.header.iter().map(|name| format!(", or by the header {name}"));
+    let selectors: String = header
+        .chain(canary.cookie.iter().map(|name| format!(", or by the cookie {name}")))
+        .collect();
+    format!(
+        "sends {} of {} requests to the canary {}{selectors}",
+        canary.weight, canary.total, canary.backend
+    )
+}
+
 fn describe_policy(policy: &Policy) -> Vec<String> {
     // The pattern has no `..`, so that a new field does not compile until it has a description.
     let Policy {
@@ -105,23 +136,7 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
         guards.iter().flat_map(|access| describe_policy(&access.clone().into())),
         |words| format!("first {words}"),
     );
-    all.add(addresses, |(access, list)| {
-        let verb = if *access == AddressAction::Allow {
-            "allows"
-        } else {
-            "denies"
-        };
-        if list == "all" {
-            format!("{verb} all other clients")
-        } else if let Some(ListReference { digest, is_inverted }) = ListReference::parse(list) {
-            format!(
-                "{verb} clients {} the stored list @{digest}",
-                if is_inverted { "outside" } else { "in" }
-            )
-        } else {
-            format!("{verb} clients in {}", list.replace(',', ", "))
-        }
-    });
+    all.add(addresses, describe_address_rule);
     all.add(address_header, |name| {
         format!("reads the client's address from the header {name}")
     });
@@ -165,16 +180,7 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
     all.add_names("sets the request headers", request.iter().map(|[name, _]| name));
     all.add_names("edits the response headers", response.iter().map(|[_, name, _]| name));
     all.add_if(replace.is_some(), "rewrites the redirects or cookies of the response");
-    all.add(canary, |canary| {
-        let header = canary.header.iter().map(|name| format!(", or by the header {name}"));
-        let selectors: String = header
-            .chain(canary.cookie.iter().map(|name| format!(", or by the cookie {name}")))
-            .collect();
-        format!(
-            "sends {} of {} requests to the canary {}{selectors}",
-            canary.weight, canary.total, canary.backend
-        )
-    });
+    all.add(canary, describe_canary);
     all.add(affinity, |affinity| {
         format!("keeps a client on its server with the cookie {}", affinity.name)
     });

@@ -58,7 +58,7 @@ pub(crate) fn check(file: &File, scopes: &[Scope], rules: &Rules, report: &mut F
                 rules,
                 report,
             }
-            .run()
+            .run();
         });
     }
 }

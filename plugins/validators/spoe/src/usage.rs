@@ -57,7 +57,7 @@ pub(crate) fn check(file: &File, rules: &Rules, scopes: &[Scope], listed: &[Stri
     for scope in scopes {
         if let Some(name) = scope.agent.as_ref().and_then(|agent| agent.backend.as_ref()) {
             report.within(rules.part(scope.engine()), |report| {
-                backend(file, usage, name, listed, report)
+                backend(file, usage, name, listed, report);
             });
         }
     }
