@@ -208,11 +208,9 @@ cases:
       - {host: default.<host>, spec: {tls: [{hosts: [default.<host>]}]}}
       - {host: forced.<host>, annotations: {force-ssl-redirect: true, ssl-redirect: false}}
       - {paths: [/bad], tls: true, annotations: {ssl-redirect: "no"}}
-      - {host: mistyped.<host>, annotations: {force-ssl-redirect: "yes"}}
       - {host: declined.<host>, annotations: {force-ssl-redirect: "no"}}
     findings: [InvalidValue ssl-redirect ... true or false]
     requests:
-      - {host: mistyped.<host>, scheme: http, expect: 308}
       - {host: declined.<host>, scheme: http}
       - {path: /a?b=c, expect: {status: 308, headers: {location: https://<host>/a?b=c, strict-transport-security: null}, backend: none}}
       - {path: /on/, host: "<host>:8080", expect: {status: 308, headers: {location: https://<host>/on/}}}
@@ -223,6 +221,14 @@ cases:
       - {host: default.<host>, scheme: http, expect: 308}
       - {host: forced.<host>, expect: {status: 308, headers: {location: https://forced.<host>/}}}
       - {host: forced.<host>, scheme: https}
+
+  - name: mistyped-redirect
+    tls: true
+    ingresses:
+      - {host: mistyped.<host>, annotations: {force-ssl-redirect: "yes"}}
+    findings: [InvalidValue ssl-redirect ... true or false]
+    requests:
+      - {host: mistyped.<host>, scheme: http, expect: 308}
 
   - name: fixed-redirects
     ingresses:

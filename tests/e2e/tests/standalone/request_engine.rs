@@ -251,7 +251,7 @@ async fn open(objects: &[Value]) -> Result<Shop> {
     shop.edit(CONFIG, "  templateSnippets:\n", COUNTER_RULES)?;
     shop.edit(CONFIG, "  templateSnippets:\n", OWN_FILTER)?;
     shop.add_libraries(&["ingress-nginx", "haproxytech", "haproxy-ingress", "gateway"])?;
-    shop.configure(&json!({ "proxy_protocol_sources": ["127.0.0.0/8"], "trusted_proxies": ["203.0.113.1"] }))?;
+    shop.configure(&json!({ "proxy_protocol_sources": ["127.0.0.0/8"], "trusted_proxies": ["203.0.113.1"], "nginx_defaults": { "forwarded_host": true } }))?;
     shop.add_plugin("nginx")?;
     shop.add_gateway(GATEWAY_PORT)?;
     let service = |name, last| anyhow::Ok(service(name, format!("{}:9003", shop.address(last)).parse()?, None));

@@ -124,8 +124,9 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        // The release verifies no server, and isolates no tenants by default.
-        let is_comparable = !source.label.contains("verification.yaml") && !source.case.isolated;
+        // The release verifies no server, ignores a mistyped redirect, and isolates no tenants by default.
+        let has_changed = ["verification.yaml", "mistyped-redirect"];
+        let is_comparable = !has_changed.iter().any(|name| source.label.contains(name)) && !source.case.isolated;
         if (wants_all || is_sampled) && is_comparable && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
