@@ -261,9 +261,9 @@ async fn random_slips(haproxy: HaproxyBuild) -> Result<()> {
 
         let needs_a_file = matches!(case.slip, Slip::EmptiedFile | Slip::DeletedFile);
         if needs_a_file || random.bool() {
-            edited.push(case)
+            edited.push(case);
         } else {
-            new.push(case)
+            new.push(case);
         }
     }
     check_slips(&haproxy, edited, new).await
