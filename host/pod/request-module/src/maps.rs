@@ -79,9 +79,9 @@ impl Maps {
         while shortest < longest {
             let middle = shortest.midpoint(longest);
             if has_value(middle)? {
-                longest = middle
+                longest = middle;
             } else {
-                shortest = middle + 1
+                shortest = middle + 1;
             }
         }
         Ok(longest)
