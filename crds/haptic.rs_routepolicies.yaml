@@ -47,41 +47,19 @@ spec:
                 type: boolean
               affinityCookie:
                 description: Keeps a client on one server with a cookie of this name. The value is a header or cookie name.
-                maxLength: 32768
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header or cookie name
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$''')
               affinityCookieDomain:
                 description: The cookie's domain. The value is a DNS name.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a DNS name
-                  rule: self.matches(r'''^\s*(?:\.?[A-Za-z0-9.-]{1,253}|)\s*$''')
               affinityCookieMaxAge:
-                description: The cookie's lifetime. By default, it ends with the browser session. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
+                description: The cookie's lifetime. By default, it ends with the browser session. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d. The range is 0ms to 3650d.
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 0ms to 3650d
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 315360000000)'
               affinityCookiePath:
                 description: The cookie's path. The default is `/`. The value is a path.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path
-                  rule: self.matches(r'''^\s*(?:/[!-:<-~]{0,255}|)\s*$''')
               affinityCookieSameSite:
                 description: The cookie's `SameSite` attribute. The value is one of none, lax, strict.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of none, lax, strict
-                  rule: self.matches(r'''^\s*(?:(?i:lax|none|strict))\s*$''')
               affinityCookieSecure:
                 description: Sets the cookie's `Secure` attribute on HTTP too.
                 type: boolean
@@ -91,368 +69,185 @@ spec:
               allowList:
                 description: Rejects all other clients with 403. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
-                  maxLength: 64
-                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
                   type: string
-                maxItems: 50000
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               allowListConfigMap:
                 description: Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allowList`, a client must be in both. The value is a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`.
-                maxLength: 600
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)\s*$''')
               apiKeyConsumerHeader:
                 description: Sends the consumer's name in this request header. The client's own is always removed. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header name, except `Host`, those of the connection and `X-Haptic-*`
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]{1,128})\s*$''')
               apiKeyHeader:
                 description: The request header with the API key, which the backend does not receive. The default is `X-API-Key`. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header name, except `Host`, those of the connection and `X-Haptic-*`
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]{1,128})\s*$''')
               apiKeySecret:
                 description: Requires an API key from this Secret. Each key of the Secret names a consumer, and its value is the API key. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               appRoot:
                 description: Redirects the path `/` to this path with 302. The value is a path other than /.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path other than /
-                  rule: self.matches(r'''^\s*(?:/[!-#%-~]{1,1000}[!-#%-~]{0,23}|)\s*$''')
               authAlwaysSetCookie:
                 description: Passes the authentication service's cookies to the client even if the backend responds with an error.
                 type: boolean
               authCaSecret:
                 description: Verifies the server of an https `authUrl` with the Secret's `ca.crt`, instead of the system's CAs. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               authMethod:
                 description: The method of the authentication request. The default is GET. The value is one of get, head, post, put, patch, delete, options.
-                maxLength: 64
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of get, head, post, put, patch, delete, options
-                  rule: self.matches(r'''^\s*(?:(?i:delete|get|head|options|patch|post|put))\s*$''')
               authRequestHeaders:
                 description: Sets headers of the authentication request.
                 items:
                   properties:
                     name:
                       description: The name of the header.
-                      maxLength: 128
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]+)\s*$''')
                     value:
                       description: The value, which may have variables such as `$host`.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line
-                        rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
                   required:
                   - name
                   - value
                   type: object
-                maxItems: 100
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               authResponseHeaders:
                 description: Copies these headers from the authentication response to the request. The client's own are always removed. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               authSignin:
                 description: Redirects to this URL after a 401 from the authentication service. The value is a URL or a path, which may have variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be a URL or a path, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$''')
               authSigninParameter:
                 description: The query parameter of `authSignin` that gets the original URL. The default is `rd`. The value is a query parameter name.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a query parameter name
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9._~-]{1,64}|)\s*$''')
               authSkipTlsVerify:
                 description: Accepts any certificate from the server of `authUrl`, unless a CA is set. Whoever poses as that server gets the credentials and admits clients.
                 nullable: true
                 type: boolean
               authUrl:
                 description: Sends each request's headers to this URL. 2xx allows the request, 401 and 403 deny it, and any other result gives 500. The value is an http or https URL, which may have variables.
-                maxLength: 4096
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be an http or https URL, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*)\s*$''')
               backendCaSecret:
                 description: Verifies the backend's certificate and name with the Secret's `ca.crt`. The value is a Secret in the same namespace.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret in the same namespace
-                  rule: self.matches(r'''^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$''')
               backendClientSecret:
                 description: Presents the Secret's certificate to the backend. The value is a Secret in the same namespace.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret in the same namespace
-                  rule: self.matches(r'''^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$''')
               backendProtocol:
                 description: Selects the protocol for the backends. The default follows `appProtocol`. The value is http, https, h2c, h2, grpc or grpcs.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be http, https, h2c, h2, grpc or grpcs
-                  rule: self.matches(r'''^\s*(?:(?i:http|https|h2c|h2|grpc|grpcs)|)\s*$''')
               backendServerName:
                 description: Sets the SNI name for the backend. A certificate that is verified must have this name. The default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName. The value is a DNS name.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a DNS name
-                  rule: self.matches(r'''^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$''')
               backendSkipTlsVerify:
                 description: Accepts any certificate from an ExternalName Service, unless a CA is set.
                 type: boolean
               backendSnippet:
                 description: 'Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.'
-                maxLength: 32768
                 type: string
               bandwidthLimit:
-                description: Limits each response to this many bytes per second. The value is a size such as 4096, 512k, 10Mi or 10MB.
-                maxLength: 32
-                maximum: 1073741824
-                minimum: 0
+                description: Limits each response to this many bytes per second. The value is a size such as 4096, 512k, 10Mi or 10MB. The range is 0 to 1073741824 bytes.
                 x-kubernetes-int-or-string: true
-                x-kubernetes-validations:
-                - message: must be a size such as 4096, 512k, 10Mi or 10MB
-                  rule: 'type(self) == int || self.matches(r''''''^\s*(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?|)\s*$'''''')'
-                - message: must be at most 1073741824 bytes
-                  rule: 'type(self) == int || !self.matches(''^[0-9]{1,15}[kmgKMG]?$'') || int(self.find(''[0-9]+'')) * {''k'': 1024, ''m'': 1048576, ''g'': 1073741824, '''': 1}[self.find(''[kmgKMG]'').lowerAscii()] <= 1073741824'
               basicAuthFormat:
                 description: '`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user. The value is one of htpasswd, map.'
-                maxLength: 64
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of htpasswd, map
-                  rule: self.matches(r'''^\s*(?:(?i:htpasswd|map))\s*$''')
               basicAuthForward:
                 description: Sends the header with the password to the backend.
                 type: boolean
               basicAuthRealm:
                 description: The realm in the password prompt. The value is one line of at most 1024 characters.
-                maxLength: 1024
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               basicAuthSecret:
                 description: Requires a user name and password from this Secret. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               canary:
                 description: Makes this Ingress a canary for the one with the same host and path in its namespace. Only for Ingresses.
                 type: boolean
               canaryCookie:
                 description: Selects the canary if this cookie is `always`, and the main backend if it is `never`. The value is a header or cookie name. Only for Ingresses.
-                maxLength: 32768
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header or cookie name
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$''')
               canaryHeader:
                 description: Selects the canary if this header is `always`, and the main backend if it is `never`. The value is a header or cookie name. Only for Ingresses.
-                maxLength: 32768
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header or cookie name
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$''')
               canaryHeaderPattern:
                 description: Selects the canary if `canaryHeader` matches this expression instead. The value is a regular expression of at most 512 characters. Only for Ingresses.
-                maxLength: 512
                 type: string
-                x-kubernetes-validations:
-                - message: must be a regular expression of at most 512 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               canaryHeaderValue:
                 description: Selects the canary if `canaryHeader` has this value instead. The value is one line of at most 1024 characters. Only for Ingresses.
-                maxLength: 1024
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               canaryWeight:
-                description: The canary's share of the remaining requests. Only for Ingresses.
-                format: int32
-                maximum: 1000000000
-                minimum: 0
+                description: The canary's share of the remaining requests. The range is 0 to 1000000000. Only for Ingresses.
                 type: integer
               canaryWeightTotal:
-                description: The weight of all requests. The default and the minimum is 100. Only for Ingresses.
-                format: int32
-                maximum: 1000000000
-                minimum: 0
+                description: The weight of all requests. The default and the minimum is 100. The range is 0 to 1000000000. Only for Ingresses.
                 type: integer
               check:
                 description: Enables TCP health checks of the endpoints.
                 type: boolean
               checkFall:
-                description: The failed checks after which a server is down. The default is 3.
-                format: int32
-                maximum: 1000
-                minimum: 1
+                description: The failed checks after which a server is down. The default is 3. The range is 1 to 1000.
                 type: integer
               checkInterval:
                 description: Enables health checks at this interval. The default is 2 s. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 100ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 100 && ms <= 2147483647)'
               checkPath:
                 description: Checks the endpoints with GET requests for this path. The value is a path.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path
-                  rule: self.matches(r'''^\s*(?:/[A-Za-z0-9._~/?=&+,:@-]{0,255}|)\s*$''')
               checkPort:
-                description: Enables health checks on this port.
-                format: int32
-                maximum: 65535
-                minimum: 1
+                description: Enables health checks on this port. The range is 1 to 65535.
                 type: integer
               checkRise:
-                description: The passed checks after which a server is up. The default is 2.
-                format: int32
-                maximum: 1000
-                minimum: 1
+                description: The passed checks after which a server is up. The default is 2. The range is 1 to 1000.
                 type: integer
               checkTimeout:
                 description: The timeout for the response to a health check. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
               clientAddressHeader:
                 description: Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`. The value is a header or cookie name.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header or cookie name
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128})\s*$''')
               clientCaSecret:
                 description: 'Verifies client certificates (mTLS) with the Secret''s `ca.crt`. The value is a Secret as NAME or NAMESPACE/NAME. Only for Ingresses: it closes other routes, whose Gateway has `spec.tls.frontend` for this.'
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               clientCertificate:
                 description: Whether a client certificate is needed. The default is `required`, and a request without one gets 400. The value is one of required, optional, off.
-                maxLength: 64
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of required, optional, off
-                  rule: self.matches(r'''^\s*(?:(?i:off|optional|required))\s*$''')
               clientErrorPage:
                 description: Redirects clients without a required certificate to this URL. The value is a URL or a path, which may have variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be a URL or a path, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$''')
               clientPassCertificate:
                 description: Sends the certificate to the backend as URL-encoded PEM, in `ssl-client-cert`.
                 type: boolean
               clientSubjectPattern:
                 description: Rejects clients with 403 unless their certificate's subject matches this expression. The value is a regular expression of at most 512 characters.
-                maxLength: 512
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a regular expression of at most 512 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
               compression:
                 description: Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`.
                 type: boolean
               connectTimeout:
                 description: The timeout for connecting to the backend. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
               connectionLimit:
-                description: Limits the requests in progress of each client address, per route and HAProxy pod.
-                format: int32
-                maximum: 1000000
-                minimum: 0
+                description: Limits the requests in progress of each client address, per route and HAProxy pod. The range is 0 to 1000000.
                 type: integer
               cors:
                 description: Answers preflight requests and sets the CORS headers.
@@ -463,64 +258,32 @@ spec:
               corsExpose:
                 description: The response headers that scripts may read. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               corsHeaders:
                 description: The allowed request headers. The default is all. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               corsMaxAge:
                 description: How long a browser may cache the preflight response. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 0ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 2147483647)'
               corsMethods:
                 description: The allowed methods. The default is all. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               corsOriginPattern:
                 description: Allows the origins that match this expression instead. The value is a regular expression of at most 512 characters.
-                maxLength: 512
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a regular expression of at most 512 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
               corsOrigins:
                 description: The allowed origins. The default is `*`, which browsers accept only for requests without credentials. The entries are `*`, or origins such as `https://app.example` or `https://*.example`.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be `*`, or origins such as `https://app.example` or `https://*.example`
-                    rule: self.matches(r'''^\s*(?:(?i:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?))\s*$''')
-                maxItems: 2048
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
@@ -534,160 +297,80 @@ spec:
               denyList:
                 description: Rejects these clients with 403. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
-                  maxLength: 64
-                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
                   type: string
-                maxItems: 50000
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               denyListConfigMap:
                 description: Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`. The value is up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`.
-                maxLength: 4096
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?(?:[ ,]+(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)*)\s*$''')
               errorStatuses:
-                description: Replaces backend responses that have these statuses with a page from `fallbackService`.
+                description: Replaces backend responses that have these statuses with a page from `fallbackService`. The entries are status codes from 400 to 599.
                 items:
-                  format: int32
-                  maximum: 599
-                  minimum: 400
                   type: integer
-                maxItems: 200
                 type: array
                 x-kubernetes-list-type: atomic
               fallbackService:
                 description: Serves the requests while a backend has no ready endpoints, and the pages of `errorStatuses`. The value is a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`.
-                maxLength: 32768
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9-]{1,63}(?::[a-z0-9-]{1,15})?|)\s*$''')
               firewall:
                 description: Sends each request to this application of a web application firewall in the setting `firewall_agents`. The value is an application of the setting firewall_agents.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be an application of the setting firewall_agents
-                  rule: self.matches(r'''^\s*(?:[a-z0-9][a-z0-9_-]{0,62})\s*$''')
               fixedResponseBody:
                 description: The body of the fixed response. It has no variables. The value is a text of at most 4096 bytes.
-                maxLength: 4096
                 type: string
               fixedResponseContentType:
                 description: The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`. The value is one line of at most 1024 characters.
-                maxLength: 1024
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               fixedResponseStatus:
-                description: Responds with this status instead of the backend, after the access control. The default is 200 if `fixedResponseBody` is set.
-                format: int32
-                maximum: 599
-                minimum: 200
+                description: Responds with this status instead of the backend, after the access control. The default is 200 if `fixedResponseBody` is set. The range is 200 to 599.
                 type: integer
               hashBy:
                 description: Selects the server by a consistent hash of this text, such as `$request_uri` or `$cookie_user`. The value is one line of text with known variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of text with known variables
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               hostAliases:
                 description: Serves the rules of the first host under these names too. The entries are DNS names. Only for Ingresses.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be DNS names
-                    rule: self.matches(r'''^\s*(?:(?:\*\.)?[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*)\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               hsts:
                 description: Sets `Strict-Transport-Security` on HTTPS responses. The default is the setting `hsts`. The value is the string `"false"`, or a header value such as max-age=31536000.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be false, or a header value such as max-age=31536000
-                  rule: self.matches(r'''^\s*(?:(?i:false|off|no|[ ;a-z]*max-age ?= ?"?[0-9]{1,10}"?[ ;a-z]*)|)\s*$''')
               httpsRedirect:
                 description: Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.
                 type: boolean
               httpsRedirectCode:
-                description: The status of the HTTPS redirect. The default is 308.
-                enum:
-                - 301
-                - 302
-                - 303
-                - 307
-                - 308
-                format: int32
+                description: The status of the HTTPS redirect. The default is 308. The value is one of 301, 302, 303, 307, 308.
                 type: integer
               httpsRedirectPort:
-                description: The port in the HTTPS redirect. The default is the setting `public_https_port`.
-                format: int32
-                maximum: 65535
-                minimum: 1
+                description: The port in the HTTPS redirect. The default is the setting `public_https_port`. The range is 1 to 65535.
                 type: integer
               issuerCaConfigMap:
                 description: Like `issuerCaSecret`, but reads a ConfigMap. ConfigMaps must be watched, as the Helm chart and the library `gateway` do. The value is a ConfigMap in the same namespace.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a ConfigMap in the same namespace
-                  rule: self.matches(r'''^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)\s*$''')
               issuerCaSecret:
                 description: Also trusts the Secret's `ca.crt` for requests to the provider of `jwtIssuer` and `oidcIssuer`. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               issuerTokenSecret:
                 description: Requests the discovery document and the keys with the Secret's `token` as a bearer token, as a Kubernetes API server needs. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               jwtAlgorithms:
                 description: The allowed signature algorithms. The default is RS256. HS256, HS384 and HS512 need `jwtJwksSecret`. The entries are some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512
-                    rule: self.matches(r'''^\s*(?:(?i:RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|EdDSA|HS256|HS384|HS512))\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               jwtAudiences:
                 description: The token's `aud` claim must have one of these. `client_id=ID` accepts that client's tokens without `aud`. The entries are up to 32 texts.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be up to 32 texts
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]{1,256})\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
@@ -697,54 +380,29 @@ spec:
                   properties:
                     claim:
                       description: The name of the claim, with dots for a nested one.
-                      maxLength: 256
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[!-~]+)\s*$''')
                     name:
                       description: The name of the header.
-                      maxLength: 128
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]+)\s*$''')
                   required:
                   - name
                   - claim
                   type: object
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               jwtIssuer:
                 description: Requires a bearer token with this `iss` claim, or with one of several URLs that are separated by commas. Needs `jwtAudiences`. Beside `oidcIssuer`, a token or a login is enough. The value is one line of at most 1024 characters.
-                maxLength: 1024
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
               jwtJwksSecret:
                 description: Reads the keys from the Secret's `jwks.json`. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               jwtJwksUrl:
                 description: The URL of the keys. Without it or `jwtJwksSecret`, the issuer's discovery document names them. The value is an http or https URL.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be an http or https URL
-                  rule: self.matches(r'''^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$''')
               jwtPassPreflight:
                 description: Sends CORS preflight requests to the backend without authentication.
                 nullable: true
@@ -752,87 +410,46 @@ spec:
               jwtRequiredClaims:
                 description: The claims that the token must have. Dots select nested claims. The entries are up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`.
                 items:
-                  maxLength: 8192
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]+)\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               jwtTokenType:
                 description: Requires this `typ` in the token's header, so that an ID token is not accepted as an access token. The value is a media type such as `at+jwt`.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a media type such as `at+jwt`
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9/+._-]{1,64})\s*$''')
               limitExempt:
                 description: The clients to which `rateLimit` and `connectionLimit` do not apply. `sharedRateLimit` has no exemptions. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
-                  maxLength: 64
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be IP addresses or networks such as 10.0.0.0/8
-                    rule: self.matches(r'''^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$''')
-                maxItems: 4096
                 type: array
                 x-kubernetes-list-type: atomic
               limitStatus:
-                description: The status for requests over a limit. The default is 429.
-                format: int32
-                maximum: 599
-                minimum: 400
+                description: The status for requests over a limit. The default is 429. The range is 400 to 599.
                 type: integer
               loadBalance:
                 description: Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent hashing. The value is roundrobin, leastconn, random, first, source or uri.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be roundrobin, leastconn, random, first, source or uri
-                  rule: self.matches(r'''^\s*(?:(?i:roundrobin|leastconn|random|first|source|uri|round[_-]robin|least[_-]conn|ip[_-]hash)|)\s*$''')
               maxBodySize:
                 description: Rejects larger request bodies with 413. `0` is unlimited. The value is a size such as 4096, 512k, 10Mi or 10MB.
-                maxLength: 32768
-                minimum: 0
                 x-kubernetes-int-or-string: true
-                x-kubernetes-validations:
-                - message: must be a size such as 4096, 512k, 10Mi or 10MB
-                  rule: 'type(self) == int || self.matches(r''''''^\s*(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?|)\s*$'''''')'
               mirrorBody:
                 description: '`false` sends the copies without a body.'
                 type: boolean
               mirrorCaSecret:
                 description: Verifies the server of an https `mirrorUrl` with the Secret's `ca.crt`, instead of the system's CAs. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}|)\s*$''')
               mirrorHost:
                 description: The `Host` header of the copies. The default is the host of `mirrorUrl`. The value is one line of text with known variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of text with known variables
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               mirrorSkipTlsVerify:
                 description: Accepts any certificate from the server of `mirrorUrl`, unless a CA is set.
                 type: boolean
               mirrorUrl:
                 description: Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response. The value is an http or https URL, which may have variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be an http or https URL, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|)\s*$''')
               nginxAuthSnippet:
                 description: '[nginx directives](../routing/annotations.md#nginx-snippets) for the request of `authUrl`. Needs the plugin `nginx`.'
-                maxLength: 32768
                 nullable: true
                 type: string
               nginxCompatible:
@@ -840,12 +457,10 @@ spec:
                 type: boolean
               nginxLocationSnippet:
                 description: '[nginx directives](../routing/annotations.md#nginx-snippets) for the paths. Needs the plugin `nginx`.'
-                maxLength: 32768
                 nullable: true
                 type: string
               nginxServerSnippet:
                 description: '[nginx directives](../routing/annotations.md#nginx-snippets) for the server. Needs the plugin `nginx`.'
-                maxLength: 32768
                 nullable: true
                 type: string
               oidcClaimHeaders:
@@ -854,231 +469,117 @@ spec:
                   properties:
                     claim:
                       description: The name of the claim, with dots for a nested one.
-                      maxLength: 256
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[!-~]+)\s*$''')
                     name:
                       description: The name of the header.
-                      maxLength: 128
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]+)\s*$''')
                   required:
                   - name
                   - claim
                   type: object
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               oidcClientId:
                 description: The ID of the client at the provider. The value is one line of at most 1024 characters.
-                maxLength: 1024
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
               oidcClientMethod:
                 description: How the client sends its secret. The default is `basic`, unless the provider lists only `post`. The value is one of basic, post, client_secret_basic, client_secret_post.
-                maxLength: 64
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of basic, post, client_secret_basic, client_secret_post
-                  rule: self.matches(r'''^\s*(?:(?i:basic|client_secret_basic|client_secret_post|post))\s*$''')
               oidcCookieDomain:
                 description: Shares one session between the hosts in this domain, for the namespace's logins with the same issuer, client and Secret. The value is a DNS name.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a DNS name
-                  rule: self.matches(r'''^\s*(?:\.?[A-Za-z0-9.-]{1,253})\s*$''')
               oidcDiscoveryUrl:
                 description: The URL of the discovery document, if it is not below the issuer. The value is an http or https URL.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be an http or https URL
-                  rule: self.matches(r'''^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$''')
               oidcForwardToken:
                 description: Sends the access token to the backend in `Authorization`.
                 nullable: true
                 type: boolean
               oidcIdTokenHeader:
                 description: Sends the ID token to the backend in this header. In `Authorization`, it is a bearer token. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a header name, except `Host`, those of the connection and `X-Haptic-*`
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]{1,128})\s*$''')
               oidcIssuer:
                 description: Requires a login at this OpenID Connect provider. Needs `oidcClientId` and `oidcSecret`. The value is an http or https URL.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be an http or https URL
-                  rule: self.matches(r'''^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$''')
               oidcLoginParameters:
                 description: Further parameters for the provider's login page. The value is a query such as `prompt=consent&access_type=offline`.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a query such as `prompt=consent&access_type=offline`
-                  rule: self.matches(r'''^\s*(?:[!-~]{1,1000}[!-~]{0,0})\s*$''')
               oidcLogoutPath:
                 description: The path that ends the session. The default is `/oauth2/logout`. The value is a path.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path
-                  rule: self.matches(r'''^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$''')
               oidcPassPreflight:
                 description: Sends CORS preflight requests to the backend without authentication.
                 nullable: true
                 type: boolean
               oidcPostLogoutUrl:
                 description: Where a logout ends. Register it at the provider. By default, the provider's own page is the last. The value is a path or a URL.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path or a URL
-                  rule: self.matches(r'''^\s*(?:(?:https?:/)?/[!-~]{0,1000}[!-~]{0,0})\s*$''')
               oidcRedirectHost:
                 description: The host of the redirect URI for all hosts in `oidcCookieDomain`. It needs a route with a login that shares the session. The value is a DNS name with an optional port.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a DNS name with an optional port
-                  rule: self.matches(r'''^\s*(?:[A-Za-z0-9.-]{1,253}(?::[0-9]{1,5})?)\s*$''')
               oidcRedirectPath:
                 description: The path to which the provider redirects. A path with this login must cover it. The default is `/oauth2/callback`. The value is a path.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path
-                  rule: self.matches(r'''^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$''')
               oidcRequiredClaims:
                 description: The claims that the user must have in the ID token or in UserInfo. Dots select nested claims. The entries are up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`.
                 items:
-                  maxLength: 8192
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]+)\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               oidcScopes:
                 description: The scopes to request. The default is `openid`. The entries are up to 32 OAuth scopes.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be up to 32 OAuth scopes
-                    rule: self.matches(r'''^\s*(?:[^\s,]{1,256})\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               oidcSecret:
                 description: The Secret with `client-secret`, and optionally `session-secret`. The value is a Secret as NAME or NAMESPACE/NAME.
-                maxLength: 32768
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a Secret as NAME or NAMESPACE/NAME
-                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               oidcSessionLifetime:
-                description: How long a session lasts after the login. The default is 24 h. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
-                minLength: 1
+                description: How long a session lasts after the login. The default is 24 h. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d. The range is 1s to 365d.
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)\s*$''')
-                - message: must be from 1s to 365d
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1000 && ms <= 31536000000)'
               oidcTenants:
                 description: The IDs of the tenants that may log in, for an issuer with several, such as Entra ID's `organizations`. The entries are up to 32 texts.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be up to 32 texts
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]{1,256})\s*$''')
-                maxItems: 32
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               outlierEjectionTime:
-                description: How long `outlierErrors` ejects an endpoint. The default is 30 s. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
+                description: How long `outlierErrors` ejects an endpoint. The default is 30 s. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d. The range is 1s to 1h.
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1s to 1h
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1000 && ms <= 3600000)'
               outlierErrors:
-                description: Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects.
-                format: int32
-                maximum: 1000
-                minimum: 0
+                description: Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects. The range is 0 to 1000.
                 type: integer
               pathType:
                 description: 'Selects how `ImplementationSpecific` paths match: by whole elements (`prefix`, the default), exactly, as a string prefix (`begin`), or as a regular expression. The value is one of prefix, exact, begin, regex. Only for Ingresses.'
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of prefix, exact, begin, regex
-                  rule: self.matches(r'''^\s*(?:(?i:begin|exact|prefix|regex))\s*$''')
               plugins:
                 description: 'Runs these request plugins in order. With `failurePolicy: Ignore`, a request continues if the plugin fails.'
                 items:
                   properties:
                     failurePolicy:
-                      description: With `Fail`, the default, a request gets 503 if the plugin fails. With `Ignore`, it continues.
-                      enum:
-                      - Fail
-                      - Ignore
+                      description: What happens if the plugin fails. With `Fail`, the default, the request gets 503. The value is one of Fail, Ignore.
                       type: string
                     name:
                       description: The name of an HAProxyPlugin that the configuration loads.
-                      maxLength: 253
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be a name in lower case, such as `rate-check`
-                        rule: self.matches(r'''^[a-z0-9][a-z0-9.-]*$''')
                     settings:
                       description: The plugin's settings for these routes.
                       type: object
@@ -1086,8 +587,6 @@ spec:
                   required:
                   - name
                   type: object
-                maxItems: 4
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
@@ -1096,89 +595,41 @@ spec:
                 type: boolean
               proxyProtocol:
                 description: Sends a PROXY protocol header to the backend. The value is one of off, v1, v2, v2-ssl, v2-ssl-cn.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of off, v1, v2, v2-ssl, v2-ssl-cn
-                  rule: self.matches(r'''^\s*(?:(?i:off|v1|v2|v2\-ssl|v2\-ssl\-cn))\s*$''')
               queueTimeout:
                 description: How long a request may wait for a server that is at `serverMaxConnections`. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
               rateLimit:
                 description: Limits the requests of each client address, per route and HAProxy pod. By default, a period's requests may all come at once. The entries are rates such as `10/s`, `1000/1d` or `100/m burst 20`.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be rates such as `10/s`, `1000/1d` or `100/m burst 20`
-                    rule: 'self.matches(r''''''^\s*(?:[1-9][0-9]{0,5} ?[rR]? ?/ ?(?:[0-9.]*(?i:ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]))+(?: +(?i:burst)[ =][1-9][0-9]{0,5})?)\s*$'''''')'
-                maxItems: 4
                 type: array
                 x-kubernetes-list-type: atomic
               redirect:
                 description: Redirects every request. The value is a URL or a path, which may have variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be a URL or a path, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$''')
               redirectCode:
-                description: The status of `redirect`. The default is 302.
-                enum:
-                - 301
-                - 302
-                - 303
-                - 307
-                - 308
-                format: int32
+                description: The status of `redirect`. The default is 302. The value is one of 301, 302, 303, 307, 308.
                 type: integer
               redirectFrom:
                 description: Redirects these hosts to the first host of the Ingress. The entries are DNS names. Only for Ingresses.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be DNS names
-                    rule: self.matches(r'''^\s*(?:(?:\*\.)?[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*)\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               redirectFromCode:
-                description: The status of `wwwRedirect` and `redirectFrom`. The default is 308. Only for Ingresses.
-                enum:
-                - 301
-                - 302
-                - 303
-                - 307
-                - 308
-                format: int32
+                description: The status of `wwwRedirect` and `redirectFrom`. The default is 308. The value is one of 301, 302, 303, 307, 308. Only for Ingresses.
                 type: integer
               removeRequestHeaders:
                 description: Removes request headers. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               removeResponseHeaders:
                 description: Removes response headers. The entries are header or method names.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be header or method names
-                    rule: self.matches(r'''^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$''')
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               repeatableRequests:
@@ -1190,23 +641,14 @@ spec:
                   properties:
                     pattern:
                       description: A regular expression without spaces.
-                      maxLength: 512
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                     replacement:
                       description: The new text, with `$1` for a group.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                   required:
                   - pattern
                   - replacement
                   type: object
-                maxItems: 20
                 type: array
                 x-kubernetes-list-type: atomic
               replaceCookiePath:
@@ -1215,23 +657,14 @@ spec:
                   properties:
                     pattern:
                       description: A regular expression without spaces.
-                      maxLength: 512
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                     replacement:
                       description: The new text, with `$1` for a group.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                   required:
                   - pattern
                   - replacement
                   type: object
-                maxItems: 20
                 type: array
                 x-kubernetes-list-type: atomic
               replaceLocation:
@@ -1240,23 +673,14 @@ spec:
                   properties:
                     pattern:
                       description: A regular expression without spaces.
-                      maxLength: 512
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                     replacement:
                       description: The new text, with `$1` for a group.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                   required:
                   - pattern
                   - replacement
                   type: object
-                maxItems: 20
                 type: array
                 x-kubernetes-list-type: atomic
               replacePath:
@@ -1265,65 +689,39 @@ spec:
                   properties:
                     pattern:
                       description: A regular expression without spaces.
-                      maxLength: 512
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                     replacement:
                       description: The new text, with `$1` for a group.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:\S+)\s*$''')
                   required:
                   - pattern
                   - replacement
                   type: object
-                maxItems: 20
                 type: array
                 x-kubernetes-list-type: atomic
               replacePrefix:
                 description: Replaces the part of the path that the rule matched. The value is a path.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a path
-                  rule: self.matches(r'''^\s*(?:/[A-Za-z0-9._~!()*+,=:@/%-]{0,1000}[A-Za-z0-9._~!()*+,=:@/%-]{0,23}|)\s*$''')
               requestBuffering:
                 description: With `nginxCompatible`, a chunked request body that fits into one buffer gets a `Content-Length`. `false` streams it.
                 type: boolean
               requestHeader:
                 description: Sets the request header `X-Haptic-Note`. The value is one line of at most 1024 characters.
-                maxLength: 1024
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of at most 1024 characters
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               requestHeaders:
                 description: Sets request headers.
                 items:
                   properties:
                     name:
                       description: The name of the header.
-                      maxLength: 128
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]+)\s*$''')
                     value:
                       description: The value, which may have variables such as `$host`.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line
-                        rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
                   required:
                   - name
                   - value
                   type: object
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               responseHeaders:
@@ -1332,77 +730,40 @@ spec:
                   properties:
                     name:
                       description: The name of the header.
-                      maxLength: 128
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line without spaces or other unusual characters
-                        rule: self.matches(r'''^\s*(?:[A-Za-z0-9._-]+)\s*$''')
                     value:
                       description: The value, which may have variables such as `$host`.
-                      maxLength: 4096
                       type: string
-                      x-kubernetes-validations:
-                      - message: must be one line
-                        rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*)\s*$''')
                   required:
                   - name
                   - value
                   type: object
-                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               responseTimeout:
                 description: How long the backend may be silent during a request. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
               retries:
-                description: How often a failed request is repeated. The default is 3.
-                format: int32
-                maximum: 100
-                minimum: 0
+                description: How often a failed request is repeated. The default is 3. The range is 0 to 100.
                 type: integer
               retryOn:
                 description: The failures after which an idempotent request is repeated. The entries are `none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be `none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504
-                    rule: self.matches(r'''^\s*(?:(?i:none|conn\-failure|empty\-response|response\-timeout|junk\-response|403|404|429|500|502|503|504))\s*$''')
-                maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
               rewriteTarget:
                 description: Replaces the whole path. `$1` to `$9` are the groups of a regex path. A URL redirects with 302. The value is a URL or a path, which may have variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be a URL or a path, which may have variables
-                  rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$''')
               satisfy:
                 description: With `any`, one of an allowed address, a password, an API key and `authUrl` is enough. JWTs, OIDC logins and plugins always apply. The value is one of all, any.
-                maxLength: 64
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be one of all, any
-                  rule: self.matches(r'''^\s*(?:(?i:all|any))\s*$''')
               serverMaxConnections:
-                description: Limits the requests in progress on each server, per HAProxy pod. Further requests wait.
-                format: int32
-                maximum: 1000000
-                minimum: 0
+                description: Limits the requests in progress on each server, per HAProxy pod. Further requests wait. The range is 0 to 1000000.
                 type: integer
               serverMaxQueue:
-                description: Limits the requests that wait for one particular server.
-                format: int32
-                maximum: 1000000
-                minimum: 0
+                description: Limits the requests that wait for one particular server. The range is 0 to 1000000.
                 type: integer
               serviceUpstream:
                 description: Sends requests to the Service's cluster IP instead of its endpoints.
@@ -1410,124 +771,58 @@ spec:
               sharedRateLimit:
                 description: Limits the requests of each client across all HAProxy pods. Requests over the limit get `limitStatus`. The entries are rates such as `10/s`, `1000/1d` or `100/m burst 20`.
                 items:
-                  maxLength: 300
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be rates such as `10/s`, `1000/1d` or `100/m burst 20`
-                    rule: 'self.matches(r''''''^\s*(?:[1-9][0-9]{0,5} ?[rR]? ?/ ?(?:[0-9.]*(?i:ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]))+(?: +(?i:burst)[ =][1-9][0-9]{0,5})?)\s*$'''''')'
-                maxItems: 4
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               sharedRateLimitKey:
                 description: What `sharedRateLimit` counts by. The default is the client's address, which also stands in for a missing header or claim. The value is `address`, `header:NAME` or `claim:NAME`.
-                maxLength: 2048
-                minLength: 1
                 nullable: true
                 type: string
-                x-kubernetes-validations:
-                - message: must be `address`, `header:NAME` or `claim:NAME`
-                  rule: 'self.matches(r''''''^\s*(?:(?i:address|header: ?[A-Za-z0-9._-]{1,128}|claim: ?[!-~]{1,256}))\s*$'''''')'
               slowStart:
-                description: Raises a new endpoint's weight from about 6 % to its full value over this time. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
+                description: Raises a new endpoint's weight from about 6 % to its full value over this time. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d. The range is 0ms to 1h.
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 0ms to 1h
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 3600000)'
               targetRefs:
-                description: The objects in this namespace to which the policy applies. A policy that routes name in an `ExtensionRef` filter needs none.
+                description: Up to 16 objects in this namespace to which the policy applies. A policy that routes name in an `ExtensionRef` filter needs none.
                 items:
                   properties:
                     group:
-                      description: The API group of the target.
-                      enum:
-                      - gateway.networking.k8s.io
-                      - networking.k8s.io
+                      description: The API group of the target. The value is one of gateway.networking.k8s.io, networking.k8s.io.
                       type: string
                     kind:
-                      description: The kind of the target.
-                      enum:
-                      - Gateway
-                      - ListenerSet
-                      - HTTPRoute
-                      - GRPCRoute
-                      - TLSRoute
-                      - TCPRoute
-                      - Ingress
+                      description: The kind of the target. The value is one of Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, Ingress.
                       type: string
                     name:
                       description: The name of the target.
-                      maxLength: 253
-                      minLength: 1
                       type: string
                     sectionName:
                       description: Limits the policy to the listener or the rule of this name.
-                      maxLength: 253
-                      minLength: 1
                       type: string
-                  required:
-                  - group
-                  - kind
-                  - name
                   type: object
-                  x-kubernetes-validations:
-                  - message: the group of an Ingress is networking.k8s.io, and that of the other kinds is gateway.networking.k8s.io
-                    rule: 'self.group == (self.kind == ''Ingress'' ? ''networking.k8s.io'' : ''gateway.networking.k8s.io'')'
-                  - message: an Ingress has no sections
-                    rule: self.kind != 'Ingress' || !has(self.sectionName)
-                maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
               timeoutConnect:
                 description: Sets `timeout connect` in the backend. Prefer `connectTimeout`, which needs no reload. The value is a duration with units, such as 500ms, 30s or 1h30m.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s or 1h30m
-                  rule: self.matches(r'''^\s*(?:[0-9]{1,9}(?:us|ms|s|m|h|d)?|0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
               timeoutServer:
                 description: Sets `timeout server` in the backend. Prefer `responseTimeout`, which needs no reload. The value is a duration with units, such as 500ms, 30s or 1h30m.
-                maxLength: 2048
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s or 1h30m
-                  rule: self.matches(r'''^\s*(?:[0-9]{1,9}(?:us|ms|s|m|h|d)?|0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
               tlsPassthrough:
                 description: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. Only for Ingresses.
                 type: boolean
               trustedProxies:
                 description: Takes the client's address and scheme from the forwarding headers of these peers, for address lists, limits, redirects and the backend. It suits a Gateway behind its own load balancer. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
-                  maxLength: 64
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be IP addresses or networks such as 10.0.0.0/8
-                    rule: self.matches(r'''^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$''')
-                maxItems: 4096
-                minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               tunnelTimeout:
                 description: How long a WebSocket may be idle. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
-                maxLength: 64
                 type: string
-                x-kubernetes-validations:
-                - message: must be a duration with units, such as 500ms, 30s, 1h30m or 7d
-                  rule: self.matches(r'''^\s*(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+|)\s*$''')
-                - message: must be from 1ms to 2147483647ms
-                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
               upstreamHost:
                 description: Replaces the `Host` header for the backend. The value is one line of text with known variables.
-                maxLength: 4096
                 type: string
-                x-kubernetes-validations:
-                - message: must be one line of text with known variables
-                  rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
               useRegex:
                 description: Reads every path of the Ingress as a case-insensitive regular expression, anchored at its start. Only for Ingresses.
                 type: boolean

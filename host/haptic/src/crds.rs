@@ -23,7 +23,7 @@ pub(crate) struct CrdsOptions {
 
 impl CrdsOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let route_policy = haptic_api::manifest(route_policy::published(), "the library annotations");
+        let route_policy = haptic_api::manifest(route_policy::definition(), "the library annotations");
         let manifests = haptic_api::manifests().into_iter().chain([route_policy]);
         let Some(dir) = &self.out else {
             let text: String = manifests.flat_map(|(_, text)| ["---\n".to_owned(), text]).collect();

@@ -103,15 +103,7 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
         message: format!("{name} is not a known field"),
         hint: Some("check the indentation; the options belong in `spec`".to_owned()),
     }));
-    let finding = |FieldError {
-                       path,
-                       mut message,
-                       hint,
-                   }| {
-        // The field's description is more helpful than its pattern.
-        if let Some(start) = message.find("does not match `") {
-            message.replace_range(start.., "is not valid");
-        }
+    let finding = |FieldError { path, message, hint }| {
         let described = || match path.get(1)? {
             Step::Field(name) => Some(format!(
                 "correct it. {}",

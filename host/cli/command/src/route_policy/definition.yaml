@@ -37,34 +37,24 @@ spec:
               properties:
                 targetRefs:
                   description: >-
-                    The objects in this namespace to which the policy applies. A policy that routes name in an `ExtensionRef`
+                    Up to 16 objects in this namespace to which the policy applies. A policy that routes name in an `ExtensionRef`
                     filter needs none.
                   type: array
-                  maxItems: 16
                   x-kubernetes-list-type: atomic
                   items:
                     type: object
-                    required: [group, kind, name]
-                    x-kubernetes-validations:
-                      - rule: "self.group == (self.kind == 'Ingress' ? 'networking.k8s.io' : 'gateway.networking.k8s.io')"
-                        message: the group of an Ingress is networking.k8s.io, and that of the other kinds is gateway.networking.k8s.io
-                      - rule: "self.kind != 'Ingress' || !has(self.sectionName)"
-                        message: an Ingress has no sections
                     properties:
                       group:
-                        description: The API group of the target.
+                        description: The API group of the target. The value is one of gateway.networking.k8s.io, networking.k8s.io.
                         type: string
-                        enum: [gateway.networking.k8s.io, networking.k8s.io]
                       kind:
-                        description: The kind of the target.
+                        description: >-
+                          The kind of the target. The value is one of Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, Ingress.
                         type: string
-                        enum: [Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, Ingress]
-                      name: {description: The name of the target., type: string, minLength: 1, maxLength: 253}
+                      name: {description: The name of the target., type: string}
                       sectionName:
                         description: Limits the policy to the listener or the rule of this name.
                         type: string
-                        minLength: 1
-                        maxLength: 253
             status:
               description: The state of the policy, as Gateway API's `PolicyStatus`.
               type: object

@@ -46,7 +46,7 @@ pub(crate) fn concatenate(earlier: &Value, later: &Value) -> Value {
     [items(earlier), items(later)].concat().into()
 }
 
-/// Reports and skips each field that the API server would have rejected.
+/// Reports and skips each field that is unknown or has the wrong type.
 pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Result<ConvertedFields> {
     let names: Vec<String> = fields.keys().map(|field| key_name(field)).collect();
     let mut converted = ConvertedFields {

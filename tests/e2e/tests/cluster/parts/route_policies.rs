@@ -11,7 +11,7 @@ use tokio::task::block_in_place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster"]
-async fn api_server_validates_the_fields() -> Result<()> {
+async fn api_server_stores_every_value_of_the_right_type() -> Result<()> {
     let env = TestEnv::open("policy-schema").await?;
     let apply = async |spec: &Value| {
         let metadata = json!({ "name": "all", "namespace": env.shop() });
@@ -51,17 +51,16 @@ async fn api_server_validates_the_fields() -> Result<()> {
             "corsMaxAge": "25d", "bandwidthLimit": "1025m",
         }),
     ];
-    // The API server evaluates rules only if the rest of the schema holds, so each field is sent on its own.
-    for (field, value) in invalid.iter().filter_map(Value::as_object).flatten() {
-        let result = apply(&json!({ field: value })).await;
-        let error = format!("{:#}", result.err().with_context(|| format!("{field} was accepted"))?);
-        // An address list is too long for a rule with a message.
-        let has_message = field == "denyList" || !error.contains("should match");
-        assert!(
-            error.contains(&format!("spec.{field}")) && has_message,
-            "{field}: {error}"
-        );
+    // A rejected policy would leave its targets open, so the values are left to the controller.
+    for spec in &invalid {
+        apply(spec).await?;
     }
+    let error = apply(&json!({ "cors": ["yes"] }))
+        .await
+        .err()
+        .context("a list was accepted")?;
+    assert!(format!("{error:#}").contains("spec.cors"), "{error:#}");
+    env.cluster().kubectl(&["delete", "hpol/all", "-n", env.shop()]).await?;
     env.close().await
 }
 

@@ -151,18 +151,14 @@ async fn routes_stay_closed_after_a_typo_and_an_unseen_deletion_of_the_crd() -> 
     let invalid = ingress("named", "named.localhost", "/", &[(ANNOTATION, "Not a name")], "web");
     webhook.wait_until_enforced(&env.manifest(&invalid)?[0]).await?;
 
-    // The CRD's pattern admits these networks. Only the first version of a policy may have such an error.
-    let created = webhook
-        .kubectl(&["create"], &[policy("kept", "2001:db8::1::/64")])
-        .await?;
+    // Only the first version of a policy may have such an error.
+    let created = webhook.kubectl(&["create"], &[policy("kept", "192.0.2.0/42")]).await?;
     ensure!(
         created.accepted && created.text.contains("spec.allowList"),
         "{created:?}"
     );
     wait_for_status(address, "kept", CLOSED).await;
-    let updated = webhook
-        .kubectl(&["apply"], &[policy("kept", "2001:db8::2::/64")])
-        .await?;
+    let updated = webhook.kubectl(&["apply"], &[policy("kept", "192.0.2.0/43")]).await?;
     ensure!(
         !updated.accepted && updated.text.contains("denied the request"),
         "{updated:?}"

@@ -14,6 +14,7 @@ use haptic_test_support::releases;
 use serde_json::{Map, Value, json};
 
 use super::assert_kept;
+use crate::misspellings::{findings, gateway_workspace};
 use crate::product::{between, libraries::render, listeners::Listeners, read, root, templates};
 
 const RECORD_FROM: &str = "HAPTIC_RECORD_FROM";
@@ -39,29 +40,67 @@ fn check(list: &str, current: BTreeSet<String>) -> Result<()> {
 fn field_names(prefix: &str, schema: &Value) -> Vec<String> {
     let mut names = Vec::new();
     for field in schema::fields(schema) {
-        let values = strings(&field.schema["enum"])
-            .map(str::to_owned)
-            .chain(words_in_any_case(field.schema));
+        let values = strings(&field.schema["enum"]);
         names.extend(values.map(|value| format!("{prefix} {}={value}", field.path)));
         names.push(format!("{prefix} {}", field.path));
     }
     names
 }
 
-/// Returns the words of a field whose only rule accepts them in any letter case.
-fn words_in_any_case(schema: &Value) -> Vec<String> {
-    let rules = schema["x-kubernetes-validations"]
-        .as_array()
-        .filter(|rules| rules.len() == 1);
-    let words = rules.and_then(|rules| text(&rules[0]["rule"]).strip_prefix(r"self.matches(r'''^\s*(?:(?i:"));
-    let words = words.and_then(|words| words.strip_suffix(r"))\s*$''')"));
-    let words = words
-        .into_iter()
-        .flat_map(|words| words.split('|'))
-        .map(|word| word.replace('\\', ""));
-    words
-        .flat_map(|word| [word.to_uppercase(), word[..1].to_uppercase() + &word[1..], word])
-        .collect()
+/// Returns the recorded values of RoutePolicies that the translator accepts. Their CRD has only types.
+fn accepted_policy_values() -> Result<Vec<String>> {
+    let mut names: Vec<String> = releases::names("crds.txt").into_iter().map(|(_, name)| name).collect();
+    names.retain(|name| name.starts_with("RoutePolicy v1alpha1 spec.") && name.contains('='));
+
+    let mut manifests = String::new();
+    for (number, name) in names.iter().enumerate() {
+        let (path, value) = name
+            .split_once(" spec.")
+            .and_then(|(_, rest)| rest.split_once('='))
+            .context("no value")?;
+        let spec = match path {
+            "plugins[].failurePolicy" => json!({ "plugins": [{ "name": "ban", "failurePolicy": value }] }),
+            "targetRefs[].group" | "targetRefs[].kind" => {
+                let (group, kind) = match value {
+                    "Ingress" | "networking.k8s.io" => ("networking.k8s.io", "Ingress"),
+                    "gateway.networking.k8s.io" => (value, "Gateway"),
+                    kind => ("gateway.networking.k8s.io", kind),
+                };
+                json!({ "targetRefs": [{ "group": group, "kind": kind, "name": "web" }] })
+            }
+            _ => match path.strip_suffix("[]") {
+                Some(list) => json!({ list: [value] }),
+                None => json!({ path: value }),
+            },
+        };
+        manifests += &policy_manifest(number, &spec);
+    }
+    manifests += &policy_manifest(names.len(), &json!({ "satisfy": "some" }));
+
+    let workspace = gateway_workspace(json!({}))?;
+    workspace.write_manifest("policies.yaml", &manifests)?;
+    let (_, findings) = findings(&workspace)?;
+    let is_invalid = |number: usize| {
+        let name = format!("\"policy-{number}\"");
+        let is_about_value = |text: &String| text.contains("invalid value") || text.contains("targetRefs[0] ");
+        findings
+            .iter()
+            .any(|text| text.starts_with("error") && text.contains(&name) && is_about_value(text))
+    };
+    assert!(is_invalid(names.len()), "{findings:#?}");
+    let accepted = names.iter().enumerate().filter(|(number, _)| !is_invalid(*number));
+    Ok(accepted.map(|(_, name)| name.clone()).collect())
+}
+
+fn policy_manifest(number: usize, spec: &Value) -> String {
+    let metadata = json!({ "name": format!("policy-{number}") });
+    let policy =
+        json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata, "spec": spec });
+    format!(
+        "---
+{policy}
+"
+    )
 }
 
 #[test]
@@ -86,7 +125,7 @@ fn commands_and_flags_are_kept() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy, core"]
 fn crd_fields_are_kept() -> Result<()> {
-    let mut names = BTreeSet::new();
+    let mut names = BTreeSet::from_iter(accepted_policy_values()?);
     for crd in schema::crds(&binary())? {
         let kind = text(&crd["spec"]["names"]["kind"]);
         let resources = strings(&crd["spec"]["names"]["shortNames"]).chain([text(&crd["metadata"]["name"])]);
