@@ -53,6 +53,9 @@ pub(crate) struct Claim {
     kind: ClaimKind,
     /// Whether the Ingress has a certificate for the name.
     has_certificate: bool,
+    /// The value of [`MOVE_ANNOTATION`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moves_from: Option<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -212,6 +215,7 @@ impl Claim {
         Self {
             namespace: metadata.namespace.clone(),
             age: metadata.age(),
+            moves_from: metadata.annotation(MOVE_ANNOTATION).map(to_text),
             ..Self::default()
         }
     }
@@ -221,6 +225,10 @@ impl Claim {
             kind: ClaimKind::Route,
             ..Self::new(metadata)
         }
+    }
+
+    fn has_rules(&self) -> bool {
+        matches!(self.kind, ClaimKind::Paths | ClaimKind::Whole)
     }
 
     pub(crate) fn emit(&self, translation: &mut Translation, name: &str) {

@@ -51,7 +51,21 @@ async fn an_edit_of_an_older_ingress_takes_no_host_also_after_a_restart() -> Res
     wait_for_outcome(&shop, "pay.test", "/guest", "503").await;
     write(&shop, "pay", &[pay()])?;
     wait_for_outcome(&shop, "pay.test", "/guest", "web").await;
+
+    // The owner may only be replacing its Ingress, so the skipped one needs to announce a move.
     shop.remove("common/pay.yaml")?;
+    wait_for_outcome(&shop, "pay.test", "/guest", "404").await;
+    sync(&shop, "deleted").await?;
+    assert_eq!(outcome(&shop, "pay.test", "/guest").await, "404");
+    write(
+        &shop,
+        "rival",
+        &[annotated(
+            rival("pay.test", "/guest"),
+            "haptic.rs/move-hosts-from",
+            "shop",
+        )],
+    )?;
     wait_for_outcome(&shop, "pay.test", "/guest", "503").await;
     Ok(())
 }

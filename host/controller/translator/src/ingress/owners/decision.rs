@@ -19,6 +19,9 @@ use crate::{
 /// The users of each wildcard and of the empty name, before any wider name is considered.
 const WIDE_USES: Collection<(String,), WideUse> = Collection::new("_ingress-wide-uses");
 
+/// The mark of a waiting namespace in a decision.
+const WAITING: char = '!';
+
 /// The use of a name that stands for several hosts.
 #[derive(Serialize, Deserialize)]
 struct WideUse {
@@ -42,9 +45,12 @@ struct Contest<'a> {
     name: &'a str,
     claims: Vec<Claim>,
     isolation: Isolation,
-    /// The key of the decision, whose value has the owner and then its guests.
+    /// The key of the decision. Its value has the owner, its guests and then the waiting namespaces.
     key: String,
     previous_users: Vec<String>,
+    /// The namespaces whose Ingresses were skipped. They do not inherit the name, because its owner may only be
+    /// replacing an object.
+    waiting: BTreeSet<String>,
 }
 
 /// Emits the users of a wide name, from which the owners of its hosts are selected.
@@ -83,8 +89,15 @@ pub(crate) fn publish_wide_use(translation: &mut Translation, key: Value) -> Res
 /// Emits the owner of a name, and keeps its unmatched requests from the wider names of other namespaces.
 pub(crate) fn publish_owner(translation: &mut Translation, key: Value) -> Result<()> {
     let (name,): (String,) = parse(&key)?;
-    let contest = Contest::read(translation, &name, format!("host {name}"))?;
+    let mut contest = Contest::read(translation, &name, format!("host {name}"))?;
     let covers = contest.covering_wildcards(translation)?;
+
+    // Whether a wildcard's owner still has the name depends only on whom it permits.
+    contest.waiting.retain(|namespace| {
+        !covers
+            .iter()
+            .any(|cover| contest.previous_users.first() == Some(&cover.owner) && cover.permitted.includes(namespace))
+    });
 
     let mut eligible: Vec<&Claim> = contest.claims.iter().collect();
     for cover in &covers {
@@ -162,13 +175,17 @@ impl<'a> Contest<'a> {
         claims.sort_by(|one, other| one.age.cmp(&other.age));
 
         let previous = translation.recall(&key)?.unwrap_or_default();
-        let previous_users = previous.split_whitespace().map(str::to_owned).collect();
+        let users = previous.split_whitespace().filter(|word| !word.starts_with(WAITING));
+        let waiting = previous
+            .split_whitespace()
+            .filter_map(|word| word.strip_prefix(WAITING));
         Ok(Self {
             name,
             claims,
             isolation: Isolation::read(translation)?,
             key,
-            previous_users,
+            previous_users: users.map(str::to_owned).collect(),
+            waiting: waiting.map(str::to_owned).collect(),
         })
     }
 
@@ -177,8 +194,15 @@ impl<'a> Contest<'a> {
         let mut guests: BTreeSet<&str> = served.iter().map(|claim| claim.namespace.as_str()).collect();
         guests.remove(owner);
 
-        let users: Vec<&str> = [owner].into_iter().chain(guests.iter().copied()).collect();
-        translation.decide(&self.key, &users.join(" "));
+        let mut words: Vec<String> = [&owner].into_iter().chain(&guests).map(ToString::to_string).collect();
+        if !self.name.starts_with(CERTIFICATE_PREFIX) {
+            let skipped = self.claims.iter().filter(|claim| {
+                claim.has_rules() && claim.namespace != owner && !guests.contains(claim.namespace.as_str())
+            });
+            let waiting: BTreeSet<_> = skipped.map(|claim| format!("{WAITING}{}", claim.namespace)).collect();
+            words.extend(waiting);
+        }
+        translation.decide(&self.key, &words.join(" "));
         guests.into_iter().map(str::to_owned).collect()
     }
 
@@ -194,15 +218,21 @@ impl<'a> Contest<'a> {
             return Some(user.clone());
         }
 
-        // A namespace that has waited for the name must not get it instead of the one that it moves to.
-        let is_ambiguous = namespaces.len() > 1
-            && candidates
-                .iter()
-                .any(|claim| claim.kind == ClaimKind::Paths || claim.kind == ClaimKind::Whole);
-        if let Some(former) = self.previous_users.first().filter(|_| is_ambiguous) {
-            return Some(former.clone());
-        }
-        candidates.first().map(|claim| claim.namespace.clone())
+        let oldest = candidates.first()?;
+        let Some(former) = self
+            .previous_users
+            .first()
+            .filter(|_| candidates.iter().any(|claim| claim.has_rules()))
+        else {
+            return Some(oldest.namespace.clone());
+        };
+
+        // The name stays reserved unless exactly one namespace is its heir.
+        let heirs = candidates
+            .iter()
+            .filter(|claim| !self.waiting.contains(&claim.namespace) || claim.moves_from.as_ref() == Some(former));
+        let mut heirs: BTreeSet<&String> = heirs.map(|claim| &claim.namespace).collect();
+        heirs.pop_first().filter(|_| heirs.is_empty()).or(Some(former)).cloned()
     }
 
     /// Returns the owner, the operator's namespace, and the namespaces with which either of them shares the name.
@@ -266,7 +296,8 @@ impl<'a> Contest<'a> {
         let is_new = translation.recall(&wide_key(&cover.name))?.is_none();
         let listed = listed(translation, self.name)?.unwrap_or_default();
         let is_covered = |claim: &mut &Claim| {
-            let was_first = self.previous_users.contains(&claim.namespace) || (is_new && claim.age < cover.age);
+            let is_older = is_new && claim.age < cover.age && !self.waiting.contains(&claim.namespace);
+            let was_first = is_older || self.previous_users.contains(&claim.namespace);
             !was_first && !cover.permitted.includes(&claim.namespace) && !listed.includes(&claim.namespace)
         };
 

@@ -3,13 +3,13 @@ use serde_json::{Value, json};
 use super::decision::{publish_owner, publish_wide_use};
 use crate::translation::testing::{Translated, translate};
 
-/// Decides on a name. Each claim is `NAME NAMESPACE AGE [KIND]`, and `-` is the empty name.
+/// Decides on a name. Each claim is `NAME NAMESPACE AGE [KIND [MOVES_FROM]]`, and `-` is the empty name.
 fn decide(name: &str, claims: &[&str], mut world: Value) -> Translated {
     let mut wide_names = Vec::new();
     for claim in claims {
         let words: Vec<_> = claim.split(' ').collect();
         let claimed = words[0].trim_start_matches('-');
-        let claim = json!({ "namespace": words[1], "age": words[2], "kind": words.get(3).unwrap_or(&"paths") });
+        let claim = json!({ "namespace": words[1], "age": words[2], "kind": words.get(3).unwrap_or(&"paths"), "moves_from": words.get(4) });
         let list = &mut world[format!("collected ingress-host-claims {claimed}")];
         *list = list.as_array().into_iter().flatten().cloned().chain([claim]).collect();
         if claimed.is_empty() || claimed.starts_with('*') {
@@ -25,6 +25,10 @@ fn decide(name: &str, claims: &[&str], mut world: Value) -> Translated {
 
 /// Returns the owner of `a.test`, and then its guests.
 fn users(claims: &[&str], world: &Value) -> String {
+    decision(claims, world).split(" !").next().unwrap().to_owned()
+}
+
+fn decision(claims: &[&str], world: &Value) -> String {
     let decided = decide("a.test", claims, world.clone());
     let decision = decided
         .lookups
@@ -45,6 +49,19 @@ fn the_namespace_that_serves_a_host_keeps_it() {
         (&both, json!({ "recall host a.test": "gone shop" }), "shop"),
         (&["a.test moved 3"], json!({ "recall host a.test": "shop" }), "moved"),
         (&three, json!({ "recall host a.test": "shop" }), "shop"),
+        (&both[1..], json!({ "recall host a.test": "shop !rival" }), "shop"),
+        (&three, json!({ "recall host a.test": "shop !rival" }), "moved"),
+        (
+            &["a.test moved 3 paths shop", "a.test rival 1 paths other"],
+            json!({ "recall host a.test": "shop !moved !rival" }),
+            "moved",
+        ),
+        (&older_host, json!({ "recall host a.test": "shop !rival" }), "shop"),
+        (
+            &older_host,
+            json!({ "recall host a.test": "shop !rival", "setting shared_hosts *.test": ["rival"] }),
+            "rival",
+        ),
         (&wildcard, json!({}), "rival"),
         (&wildcard, json!({ "recall host a.test": "shop" }), "shop"),
         (&older_host, json!({}), "rival"),
@@ -55,11 +72,10 @@ fn the_namespace_that_serves_a_host_keeps_it() {
             "shop",
         ),
     ] {
-        let decided = users(claims, &world);
-        assert_eq!(decided, expected, "{claims:?} {world}");
+        assert_eq!(users(claims, &world), expected, "{claims:?} {world}");
 
         let mut next = world.clone();
-        next["recall host a.test"] = json!(decided);
+        next["recall host a.test"] = json!(decision(claims, &world));
         next["recall wide *.test"] = json!(
             claims
                 .iter()
