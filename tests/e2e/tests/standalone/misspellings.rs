@@ -19,11 +19,11 @@ pub(crate) fn findings(workspace: &Workspace) -> Result<(Option<i32>, Vec<String
     let describe = |finding: &Value| {
         let text = |pointer| finding.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         let path = text("/location/file");
-        let line = finding["location"]["line"].as_u64().unwrap_or_default();
-        let source = std::fs::read_to_string(path).unwrap_or_default();
-        let (_, source) = (1..)
-            .zip(source.lines())
-            .find(|(number, _)| *number == line)
+        let line: usize = serde_json::from_value(finding["location"]["line"].clone()).unwrap_or_default();
+        let content = std::fs::read_to_string(path).unwrap_or_default();
+        let source = line
+            .checked_sub(1)
+            .and_then(|index| content.lines().nth(index))
             .unwrap_or_default();
         let file = path.rsplit('/').next().unwrap_or_default();
         format!("{} {file}: {}: {}", text("/severity"), source.trim(), text("/message"))

@@ -42,8 +42,8 @@ fn exports_calls_failures_and_costs_per_plugin() {
     let hog = load("hog", json!({ "on_call": "memory-hog", "filters": ["hog"] }));
     let talker = load("talker", json!({ "on_call": "many-notes", "filters": ["talk"] }));
     let reporter = load(
-        "judge",
-        json!({ "on_call": "answer", "answer": { "verdict": "error", "errors": [[1, 1]] }, "filters": ["judge"] }),
+        "reviewer",
+        json!({ "on_call": "answer", "answer": { "verdict": "error", "errors": [[1, 1]] }, "filters": ["reviewer"] }),
     );
     let set = plugin_set([hog, talker, reporter]);
     check_all(&set);
@@ -72,7 +72,7 @@ fn exports_calls_failures_and_costs_per_plugin() {
         (
             calls("hog", "failed"),
             calls("talker", "valid"),
-            calls("judge", "error")
+            calls("reviewer", "error")
         ),
         (1, 1, 1)
     );
