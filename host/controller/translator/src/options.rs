@@ -3,6 +3,7 @@
 mod choices;
 mod fields;
 
+use crate::checks::{CheckStage, DeclaredCheck};
 use crate::translation::{distinct, to_text};
 use route_model::{Block, Header, Match, PathType, Replacement};
 pub(crate) use route_options::Role;
@@ -169,6 +170,13 @@ impl Options {
             role => role == Some(Role::Restriction),
         };
         self.fields_unlike(None).iter().any(is_restricting) || self.others.keys().any(|name| restricts_access(name))
+    }
+
+    pub(crate) fn asks_for_credential<'a>(&self, checks: impl IntoIterator<Item = &'a DeclaredCheck>) -> bool {
+        self.basic_auth_secret.is_some()
+            || self.api_key_secret.is_some()
+            || self.auth_url.is_some()
+            || checks.into_iter().any(|check| check.stage == CheckStage::Login)
     }
 
     /// Returns whether a fixed response denies every client.

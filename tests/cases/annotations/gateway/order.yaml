@@ -307,3 +307,26 @@ cases:
     routes: [{<<: *tenant, rules: [{path: /api, policy: headers}, {}]}]
     policies: [{<<: *jwt, targets: [Gateway/edge]}, *headers]
     requests: [{path: ["/api;jsessionid=1", /api%2Fx], headers: *alice, expect: {backend: app}}]
+
+  - name: redirect-precedes-a-password
+    gateway: &named
+      listeners: [{name: named, protocol: HTTPS, port: 8443, hostname: <host>, tls: {certificateRefs: [{name: tls}]}}]
+    secrets: {users: {auth: "alice:<apr1>"}}
+    routes:
+      - hostnames: [<host>, plain.<host>]
+        rules: [{path: /private, policy: password}, {path: /chosen, policy: chosen}, {}]
+    policies: [{name: password, basicAuthSecret: users}, {name: chosen, basicAuthSecret: users, httpsRedirect: false}]
+    requests:
+      - {path: /private, scheme: http, expect: {status: 308, headers: {location: "https://<host>:8443/private", www-authenticate: null}}}
+      - {path: /private, scheme: https, expect: 401}
+      - {path: /private, scheme: https, user: "alice:secret"}
+      - {path: /private, scheme: http, host: plain.<host>, expect: 401}
+      - {path: /chosen, scheme: http, expect: 401}
+      - {path: /, scheme: http}
+
+  - name: redirect-precedes-the-password-of-a-gateway
+    gateway: *named
+    secrets: {users: {auth: "alice:<apr1>"}}
+    routes: [{rules: [{policy: chosen}]}]
+    policies: [{targets: [Gateway/edge], basicAuthSecret: users}, {name: chosen, httpsRedirect: false}]
+    requests: [{scheme: http, expect: 308}, {scheme: https, expect: 401}]

@@ -121,8 +121,9 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
     let mut routes = Vec::new();
     let access = route.access(translation, &attachments, &mut problems)?;
     route.check_hostnames()?;
+    let served = parents::with_https_ports(translation, &attachments)?;
     let mut groups: Vec<Vec<&Attachment>> = Vec::new();
-    for attachment in attachments.iter().filter(|attachment| attachment.is_valid) {
+    for attachment in &served {
         match groups.iter_mut().find(|group| group[0].context == attachment.context) {
             Some(group) => group.push(attachment),
             None => groups.push(vec![attachment]),

@@ -3,6 +3,7 @@
 use crate::translation::{Result, Translation, pair};
 use route_model::{Filters, Header, Match, OuterPolicy};
 
+use super::ParsedPolicy;
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
     ingress::{
@@ -10,7 +11,7 @@ use crate::{
         references::ResolvedReferences,
         target::{self, Host, TargetSettings},
     },
-    options::Options,
+    options::{HttpsRedirect, Options},
 };
 
 pub(crate) fn default_options(translation: &mut Translation) -> Result<Options> {
@@ -50,6 +51,19 @@ pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
     default.https = inner.https;
     default.https_port.clone_from(&inner.https_port);
     default.hsts.clone_from(&inner.hsts);
+}
+
+/// Gives an HTTPS redirect to the outermost object that asks for a credential, unless it or an outer one has chosen.
+pub(super) fn redirect_before_credentials<'a>(port: u64, objects: impl Iterator<Item = &'a mut ParsedPolicy>) {
+    for ParsedPolicy { options, resolved, .. } in objects {
+        if options.https_redirect.is_none() && options.asks_for_credential(&resolved.checks) {
+            options.https_redirect = Some(HttpsRedirect::Always);
+            options.https_redirect_port.get_or_insert(port);
+        }
+        if options.https_redirect.is_some() {
+            return;
+        }
+    }
 }
 
 /// Copies the CORS filters of `source` to a level. The level responds to preflights only if it requires a login, and

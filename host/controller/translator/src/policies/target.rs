@@ -431,6 +431,11 @@ impl PolicyLayers {
         let (mut effect, copies) = remove_conflicts(&mut parsed_policies, &mut default, defaults.checks, request);
         let mut own = parsed_policies.pop().unwrap_or_default();
         own.options.set_all(&request.options)?;
+        if let Some(port) = request.https_port {
+            let objects = parsed_policies.iter_mut().chain([&mut own]);
+            outer::redirect_before_credentials(port, objects);
+        }
+
         let parents =
             (1..=parsed_policies.len()).map(|count| build_parent_policy(&parsed_policies[..count], request, settings));
         let mut levels: Vec<_> = parents.collect::<Result<_>>()?;
@@ -485,6 +490,16 @@ impl PolicyLayers {
             );
             if let Some(parent) = levels.first() {
                 outer::share_transport(&mut first.filters, &parent.filters);
+            }
+            let options = parsed_policies
+                .first()
+                .map_or(defaults.options, |parent| &parent.options);
+            if let Some(port) = request
+                .https_port
+                .filter(|_| first.has_login() && options.https_redirect.is_none())
+            {
+                first.filters.https = Some(308);
+                first.filters.https_port = (port != 443).then(|| format!(":{port}"));
             }
         }
         levels.insert(0, first);

@@ -61,6 +61,8 @@ pub(crate) struct PolicyRequest {
     /// Whether clients could choose a server through `$host`.
     pub(crate) has_unsafe_hosts: bool,
     pub(crate) is_http: bool,
+    /// The port to which a request over plain HTTP is redirected before it is asked for a credential.
+    pub(crate) https_port: Option<u64>,
 }
 
 /// The defaults that a route selects with [`DEFAULTS_ANNOTATION`].

@@ -1,5 +1,7 @@
 //! The listeners that a route attaches to.
 
+use std::collections::BTreeMap;
+
 use crate::translation::{
     Finding, Phase, Reason, Result, Stop, Translation, distinct,
     policies::{Level, attached},
@@ -19,6 +21,7 @@ use crate::gateway::{
 };
 
 /// A listener that admits the route.
+#[derive(Clone)]
 pub(super) struct Attachment {
     pub(super) listener: String,
     pub(super) gateway: String,
@@ -34,7 +37,7 @@ pub(super) struct Attachment {
 }
 
 /// Everything about a listener that the translation of a rule depends on.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) struct ListenerContext {
     /// The protocol of the backends.
     pub(super) protocol: &'static str,
@@ -44,6 +47,8 @@ pub(super) struct ListenerContext {
     /// The RoutePolicies of the Gateway, and then those of a ListenerSet.
     pub(super) policies: Vec<Level>,
     pub(super) unenforced: UnenforcedKeys,
+    /// The port on which the route also serves the hosts of an HTTP listener with HTTPS.
+    pub(super) https_port: Option<u64>,
 }
 
 /// A parent that haptic serves.
@@ -246,6 +251,7 @@ impl Route<'_> {
             port: ListenerPort { default_port, port },
             policies,
             unenforced: parent.unenforced.clone(),
+            https_port: None,
         }
     }
 }
@@ -292,11 +298,69 @@ pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [Parent
     }
 }
 
+/// Returns the valid attachments. That of an HTTP listener is split by whether its hosts also have a certificate.
+pub(super) fn with_https_ports(translation: &mut Translation, attachments: &[Attachment]) -> Result<Vec<Attachment>> {
+    let (mut secure, others): (Vec<_>, Vec<_>) = attachments
+        .iter()
+        .filter(|attachment| attachment.is_valid)
+        .cloned()
+        .partition(Attachment::has_certificate);
+    let secure_hosts = secure.iter().map(|attachment| attachment.hosts.len()).sum();
+    secure.sort_by_key(|attachment| attachment.port != 443);
+
+    let mut split = Vec::new();
+    for attachment in others {
+        translation.spend_comparisons(attachment.hosts.len(), secure_hosts)?;
+        let mut by_port: BTreeMap<Option<u64>, Vec<String>> = BTreeMap::new();
+        let is_plain = attachment.mode == ListenerMode::Http;
+        for host in &attachment.hosts {
+            let name = attachment.narrowest_name(host);
+            let twin = secure
+                .iter()
+                .find(|twin| is_plain && twin.gateway == attachment.gateway && twin.serves(name));
+            by_port
+                .entry(twin.and_then(|twin| twin.port.as_u64()))
+                .or_default()
+                .push(host.clone());
+        }
+
+        for (port, hosts) in by_port {
+            let mut part = Attachment {
+                hosts,
+                ..attachment.clone()
+            };
+            part.context.https_port = port;
+            split.push(part);
+        }
+    }
+
+    // The port has no effect on HTTPS, and an equal context lets the listeners share one translation.
+    let shared_port = split.iter().find_map(|attachment| attachment.context.https_port);
+    for attachment in &mut secure {
+        attachment.context.https_port = shared_port;
+    }
+    split.append(&mut secure);
+    Ok(split)
+}
+
 // === impl Attachment ===
 
 impl Attachment {
     pub(super) fn has_certificate(&self) -> bool {
         self.mode == ListenerMode::Https && !self.listener_host.is_empty()
+    }
+
+    /// Returns the name whose requests a host of the route gets on this listener.
+    fn narrowest_name<'a>(&'a self, host: &'a str) -> &'a str {
+        if covers(&self.listener_host, host) {
+            host
+        } else {
+            &self.listener_host
+        }
+    }
+
+    fn serves(&self, name: &str) -> bool {
+        self.hosts.iter().any(|host| covers(self.narrowest_name(host), name))
     }
 }
 

@@ -124,6 +124,7 @@ impl RouteScope<'_> {
                 }),
                 has_unsafe_hosts: self.route.has_unsafe_hosts(),
                 is_http: self.kind != RouteKind::Stream,
+                https_port: self.group.first().and_then(|attachment| attachment.context.https_port),
             };
             let targets = effect.targets;
             effect = crate::policies::target::apply(translation, request)?;

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use super::{Planner, ScopedOptions};
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
-    checks::CheckStage,
     ingress::{
         certificates, facts::HostFacts, owners, parent_wildcard, paths::IngressPath, plan::implicit, redirects,
         references::ResolvedReferences,
@@ -72,18 +71,11 @@ impl Planner<'_> {
             options.to_mut().overlay(required.clone());
         }
 
-        if options.https_redirect.is_none() && self.asks_for_credential(&options, resolved) {
+        let checks = resolved.checks.iter().chain(&self.checks.defaults);
+        if options.https_redirect.is_none() && options.asks_for_credential(checks) {
             options.to_mut().https_redirect = Some(HttpsRedirect::WithTls);
         }
         Ok(Some(options))
-    }
-
-    fn asks_for_credential(&self, options: &Options, resolved: &ResolvedReferences) -> bool {
-        let mut checks = resolved.checks.iter().chain(&self.checks.defaults);
-        options.basic_auth_secret.is_some()
-            || options.api_key_secret.is_some()
-            || options.auth_url.is_some()
-            || checks.any(|check| check.stage == CheckStage::Login)
     }
 
     /// Returns whether a host counts as having a certificate for the HTTPS redirect.
