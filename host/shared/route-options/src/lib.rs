@@ -7,6 +7,7 @@ mod declarations;
 mod form;
 mod group;
 mod key;
+mod listed;
 mod name;
 mod native_key;
 mod properties;
@@ -15,6 +16,7 @@ pub use self::{
     form::{Form, FormName},
     group::OptionGroup,
     key::{Class, Key, field_name, key_name},
+    listed::ListedType,
     name::OptionName,
     native_key::{NativeKey, Syntax},
     properties::{AccessProperty, Inheritance, NeutralValue, OptionEffect, OptionScope, Role, UrlUse},
