@@ -54,6 +54,7 @@
 //! plugin. No unsafe code is needed, so a plugin can use `#![forbid(unsafe_code)]`.
 //!
 //! A [`RenderedOutputValidator`] can also read the [`routes`] of a render, each with its owner and effective policy.
+//! [`HaproxyConfig`] has the sections, binds and servers of its haproxy.cfg.
 //!
 //! # Execution environment
 //!
@@ -76,7 +77,9 @@ mod effects;
 mod file;
 mod filters;
 mod grants;
+pub mod haproxy;
 mod log;
+mod name;
 mod panic;
 mod report;
 mod request;
@@ -97,6 +100,7 @@ pub use effects::{count, set_context, set_log_field, set_path, set_query};
 pub use file::{File, Line, Lines};
 pub use filters::{Arguments, Filter, FilterError, TemplateFilters};
 pub use grants::{HttpRequest, secret};
+pub use haproxy::HaproxyConfig;
 pub use log::{Level, log};
 pub use report::{Finding, Position, Report, Verdict};
 pub use request::{Headers, Request, RequestHandler, ResponseHead};

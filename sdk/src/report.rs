@@ -1,3 +1,5 @@
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// A validator's findings. The verdict is derived from them, so the two are always consistent.
@@ -46,6 +48,14 @@ impl Report {
     /// Adds an error, which blocks publication. The message should describe the problem and how to fix it.
     pub fn error(&mut self, position: Position, message: impl Into<String>) {
         self.errors.push(position.finding(message.into()));
+    }
+
+    /// Adds an error for a rule with a name. haptic reads the name from the end of the message, ` (rule NAME)`, and
+    /// tracks each rule's violations separately. Report each violated rule on its own.
+    ///
+    /// The name must not contain control characters or the text `(rule `.
+    pub fn violation(&mut self, position: Position, rule: &str, message: impl fmt::Display) {
+        self.error(position, format!("{message} (rule {rule})"));
     }
 
     /// Adds a warning, which does not block publication.
@@ -132,6 +142,13 @@ mod tests {
         assert_eq!(place(3), (2, 1));
         assert_eq!(place(6), (3, 1));
         assert_eq!(place(600), (3, 1));
+    }
+
+    #[test]
+    fn a_violation_is_an_error_that_ends_with_its_rule() {
+        let mut report = Report::default();
+        report.violation(Position::whole("f"), "login", "needs a login");
+        assert_eq!(report.errors()[0].message, "needs a login (rule login)");
     }
 
     #[test]

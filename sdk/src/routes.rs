@@ -27,29 +27,23 @@ mod fields;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    borrow::Cow,
-    collections::BTreeMap,
-    fmt::{self, Write as _},
-};
+use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use self::fields::Text;
 pub use self::fields::{
-    Access, Action, Backend, Certificate, Limits, Listener, LoginMethod, Match, MatchType, Owner, Port, Protocol, Rate,
-    Rewrite, Tls,
+    Access, Action, Backend, BackendRole, Certificate, Limits, Listener, LoginMethod, Match, MatchType, Owner, Port,
+    Protocol, Rate, Rewrite, Tls,
 };
-use crate::{Lines, PluginError, Position, RenderedOutput};
+use crate::{Lines, PluginError, Position, RenderedOutput, name::write_name};
 
 /// The path of the list among the request's files.
 pub const PATH: &str = "routes.v1.jsonl";
 
 /// The path of the changed lines, each after its number and a space. Without this file, all routes count as changed.
 pub const CHANGES_PATH: &str = "routes.v1.changed";
-
-/// The most characters of a route's name, so that tenants' long paths do not exhaust the plugin's output limit.
-const MAX_NAME_CHARACTERS: usize = 120;
 
 /// A reader that yields the routes of a request one by one, buffering one chunk of the list at a time.
 pub struct Routes<'a> {
@@ -96,6 +90,9 @@ pub struct Route<'a> {
     /// The parts of the URL that may differ at the backend.
     #[serde(default)]
     pub rewrites: Vec<Rewrite>,
+    /// Whether a validator has rejected the route. It is listed only to be reviewed again, so it owns no host or path.
+    #[serde(default)]
+    pub skipped: bool,
     #[serde(skip)]
     source: Source<'a>,
 }
@@ -181,9 +178,10 @@ fn find_file<'a>(request: &'a RenderedOutput, path: &str) -> Option<&'a crate::F
 // === impl Route ===
 
 impl<'a> Route<'a> {
-    /// Returns whether any client can reach a backend without credentials.
+    /// Returns whether any client can reach a backend without credentials. [`Action::Error`] counts, because such a
+    /// route forwards requests as soon as its Service exists.
     pub fn is_public(&self) -> bool {
-        self.action == Action::Forward && !self.access.login && self.access.networks.is_empty()
+        matches!(self.action, Action::Forward | Action::Error) && !self.access.login && self.access.networks.is_empty()
     }
 
     /// Returns whether the route takes only paths below `directory`, which must end with `/`. A regular expression
@@ -250,6 +248,32 @@ impl<'a> Route<'a> {
         Ok(self.source.parse::<WithBackends>()?.backends)
     }
 
+    /// Returns the merged options that are set, under the names of RoutePolicy's fields. Sizes are in bytes, and
+    /// durations in milliseconds. Each call parses the route again.
+    pub fn options(&self) -> Result<Map<String, Value>, PluginError> {
+        #[derive(Deserialize)]
+        struct WithOptions {
+            #[serde(default)]
+            options: Map<String, Value>,
+        }
+        Ok(self.source.parse::<WithOptions>()?.options)
+    }
+
+    /// Returns all host names in the `spec.tls` of the route's Ingress. Each call parses the route again.
+    pub fn tls_hosts(&self) -> Result<Vec<String>, PluginError> {
+        #[derive(Deserialize)]
+        struct WithTls {
+            #[serde(default)]
+            tls: WithHosts,
+        }
+        #[derive(Default, Deserialize)]
+        struct WithHosts {
+            #[serde(default)]
+            hosts: Vec<String>,
+        }
+        Ok(self.source.parse::<WithTls>()?.tls.hosts)
+    }
+
     fn parse_labels(&self) -> Result<BTreeMap<Text<'a>, Text<'a>>, PluginError> {
         #[derive(Deserialize)]
         struct WithOwner<'a> {
@@ -268,19 +292,7 @@ impl<'a> Route<'a> {
 impl fmt::Display for Route<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = if self.host.is_empty() { "*" } else { &self.host };
-        let mut characters = host.chars().chain(self.matches.path.chars());
-        for character in characters.by_ref().take(MAX_NAME_CHARACTERS) {
-            f.write_char(if character.is_control() {
-                char::REPLACEMENT_CHARACTER
-            } else {
-                character
-            })?;
-        }
-        if characters.next().is_some() {
-            f.write_char('…')
-        } else {
-            Ok(())
-        }
+        write_name(f, host.chars().chain(self.matches.path.chars()))
     }
 }
 

@@ -1,8 +1,9 @@
 //! HAProxy's buffer size, which limits error files, map lines and SPOE frames.
 
-use haptic_plugin_sdk::{File, Lines};
-
-use crate::{FirstWord, Words, first};
+use haptic_plugin_sdk::{
+    File, Lines,
+    haproxy::{FirstWord, Words, first_word},
+};
 
 /// HAProxy's default `tune.bufsize`.
 pub const DEFAULT_BUFFER_BYTES: u64 = 16_384;
@@ -15,7 +16,7 @@ pub fn buffer_bytes(data_files: &[File]) -> Option<u64> {
     let mut words = Words::default();
     let mut lines = Lines::of(config);
     while let Some(line) = lines.next_line() {
-        if first(line.text) == FirstWord::Plain(b"tune.bufsize") {
+        if first_word(line.text) == FirstWord::Plain(b"tune.bufsize") {
             words.split(line.number, line.text);
             largest = largest.max(Some(size(&words.text(1))?));
         }

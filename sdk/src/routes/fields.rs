@@ -148,7 +148,7 @@ pub enum Rewrite {
 
 /// A backend of a route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Backend<'a> {
     /// Its name in HAProxy.
@@ -165,15 +165,36 @@ pub struct Backend<'a> {
     /// The number or name of the Service's port.
     #[serde(borrow)]
     pub port: Cow<'a, str>,
+    /// The number of the Service's port, also if the route names it. `None` if it is unknown.
+    pub port_number: Option<u16>,
+    /// `None` for an ordinary backend.
+    pub role: Option<BackendRole>,
 }
 
-/// The encryption of a route's connections.
+/// The purpose of a backend that is not an ordinary one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum BackendRole {
+    /// It gets copies of requests.
+    Mirror,
+    /// It provides error pages, or is the fallback.
+    Errors,
+    /// A value that this SDK does not know.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The encryption of a route's connections. [`Route::tls_hosts`](super::Route::tls_hosts) returns `tls.hosts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "the fields of the list")]
 pub struct Tls {
     /// The certificate that HAProxy presents, or `None` without TLS.
     pub certificate: Option<Certificate>,
+    /// Whether that certificate names the host. It may be the default one.
+    pub valid: bool,
     /// Whether the owner names a Secret for the host that is not in use yet.
     pub pending: bool,
     /// Whether plain HTTP is redirected, or the listener has only TLS.

@@ -53,6 +53,7 @@ fn reads_every_part_of_a_route() {
             route.tls,
             Tls {
                 certificate: Some(Certificate::Default),
+                valid: true,
                 pending: true,
                 required: true,
                 passthrough: true
@@ -91,8 +92,19 @@ fn reads_every_part_of_a_route() {
             namespace: "shop".into(),
             service: "web".into(),
             port: "80".into(),
+            port_number: Some(80),
+            role: Some(BackendRole::Mirror),
         };
         assert_eq!(route.backends(), Ok(vec![backend]));
+    });
+}
+
+#[test]
+fn reads_the_options_and_the_hosts_of_the_certificates() {
+    with_route(FULL, |route| {
+        assert!(route.skipped);
+        assert_eq!(route.options().unwrap()["jwtIssuer"], "https://login.example");
+        assert_eq!(route.tls_hosts().unwrap(), ["shop.example"]);
     });
 }
 
@@ -126,6 +138,8 @@ fn route_is_public_if_it_forwards_without_login_or_networks() {
         (r#"{"action":"forward","access":{"login":true}}"#, false),
         (r#"{"action":"forward","access":{"networks":["10.0.0.0/8"]}}"#, false),
         (r#"{"action":"redirect"}"#, false),
+        (r#"{"action":"error"}"#, true),
+        (r#"{"action":"error","access":{"login":true}}"#, false),
     ] {
         assert_eq!(with_route(line, |route| route.is_public()), expected, "{line}");
     }

@@ -1,7 +1,6 @@
 //! Infers how a file is used from `haproxy.cfg`, if that is one of the data files.
 
-use common::Words;
-use haptic_plugin_sdk::File;
+use haptic_plugin_sdk::{File, haproxy::Words};
 use memchr::memmem::Finder;
 
 use crate::config::{FileFormat, FileUse, Match, Value};

@@ -2,8 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use common::Words;
-use haptic_plugin_sdk::{File, Position};
+use haptic_plugin_sdk::{File, Position, haproxy::Words};
 
 /// A position in the file being checked.
 #[derive(Clone, Copy, Debug)]

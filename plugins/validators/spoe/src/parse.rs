@@ -1,7 +1,7 @@
 //! Parses lines into scopes, and reports errors within single lines.
 
-use common::{Findings, LoadStatus, Words};
-use haptic_plugin_sdk::{File, Lines};
+use common::{Findings, LoadStatus};
+use haptic_plugin_sdk::{File, Lines, haproxy::Words};
 
 use crate::{
     Rules, agent, message,

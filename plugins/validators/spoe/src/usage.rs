@@ -2,8 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use common::{Findings, FirstWord, Words, first};
-use haptic_plugin_sdk::{File, Lines};
+use common::Findings;
+use haptic_plugin_sdk::{
+    File, Lines,
+    haproxy::{FirstWord, Words, first_word},
+};
 
 use crate::{
     Rules,
@@ -123,7 +126,7 @@ impl SpoeUsage {
         let mut words = Words::default();
         let mut lines = Lines::of(config);
         while let Some(line) = lines.next_line() {
-            match first(line.text) {
+            match first_word(line.text) {
                 FirstWord::Nothing => continue,
                 FirstWord::Plain(word) if !is_relevant(word) => continue,
                 FirstWord::Plain(_) | FirstWord::Quoted => words.split(line.number, line.text),

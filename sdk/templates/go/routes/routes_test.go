@@ -16,7 +16,7 @@ const routeList = `{"action":"forward","access":{"login":true,"methods":["future
 {"action":"forward","access":{"networks":["10.0.0.0/8"]},"listener":{"port":"8443"}}
 {"action":"forward","owner":{"labels":{"example.com/public":"true"},"future":1},"listener":{"port":"https"}}
 {"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"prefix","path":"/.well-known/acme-challenge"}}
-{"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
+{"action":"error","owner":{"kind":"Ingress"},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
 {"action":"forward","owner":{"kind":"Ingress"},"rewrites":["path"],"match":{"type":"exact","path":"/.well-known/acme-challenge/a"}}
 {"action":"forward","protocol":"tcp"}
 `

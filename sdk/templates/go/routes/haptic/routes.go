@@ -45,7 +45,11 @@ type Route struct {
 	Limits   RouteLimits
 	// Rewrites has path and host if they may differ at the backend.
 	Rewrites []string
-	line     int
+	// Options are the merged options that are set, under the names of RoutePolicy's fields.
+	Options map[string]any
+	// Skipped means that a validator has rejected the route. It is listed only to be reviewed again.
+	Skipped bool
+	line    int
 }
 
 // RouteOwner is the object that declares a route.
@@ -84,12 +88,20 @@ type RouteBackend struct {
 	Name                     string
 	Weight                   uint64
 	Namespace, Service, Port string
+	// PortNumber is the number of the Service's port, or 0 if it is unknown.
+	PortNumber uint16
+	// Role is mirror or errors. It is empty for an ordinary backend.
+	Role string
 }
 
 // RouteTLS describes the encryption of a route's connections.
 type RouteTLS struct {
 	// Certificate is own, other or default. It is empty without TLS.
 	Certificate string
+	// Valid means that this certificate names the host.
+	Valid bool
+	// Hosts are all host names in the spec.tls of an Ingress.
+	Hosts []string
 	// Pending means that the owner names a Secret for the host that is not in use yet.
 	Pending               bool
 	Required, Passthrough bool
@@ -167,9 +179,10 @@ func parseRoute(line Line) (Route, error) {
 	return route, nil
 }
 
-// IsPublic returns whether any client can reach a backend without credentials.
+// IsPublic returns whether any client can reach a backend without credentials. The action error counts, because such a
+// route forwards requests as soon as its Service exists.
 func (r Route) IsPublic() bool {
-	return r.Action == "forward" && !r.Access.Login && len(r.Access.Networks) == 0
+	return (r.Action == "forward" || r.Action == "error") && !r.Access.Login && len(r.Access.Networks) == 0
 }
 
 // IsUnder returns whether the route takes only paths below directory, which must end with a slash. A regular

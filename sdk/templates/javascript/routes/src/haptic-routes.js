@@ -35,10 +35,19 @@ const MAX_NAME_CHARACTERS = 120;
  * @property {boolean} ignoreCase
  * @property {string[]} conditions Further tests, such as `method POST`.
  *
- * @typedef {{name: string, weight?: number, namespace?: string, service?: string, port?: string}} Backend
+ * @typedef {object} Backend
+ * @property {string} name
+ * @property {number} [weight]
+ * @property {string} [namespace]
+ * @property {string} [service]
+ * @property {string} [port]
+ * @property {number} [portNumber]
+ * @property {string} [role] `mirror` or `errors`. Undefined for an ordinary backend.
  *
  * @typedef {object} Tls
  * @property {string} certificate `own`, `other` or `default`. Empty without TLS.
+ * @property {boolean} valid This certificate names the host.
+ * @property {string[]} hosts All host names in the `spec.tls` of an Ingress.
  * @property {boolean} pending The owner names a Secret for the host that is not in use yet.
  * @property {boolean} required
  * @property {boolean} passthrough
@@ -118,16 +127,31 @@ export class Route {
     /** @type {Backend[]} */
     this.backends = fields.backends ?? [];
     /** @type {Tls} */
-    this.tls = { certificate: '', pending: false, required: false, passthrough: false, ...fields.tls };
+    this.tls = {
+      certificate: '',
+      valid: false,
+      hosts: [],
+      pending: false,
+      required: false,
+      passthrough: false,
+      ...fields.tls,
+    };
     /** @type {Access} */
     this.access = { login: false, networks: [], methods: [], plugins: [], firewalls: [], ...fields.access };
     /** @type {Limits} */
     this.limits = { rates: [], sharedRate: false, ...fields.limits };
+    /** @type {Record<string, unknown>} The merged options that are set, under the names of RoutePolicy's fields. */
+    this.options = fields.options ?? {};
+    /** @type {boolean} A validator has rejected the route. It is listed only to be reviewed again. */
+    this.skipped = fields.skipped ?? false;
   }
 
-  /** Whether any client can reach a backend without credentials. */
+  /**
+   * Whether any client can reach a backend without credentials. The action `error` counts, because such a route
+   * forwards requests as soon as its Service exists.
+   */
   get isPublic() {
-    return this.action === 'forward' && !this.access.login && this.access.networks.length === 0;
+    return ['forward', 'error'].includes(this.action) && !this.access.login && this.access.networks.length === 0;
   }
 
   /**

@@ -27,6 +27,7 @@ _ATTRIBUTES = {
     "sharedRate": "shared_rate",
     "bodyBytes": "body_bytes",
     "bytesPerSecond": "bytes_per_second",
+    "portNumber": "port_number",
     "perSecond": "per_second",
     "namespaceLabels": "namespace_labels",
     "namespaceAnnotations": "namespace_annotations",
@@ -70,12 +71,19 @@ class Route:
         self.class_name: str = fields.get("class", "")
         # `path` and `host`, if they may differ at the backend.
         self.rewrites: list[str] = fields.get("rewrites", [])
+        # The merged options that are set, under the names of RoutePolicy's fields.
+        self.options: dict[str, Any] = fields.get("options", {})
+        # A validator has rejected the route. It is listed only to be reviewed again.
+        self.skipped: bool = fields.get("skipped", False)
 
     @property
     def is_public(self) -> bool:
-        """Whether any client can reach a backend without credentials."""
+        """Whether any client can reach a backend without credentials.
+
+        The action `error` counts, because such a route forwards requests as soon as its Service exists.
+        """
         access = self._fields.get("access", {})
-        return self.action == "forward" and not access.get("login") and not access.get("networks")
+        return self.action in ("forward", "error") and not access.get("login") and not access.get("networks")
 
     def is_under(self, directory: str) -> bool:
         """Returns whether the route takes only paths below `directory`, which must end with `/`.
@@ -187,6 +195,9 @@ class Backend:
     namespace: str = ""
     service: str = ""
     port: str = ""
+    port_number: int | None = None
+    # `mirror` or `errors`. Empty for an ordinary backend.
+    role: str = ""
 
 
 @dataclass(frozen=True)
@@ -195,6 +206,10 @@ class Tls:
 
     # `own`, `other` or `default`. Empty without TLS.
     certificate: str = ""
+    # This certificate names the host.
+    valid: bool = False
+    # All host names in the `spec.tls` of an Ingress.
+    hosts: list[str] = field(default_factory=list)
     # The owner names a Secret for the host that is not in use yet.
     pending: bool = False
     required: bool = False

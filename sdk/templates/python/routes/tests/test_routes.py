@@ -27,7 +27,7 @@ class Routes(unittest.TestCase):
             '{"action":"forward","access":{"networks":["10.0.0.0/8"]}}',
             '{"action":"forward","owner":{"labels":{"example.com/public":"true"},"future":1}}',
             '{"action":"forward","owner":{},"match":{"type":"prefix","path":"/.well-known/acme-challenge"}}',
-            '{"action":"forward","owner":{},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}',
+            '{"action":"error","owner":{},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}',
             '{"action":"forward","owner":{},"rewrites":["path"],"match":{"type":"begin","path":"/.well-known/acme-challenge/"}}',
             '{"action":"forward","protocol":"tcp"}',
         )

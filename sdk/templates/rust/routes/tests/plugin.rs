@@ -8,7 +8,7 @@ const ROUTE_LIST: &str = r#"{"action":"forward","access":{"login":true}}
 {"action":"forward","access":{"networks":["10.0.0.0/8"]}}
 {"action":"forward","owner":{"labels":{"example.com/public":"true"}}}
 {"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"prefix","path":"/.well-known/acme-challenge"}}
-{"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
+{"action":"error","owner":{"kind":"Ingress"},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
 {"action":"forward","owner":{"kind":"Ingress"},"rewrites":["path"],"match":{"type":"exact","path":"/.well-known/acme-challenge/a"}}
 {"action":"forward","protocol":"tcp"}
 "#;

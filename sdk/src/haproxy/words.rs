@@ -3,9 +3,8 @@
 //! It handles quotes, escapes, comments and all whitespace that HAProxy recognizes. It does not expand `${VARIABLES}`,
 //! because plugins have no environment.
 
-pub use haproxy_lexer::is_blank;
-use haproxy_lexer::{Token, TokenKind, tokens};
-use haptic_plugin_sdk::{File, Position};
+use super::lexer::{Token, TokenKind, tokens};
+use crate::{File, Position};
 
 /// The words of one line, with quotes and escapes resolved and the comment removed. Reuse it across lines to avoid
 /// allocations.
@@ -37,7 +36,7 @@ pub enum FirstWord<'a> {
 }
 
 /// Returns the first word of a line, without scanning past it.
-pub fn first(text: &[u8]) -> FirstWord<'_> {
+pub fn first_word(text: &[u8]) -> FirstWord<'_> {
     let mut word = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
     let Some(Token { kind, span }) = word.next() else {
         return FirstWord::Nothing;
@@ -59,6 +58,7 @@ impl Words {
         self.line = number;
         self.bytes.clear();
         self.words.clear();
+        self.bytes.reserve(text.len());
         let mut tokens = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
         while let Some(first) = tokens.next() {
             let column = u32::try_from(first.span.start + 1).unwrap_or(u32::MAX);
@@ -241,14 +241,14 @@ mod tests {
 
     #[test]
     fn first_returns_only_the_first_word() {
-        assert_eq!(first(b"  # x"), FirstWord::Nothing);
-        assert_eq!(first(b"  \r"), FirstWord::Nothing);
-        assert_eq!(first(b" bind :80"), FirstWord::Plain(b"bind"));
-        assert_eq!(first(b"global#x"), FirstWord::Plain(b"global"));
-        assert_eq!(first(b"global\r"), FirstWord::Plain(b"global"));
-        assert_eq!(first(b"\x0b\x0c\rglobal\x0bx"), FirstWord::Plain(b"global"));
-        assert_eq!(first(b"global\x0cx"), FirstWord::Plain(b"global"));
-        assert_eq!(first(b"\x0b\x0c# x"), FirstWord::Nothing);
-        assert_eq!(first(br"b\ind x"), FirstWord::Quoted);
+        assert_eq!(first_word(b"  # x"), FirstWord::Nothing);
+        assert_eq!(first_word(b"  \r"), FirstWord::Nothing);
+        assert_eq!(first_word(b" bind :80"), FirstWord::Plain(b"bind"));
+        assert_eq!(first_word(b"global#x"), FirstWord::Plain(b"global"));
+        assert_eq!(first_word(b"global\r"), FirstWord::Plain(b"global"));
+        assert_eq!(first_word(b"\x0b\x0c\rglobal\x0bx"), FirstWord::Plain(b"global"));
+        assert_eq!(first_word(b"global\x0cx"), FirstWord::Plain(b"global"));
+        assert_eq!(first_word(b"\x0b\x0c# x"), FirstWord::Nothing);
+        assert_eq!(first_word(br"b\ind x"), FirstWord::Quoted);
     }
 }

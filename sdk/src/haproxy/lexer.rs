@@ -1,0 +1,1 @@
+../../../host/shared/haproxy-lexer/src/lib.rs
