@@ -1,102 +1,120 @@
-//! One rule: its configuration, its expression and its verdict.
+//! One rule: its expression, its message and its verdict.
 
-use std::collections::BTreeSet;
+use std::fmt::Display;
 
-use cel::{Context, Env, IdedExpr, Value, parser::PrattParser};
-use serde::Deserialize;
+use cel::{
+    ExecutionError,
+    common::types::{CelBool, CelString},
+};
 
-use crate::{checker::Checker, schema::Schema};
+use crate::{
+    expression::{Compiler, Expected, Expression},
+    schema::Input,
+    scope::Scope,
+    types::IF_SET_PREFIX,
+};
 
-/// The most characters of an error of the interpreter, which may quote a tenant's value.
-const MAX_ERROR_CHARACTERS: usize = 200;
+/// The most characters of a computed message or of an error of the interpreter. Both may quote a tenant's value.
+const MAX_TEXT_CHARACTERS: usize = 200;
+/// The host finds a rule's name after this text, at the end of a message.
+const NAME_MARKER: &str = "(rule ";
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(crate) struct RuleConfig {
+/// The fields that the rules for routes and for haproxy.cfg share.
+pub(crate) struct RuleSource {
     pub(crate) name: String,
-    /// True for a route that complies.
-    expression: String,
-    /// The text that follows the route's host and path in a finding.
-    message: String,
-    /// The only namespaces that the rule applies to. A name may end with `*`.
-    namespaces: Option<Vec<String>>,
-    #[serde(default)]
-    excluded_namespaces: Vec<String>,
+    /// True for a route or element that complies.
+    pub(crate) expression: String,
+    /// The text that follows its name in a finding.
+    pub(crate) message: Option<String>,
+    pub(crate) message_expression: Option<String>,
 }
 
 pub(crate) struct Rule {
     pub(crate) name: String,
-    expression: IdedExpr,
+    pub(crate) expression: Expression,
     message: String,
-    namespaces: Option<Vec<String>>,
-    excluded_namespaces: Vec<String>,
+    message_expression: Option<Expression>,
 }
 
 impl Rule {
-    /// Parses and checks a rule, and adds the variables and fields that it reads to `names`.
-    pub(crate) fn compile(
-        config: RuleConfig,
-        schema: &Schema,
-        environment: &Env,
-        names: &mut BTreeSet<String>,
-    ) -> Result<Self, String> {
-        let RuleConfig {
-            name,
-            expression: source,
-            message,
-            namespaces,
-            excluded_namespaces,
-        } = config;
-        if name.trim().is_empty() || message.trim().is_empty() {
-            return Err("a rule needs a name and a message".to_owned());
+    pub(crate) fn compile(source: RuleSource, inputs: &[Input], compiler: &Compiler<'_>) -> Result<Self, String> {
+        let name = source.name;
+        if name.trim().is_empty() || name.contains(char::is_control) || name.contains(NAME_MARKER) {
+            return Err(format!(
+                "a rule needs a name without control characters and without `{NAME_MARKER}`"
+            ));
         }
-        if namespaces.as_ref().is_some_and(Vec::is_empty) {
-            return Err("`namespaces` is empty, so the rule would never apply; omit it for all namespaces".to_owned());
-        }
-        // The crate's default parser first builds its tables, and each request has a new instance of the plugin.
-        let expression = PrattParser::new()
-            .enable_optional_syntax(true)
-            .parse(&source)
-            .map_err(|errors| {
-                let describe =
-                    |error: &cel::ParseError| format!("line {}, column {}: {}", error.pos.0, error.pos.1, error.msg);
-                errors
-                    .errors
-                    .first()
-                    .map_or_else(|| "the expression is not CEL".to_owned(), describe)
-            })?;
-        Checker::new(schema, environment, names)
-            .check_rule(&expression)
-            .map_err(|error| error.located_in(&source))?;
+
+        let message = match source.message {
+            Some(message) if !message.trim().is_empty() => message,
+            _ if source.message_expression.is_some() => {
+                let words: Vec<_> = source.expression.split_whitespace().collect();
+                format!("fails the expression `{}`", printable(&words.join(" ")))
+            }
+            _ => return Err("a rule needs a `message` or a `messageExpression`".to_owned()),
+        };
+
+        let expression = compiler.compile(&source.expression, inputs, Expected::Boolean)?;
+        let message_expression = source
+            .message_expression
+            .map(|source| compiler.compile(&source, inputs, Expected::Text))
+            .transpose()
+            .map_err(|error| format!("messageExpression: {error}"))?;
         Ok(Self {
             name,
             expression,
             message,
-            namespaces,
-            excluded_namespaces,
+            message_expression,
         })
     }
 
-    pub(crate) fn applies_to(&self, namespace: &str) -> bool {
-        let matches = |name: &String| {
-            name.strip_suffix('*')
-                .map_or(name == namespace, |start| namespace.starts_with(start))
-        };
-        self.namespaces.as_ref().is_none_or(|names| names.iter().any(matches))
-            && !self.excluded_namespaces.iter().any(matches)
+    pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        std::iter::once(&self.expression).chain(&self.message_expression)
     }
 
-    /// Returns the message if the route in `scope` does not comply. A rule without a result does not admit it.
-    pub(crate) fn violation(&self, scope: &Context<'_, '_>) -> Option<String> {
-        let Self { name, message, .. } = self;
-        match scope.resolve(&self.expression) {
-            Ok(Value::Bool(true)) => None,
-            Ok(Value::Bool(false)) => Some(format!("{message} (rule {name})")),
-            Ok(_) => Some(format!("{message} (rule {name}, whose result is not a Boolean)")),
-            Err(error) => {
-                let error: String = error.to_string().chars().take(MAX_ERROR_CHARACTERS).collect();
-                Some(format!("{message} (rule {name}, which has no result: {error})"))
-            }
-        }
+    /// Returns the message if `subject` does not comply in `scope`. A rule without a result does not admit it.
+    pub(crate) fn violation(&self, subject: &dyn Display, scope: &mut Scope<'_>) -> Option<String> {
+        let result = scope.evaluate(&self.expression, |value| {
+            value.downcast_ref::<CelBool>().map(|boolean| *boolean.inner())
+        });
+        let remark = match result {
+            Ok(Some(true)) => return None,
+            Ok(Some(false)) => String::new(),
+            Ok(None) => "; the rule's result is not a Boolean".to_owned(),
+            Err(error) => describe_failure(&error),
+        };
+
+        let computed = self.computed_message(scope);
+        let message = computed.as_ref().unwrap_or(&self.message);
+        Some(format!("{subject} {message}{remark}"))
     }
+
+    /// Returns `None` if the result is an error, is empty or has several lines, as in Kubernetes.
+    fn computed_message(&self, scope: &mut Scope<'_>) -> Option<String> {
+        let result = scope.evaluate(self.message_expression.as_ref()?, |value| {
+            let text = value.downcast_ref::<CelString>()?.inner().trim();
+            if text.is_empty() || text.contains('\n') {
+                return None;
+            }
+            Some(printable(text))
+        });
+        result.ok()?
+    }
+}
+
+fn describe_failure(error: &ExecutionError) -> String {
+    if let ExecutionError::NoSuchKey(key) = error
+        && let Some(field) = key.strip_prefix(IF_SET_PREFIX)
+    {
+        return format!("; `{}` is not set", printable(field));
+    }
+    format!("; the rule has no result: {}", printable(&error.to_string()))
+}
+
+/// Shortens a text, and replaces its control characters.
+fn printable(text: &str) -> String {
+    let mut characters = text.chars();
+    let start: String = characters.by_ref().take(MAX_TEXT_CHARACTERS).collect();
+    let ellipsis = if characters.next().is_some() { "…" } else { "" };
+    start.replace(char::is_control, "\u{fffd}") + ellipsis
 }

@@ -1,7 +1,12 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod config_rules;
+mod loading;
+mod recipe;
+mod variables;
+
 use haptic_plugin_sdk::testing;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 
@@ -14,7 +19,29 @@ fn validator(rule: Value) -> Result<RouteRules, String> {
         .as_object_mut()
         .unwrap()
         .extend(rule.as_object().unwrap().clone());
-    RouteRules::new(serde_json::from_value(json!({ "rules": [complete] })).map_err(|error| error.to_string())?)
+    load(json!({ "rules": [complete] }))
+}
+
+fn load(config: Value) -> Result<RouteRules, String> {
+    RouteRules::new(serde_json::from_value(config).map_err(|error| error.to_string())?)
+}
+
+fn messages(config: Value, request: &RenderedOutput) -> Vec<String> {
+    let report = load(config).unwrap().validate(request).unwrap();
+    report.errors().iter().map(|error| error.message.clone()).collect()
+}
+
+fn assert_true(expression: &str, line: &str) {
+    assert_eq!(errors(json!({ "expression": expression }), line), [], "{expression}");
+}
+
+/// Returns the plain route with more fields.
+fn route_with(fields: Value) -> String {
+    let mut line: Value = serde_json::from_str(PLAIN).unwrap();
+    line.as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
+    line.to_string()
 }
 
 fn errors(rule: Value, list: &str) -> Vec<(u32, String)> {
@@ -57,7 +84,10 @@ fn cases() {
 #[test]
 fn a_rule_can_read_every_field_of_the_list() {
     let mut all = Vec::new();
-    comparisons("route", &serde_json::from_str(EVERY_FIELD).unwrap(), &mut all);
+    let mut fields: Value = serde_json::from_str(EVERY_FIELD).unwrap();
+    // A verdict that depended on this field would change with each review.
+    fields.as_object_mut().unwrap().remove("skipped");
+    comparisons("route", &fields, &mut all);
     assert!(all.len() > 40);
     for expression in all {
         assert_eq!(
@@ -71,11 +101,16 @@ fn a_rule_can_read_every_field_of_the_list() {
 #[test]
 fn omitted_fields_are_empty_and_the_functions_work() {
     for expression in [
-        "route.listener.gateway == '' && route.limits.bodyBytes == 0 && !route.tls.required && route.public",
+        "route.listener.gateway == '' && route.options.jwtIssuer == '' && !route.tls.required && route.public",
         "route.backends.all(backend, backend.port == '80') && size(route.access.networks) == 0",
         "route.owner.labels[?'team'].orValue('none') == 'none' && !has(route.owner.labels.team)",
         r"route.host.matches('^[a-z]\\.test$') && route.host.split('.').all(label, size(label) < 5)",
         "cidr('10.0.0.0/8').containsCIDR('10.1.0.0/16') && sets.contains(['a', 'b'], ['a'])",
+        "'%s:%d'.format([route.host, 80]) == 'a.test:80' && route.host.lowerAscii().indexOf('.') == 1",
+        "{'a.test': ['shop']}[route.host].exists_one(name, name == route.owner.namespace) && matches('a', 'a')",
+        "ip('10.0.0.1').family() == 4 && cidr('10.0.0.0/8').containsIP(ip('10.0.0.1')) && isIP('::1')",
+        "int('1') + 1 == 2 && double(1) * 2.0 == 2 && string(1) == '1' && ['a', 'b'].join('') == 'ab'",
+        "route.owner.kind != 'MCPRoute' && route.owner.kind != 'UDPRoute' && string(route.owner.kind) != 'ingress'",
         "route.backends.filter(backend, backend.weight > 0).map(backend, backend.service) == []",
     ] {
         assert_eq!(errors(json!({ "expression": expression }), PLAIN), [], "{expression}");
@@ -83,67 +118,82 @@ fn omitted_fields_are_empty_and_the_functions_work() {
 }
 
 #[test]
-fn a_typo_is_rejected_with_its_position() {
-    for (expression, expected) in [
-        ("route.host != '' &&", "line 1, column 2"),
+fn has_and_optional_access_test_whether_the_line_has_a_field() {
+    for expression in [
+        "!has(route.tls) && !has(route.tls.certificate) && !has(route.limits.rates) && !has(route.options.hsts)",
+        "has(route.host) && has(route.owner.name) && has(route.public) && !has(route.owner.labels)",
+        "!route.?listener.hasValue() && route.?listener.port.orValue('none') == 'none' && route.listener.port == ''",
+        "route.options.?accessLog.orValue(true) && !route.options.accessLog && !has(route.?tls.valid)",
+        "route.owner.?labels[?'team'].orValue('none') == 'none' && route.?backends.orValue([]).all(b, b.port == '')",
+        "route.?host == optional.of('a.test') && route.?class.or(route.?host).value() == 'a.test'",
+        "[?route.?class, ?route.?host] == ['a.test'] && route.limits.?bodyBytes.orValue(7) == 7",
+    ] {
+        assert_true(expression, PLAIN);
+    }
+
+    let line = route_with(json!({
+        "owner": { "labels": { "team": "shop" } }, "backends": [{ "weight": 0 }, {}], "options": { "accessLog": false },
+    }));
+    for expression in [
+        "route.owner.?labels[?'team'].orValue('') == 'shop'",
+        "route.backends.map(backend, has(backend.weight)) == [true, false]",
+        "has(route.options.accessLog) && !route.options.?accessLog.orValue(true)",
+    ] {
+        assert_true(expression, &line);
+    }
+}
+
+#[test]
+fn no_limit_satisfies_no_maximum() {
+    for (expression, field) in [
+        ("route.limits.bodyBytes <= 10485760", "bodyBytes"),
+        ("route.limits.connections < 9", "connections"),
+        ("route.limits.bytesPerSecond < 9", "bytesPerSecond"),
+        ("route.limits.rates.all(rate, rate.perSecond <= 300)", "rates"),
+        ("size(route.limits.rates) > 0 || route.limits.sharedRate", "rates"),
+        ("route.options.responseTimeout <= 60000", "responseTimeout"),
         (
-            "true ||\n  route.tls.requird",
-            "line 2, column 13: unknown field `requird`; use one of certificate,",
-        ),
-        ("rout.public", "line 1, column 1: unknown variable `rout`"),
-        (
-            "route.action != 'foward'",
-            "line 1, column 18: the value is never 'foward'",
-        ),
-        (
-            "!('paht' in route.rewrites)",
-            "line 1, column 4: the value is never 'paht'",
-        ),
-        (
-            "route.match.type in ['exact', 'Prefix']",
-            "line 1, column 32: the value is never 'Prefix'",
-        ),
-        (
-            "route.host.startswith('a')",
-            "line 1, column 12: unknown function `startswith`",
-        ),
-        (
-            "route.backends.all(b, b.port != 22)",
-            "line 1, column 33: a string cannot be compared with a number",
-        ),
-        (
-            "route.backends.filter(b, true).all(b, b.prot == '')",
-            "line 1, column 41: unknown field `prot`",
-        ),
-        ("route.host", "line 1, column 7: expected a Boolean"),
-        ("has(route.tls.certificate)", "line 1, column 15: `has` is always true"),
-        ("route.host != null", "line 1, column 15: no field is null"),
-        (
-            "route.owner == hostOwner",
-            "line 1, column 7: expected one of its fields",
-        ),
-        ("route['hots'] == ''", "line 1, column 1: expected one of its fields"),
-        (
-            "route.rewrites.contains('path')",
-            "line 1, column 16: `contains` needs two strings",
-        ),
-        (
-            "route.host.matches('(')",
-            "line 1, column 12: `(` is not a regular expression",
+            "route.options.sharedRateLimit.all(rate, rate.burst < 9)",
+            "sharedRateLimit",
         ),
     ] {
-        let error = validator(json!({ "expression": expression })).err().unwrap_or_default();
-        assert!(
-            error.starts_with(&format!("rules[0] `test`: {expected}")),
-            "{expression}: {error}"
-        );
+        let expected = format!("a.test is wrong; `{field}` is not set (rule test)");
+        assert_eq!(errors(json!({ "expression": expression }), PLAIN), [(1, expected)]);
     }
-    assert!(
-        validator(json!({ "namespace": ["a"] }))
-            .err()
-            .unwrap()
-            .contains("unknown field `namespace`")
-    );
+
+    let shared = route_with(json!({ "limits": { "sharedRate": true } }));
+    assert_true("size(route.limits.rates) > 0 || route.limits.sharedRate", &shared);
+    assert_true("route.limits.sharedRate || size(route.limits.rates) > 0", &shared);
+    assert_true("!(size(route.limits.rates) > 0 && !route.limits.sharedRate)", &shared);
+    let limited = route_with(json!({ "limits": { "rates": [{ "perSecond": 300.0 }] } }));
+    assert_true("route.limits.rates.all(rate, rate.perSecond <= 300)", &limited);
+}
+
+#[test]
+fn every_option_of_route_policy_is_a_field() {
+    for (name, _) in route_options::OptionName::ALL
+        .iter()
+        .filter_map(|option| option.listed_field())
+    {
+        assert_true(&format!("!has(route.options.{name})"), PLAIN);
+    }
+}
+
+#[test]
+fn each_violated_rule_has_its_own_finding_that_ends_with_its_name() {
+    let rule = |name: &str, expression: &str| json!({ "name": name, "expression": expression, "message": "is wrong" });
+    let rules = [
+        rule("data", "'a' in route.owner.annotations"),
+        rule("first rule", "false"),
+        rule("passes", "true"),
+        rule("fails", "route.owner.labels.team == ''"),
+    ];
+    let found = messages(json!({ "rules": rules }), &testing::routes(PLAIN));
+    let names: Vec<_> = found
+        .iter()
+        .map(|message| message.rsplit_once(" (rule ").unwrap().1)
+        .collect();
+    assert_eq!(names, ["data)", "first rule)", "fails)"]);
 }
 
 #[test]
@@ -190,4 +240,26 @@ fn a_host_belongs_to_the_oldest_owner() {
         &list.join("\n"),
     );
     assert_eq!(found.iter().map(|(line, _)| *line).collect::<Vec<_>>(), [1, 2]);
+}
+
+#[test]
+fn a_skipped_route_owns_a_host_only_in_its_own_review() {
+    let line = |namespace: &str, year: u32, skipped: bool| {
+        let owner = json!({ "namespace": namespace, "created": format!("{year}-01-01T00:00:00Z") });
+        route_with(json!({ "owner": owner, "skipped": skipped }))
+    };
+    let list = [
+        line("old", 2020, true),
+        line("shop", 2021, false),
+        line("late", 2022, true),
+        line("new", 2023, false),
+    ];
+    let rule = json!({ "messageExpression": "hostOwner.namespace" });
+
+    let found = errors(rule, &list.join("\n"));
+    let owners: Vec<_> = found
+        .iter()
+        .map(|(_, message)| message.split(' ').nth(1).unwrap())
+        .collect();
+    assert_eq!(owners, ["old", "shop", "shop", "shop"]);
 }
