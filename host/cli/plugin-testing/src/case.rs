@@ -65,6 +65,7 @@ pub(crate) enum CaseKind {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct CaseDocument {
+    #[serde(default)]
     description: String,
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) config: Value,

@@ -251,7 +251,7 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
     ),
     ConformanceCheck::new(
         "filter-arguments",
-        "Arguments of the wrong type or number are rejected without failing the render.",
+        "Arguments of the wrong type or number, or with one wrong word, are rejected without failing the render.",
         Applicability::Filters,
         filters::arguments,
     ),

@@ -301,7 +301,7 @@ impl Session {
             FilterError::Rejected { .. } => Cause::data(FindingCode::InvalidValue, error.to_string()),
             FilterError::Failed(failure) if in_unit && depends_on_input(&failure.kind) => {
                 Cause::data(FindingCode::PluginFailed, failure.to_string())
-                    .hint("shorten the value that the object passes to the filter, or raise the plugin's limits")
+                    .hint("change the value that the object passes to the filter, or fix the plugin or its limits")
             }
             FilterError::Failed(failure) => Cause::system(FindingCode::PluginFailed, failure.to_string())
                 .hint("check the plugin's status; raise its limits or fix the plugin"),
@@ -351,12 +351,12 @@ impl Reads {
     }
 }
 
-/// Returns true for the limits that one object's data can make a working plugin exceed.
+/// Returns true for the failures that one object's data can cause in a plugin that works for the others.
 fn depends_on_input(failure: &PluginFailureKind) -> bool {
-    use PluginFailureKind::{InputLimit, MemoryLimit, OutputLimit, StackLimit, Timeout};
+    use PluginFailureKind::{InputLimit, MemoryLimit, OutputLimit, StackLimit, Timeout, Trap};
     matches!(
         failure,
-        Timeout { .. } | MemoryLimit { .. } | OutputLimit { .. } | InputLimit { .. } | StackLimit
+        Timeout { .. } | MemoryLimit { .. } | OutputLimit { .. } | InputLimit { .. } | StackLimit | Trap { .. }
     )
 }
 

@@ -29,6 +29,14 @@ pub(crate) fn call(
         Err(reason) if error == "fail-on-arguments" => return Err(FilterError::Failed(reason)),
         Err(reason) => return Err(FilterError::Refused(reason)),
     };
+    if error == "trap-on-number" {
+        for number in value
+            .iter()
+            .filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()))
+        {
+            black_box(number.parse::<u8>().expect("a small number"));
+        }
+    }
     let calls = CALLS.replace(CALLS.get() + 1);
     let between = if error == "count-calls" && calls > 0 {
         format!("{between}{calls}")

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     case::Call,
-    conformance::{CheckContext, summarize_problems},
+    conformance::{CheckContext, mutate, summarize_problems},
     probe,
     report::TestOutcome,
     sample::FilterSample,
@@ -339,6 +339,23 @@ fn invalid_calls(good: &Call) -> Vec<(String, bool, Call)> {
         for name in good.named.keys() {
             add(format!("{name}={value}"), false, &|call| {
                 call.named.insert(name.clone(), value.clone());
+            });
+        }
+    }
+    for value in mutate::near_misses(&good.value) {
+        add(format!("the value {value}"), false, &|call| call.value = value.clone());
+    }
+    for (index, argument) in good.positional.iter().enumerate() {
+        for value in mutate::near_misses(argument) {
+            add(format!("the argument {value}"), false, &|call| {
+                call.positional[index] = value.clone();
+            });
+        }
+    }
+    for (name, argument) in &good.named {
+        for value in mutate::near_misses(argument) {
+            add(format!("{name}={value}"), false, &|call| {
+                call.named[name] = value.clone();
             });
         }
     }

@@ -1,5 +1,10 @@
 //! Mutations of a case's content. They are deterministic, so that every failure can be reproduced.
 
+use serde_json::Value;
+
+/// The limit for the near misses of one argument, because each needs a new instance.
+const MAX_NEAR_MISSES: usize = 48;
+
 /// A description of a mutation (as in "case `x` cut in half") and the mutated content.
 pub(super) type Variant = (String, Vec<u8>);
 
@@ -14,6 +19,59 @@ pub(super) fn small_mutations(content: &[u8]) -> Vec<Variant> {
     ];
     variants.extend(line_ends(content));
     variants
+}
+
+/// Returns copies of a filter's argument in which one word of a text is wrong, so that its structure is still valid.
+pub(super) fn near_misses(argument: &Value) -> Vec<Value> {
+    let mut misses = Vec::new();
+    match argument {
+        Value::String(text) => misses.extend(with_wrong_words(text).into_iter().map(Value::from)),
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate().take(2) {
+                misses.extend(with_child(argument, index, near_misses(item)));
+            }
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields.iter().take(4) {
+                misses.extend(with_child(argument, name, near_misses(field)));
+            }
+        }
+        _ => {}
+    }
+
+    let step = misses.len().div_ceil(MAX_NEAR_MISSES).max(1);
+    misses.into_iter().step_by(step).collect()
+}
+
+fn with_child(parent: &Value, index: impl serde_json::value::Index, children: Vec<Value>) -> Vec<Value> {
+    let replace = |child| {
+        let mut copy = parent.clone();
+        copy[&index] = child;
+        copy
+    };
+    children.into_iter().map(replace).collect()
+}
+
+/// Replaces each of the first three and the last three words.
+fn with_wrong_words(text: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut start = 0;
+    for part in text.split_inclusive(|character: char| !character.is_alphanumeric()) {
+        let word = part.trim_end_matches(|character: char| !character.is_alphanumeric());
+        words.extend((!word.is_empty()).then_some(start..start + word.len()));
+        start += part.len();
+    }
+    if words.len() > 6 {
+        words.drain(3..words.len() - 3);
+    }
+
+    let mut texts = Vec::new();
+    for word in words {
+        for wrong in ["", "x", "ü", "-1", "99999999999999999999"] {
+            texts.push([&text[..word.start], wrong, &text[word.end..]].concat());
+        }
+    }
+    texts
 }
 
 pub(super) fn line_ends(content: &[u8]) -> Vec<Variant> {

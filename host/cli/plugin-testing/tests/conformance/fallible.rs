@@ -142,7 +142,8 @@ const BUGS: [(&str, &str, Status, &str); 24] = [
 ];
 
 /// Bugs detected by the `filter-arguments` check.
-const ARGUMENTS: [(&str, Status, &str); 3] = [
+const ARGUMENTS: [(&str, Status, &str); 4] = [
+    ("trap-on-number", Status::Failed, "the plugin trapped"),
     ("trap-on-arguments", Status::Failed, "the plugin trapped"),
     ("fail-on-arguments", Status::Failed, "fails the whole render"),
     ("ignore-surplus", Status::Warned, "silently accepts"),
