@@ -788,6 +788,34 @@ spec:
                       items:
                         type: string
                       type: array
+                    exceptions:
+                      description: The objects that may violate a rule for a time.
+                      items:
+                        description: The permission for one object to violate one rule.
+                        properties:
+                          object:
+                            description: The object, such as `Ingress/shop/legacy`.
+                            pattern: ^[A-Z][A-Za-z0-9]*/[a-z0-9-]*/[^/ ]+$
+                            type: string
+                          reason:
+                            description: Why the exception exists.
+                            minLength: 1
+                            type: string
+                          rule:
+                            description: The name of the rule.
+                            minLength: 1
+                            type: string
+                          until:
+                            description: Its last day in UTC, such as `2027-03-01`.
+                            pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}$
+                            type: string
+                        required:
+                        - object
+                        - reason
+                        - rule
+                        - until
+                        type: object
+                      type: array
                     files:
                       description: Glob patterns for the files to validate, such as `general/*.http`.
                       items:
@@ -802,7 +830,7 @@ spec:
                     mode:
                       description: |-
                         What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-                        `DenyNew` denies a write that adds an error, and otherwise acts as `Audit`. Default: Enforce.
+                        `DenyNew` tolerates the violations that existed when the validator was added or changed. Default: Enforce.
                       enum:
                       - Enforce
                       - Audit
@@ -819,6 +847,40 @@ spec:
                       - v1
                       nullable: true
                       type: string
+                    rules:
+                      additionalProperties:
+                        description: What the errors and failures of a validator do.
+                        enum:
+                        - Enforce
+                        - Audit
+                        - DenyNew
+                        type: string
+                      description: The modes of single rules, by name. A finding belongs to a rule if its message ends with `(rule NAME)`.
+                      type: object
+                    tests:
+                      description: Manifests, with the rules that they violate. The load gate and `haptic validate` run them.
+                      items:
+                        description: Manifests, and the rules that they violate.
+                        properties:
+                          manifests:
+                            description: All objects of the test, also an IngressClass or a Gateway.
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            type: array
+                          name:
+                            description: 'The name in results. Default: its position.'
+                            nullable: true
+                            type: string
+                          violates:
+                            description: 'The names of all rules that they violate, in any mode. Default: none.'
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - manifests
+                        type: object
+                      type: array
                   required:
                   - plugin
                   type: object

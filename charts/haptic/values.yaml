@@ -25,7 +25,11 @@ plugins:
         dataFiles: [haproxy.cfg]
 routeRules:
   mode: DenyNew
+  variables: []
   rules: []
+  configRules: []
+  exceptions: []
+  tests: []
 spoe:
   engines: {}
 requestChecks:

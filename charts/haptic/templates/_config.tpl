@@ -63,9 +63,47 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- end -}}
 {{- end -}}
 
+{{- /* The config of the plugin `route-rules` as JSON. It is empty without a rule. */ -}}
+{{- define "haptic.ruleConfig" -}}
+{{- $given := .Values.routeRules | default dict -}}
+{{- $config := dict -}}
+{{- range $field := list "rules" "configRules" -}}
+{{- $rules := list -}}
+{{- range get $given $field | default list -}}{{- $rules = append $rules (omit . "mode") -}}{{- end -}}
+{{- with $rules -}}{{- $_ := set $config $field . -}}{{- end -}}
+{{- end -}}
+{{- if $config -}}
+{{- with $given.variables -}}{{- $_ := set $config "variables" . -}}{{- end -}}
+{{- toJson $config -}}
+{{- else if or $given.exceptions $given.tests -}}
+{{- fail "routeRules: exceptions and tests need a rule; add one, or remove them" -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The entry in `validators` for `routeRules`. */ -}}
+{{- define "haptic.ruleValidator" -}}
+{{- $given := .Values.routeRules -}}
+{{- $mode := $given.mode | default "DenyNew" -}}
+{{- $entry := dict "plugin" "route-rules" "mode" $mode -}}
+{{- if $given.rules -}}{{- $_ := set $entry "routes" "v1" -}}{{- end -}}
+{{- if regexMatch "[aA]nnotations" (include "haptic.ruleConfig" .) -}}{{- $_ := set $entry "annotations" (list "*") -}}{{- end -}}
+{{- range $field := list "exceptions" "tests" -}}
+{{- with get $given $field -}}{{- $_ := set $entry $field . -}}{{- end -}}
+{{- end -}}
+{{- /* The modes are omitted if they add nothing, because the previous release reads this entry during an upgrade. */ -}}
+{{- $modes := dict -}}
+{{- $needed := $given.exceptions -}}
+{{- range concat ($given.rules | default list) ($given.configRules | default list) -}}
+{{- $_ := set $modes .name (.mode | default $mode) -}}
+{{- $needed = or $needed .mode -}}
+{{- end -}}
+{{- if $needed -}}{{- $_ := set $entry "rules" $modes -}}{{- end -}}
+{{- toJson $entry -}}
+{{- end -}}
+
 {{- /* The watch for the Namespaces whose labels or annotations a route rule reads, unless there is one. */ -}}
 {{- define "haptic.namespaceWatch" -}}
-{{- $reads := regexMatch "namespace(Labels|Annotations)" (toJson (.Values.routeRules).rules) -}}
+{{- $reads := regexMatch "namespace(Labels|Annotations)" (include "haptic.ruleConfig" .) -}}
 {{- $exists := or (has "gateway" (include "haptic.libraryNames" . | fromYamlArray)) (.Values.config.watchedResources).namespaces -}}
 {{- if and $reads (not $exists) -}}
 {{- dict "apiVersion" "v1" "resources" "namespaces" "indexBy" (list "metadata.name") | toYaml -}}
@@ -135,12 +173,12 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- if and (has "ingress-nginx" .Values.libraries) (not (hasKey ($given.nginx | default dict) "enabled")) -}}
 {{- $_ := set $given "nginx" (set ($given.nginx | default dict) "enabled" true) -}}
 {{- end -}}
-{{- with (.Values.routeRules).rules -}}
+{{- with include "haptic.ruleConfig" . -}}
 {{- $own := get $given "route-rules" | default dict -}}
 {{- if or ($own.spec).config ($own.spec).module $own.validators -}}
 {{- fail "plugins.route-rules: routeRules configures this plugin too; keep only its spec.limits here" -}}
 {{- end -}}
-{{- $spec := dict "config" (dict "rules" .) "limits" (dict "timeout" "10s" "outputBytes" "8Mi") -}}
+{{- $spec := dict "config" (fromJson .) "limits" (dict "timeout" "10s" "outputBytes" "32Mi") -}}
 {{- $_ := set $given "route-rules" (dict "enabled" true "spec" (merge ($own.spec | default dict) $spec)) -}}
 {{- end -}}
 {{- range $name, $plugin := $given -}}
@@ -243,10 +281,8 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $validators = append $validators (merge (dict "plugin" $name) .) -}}
 {{- end -}}
 {{- end -}}
-{{- with (.Values.routeRules).rules -}}
-{{- $entry := dict "plugin" "route-rules" "routes" "v1" "mode" ($.Values.routeRules.mode | default "DenyNew") -}}
-{{- if regexMatch "[aA]nnotations" (toJson .) -}}{{- $_ := set $entry "annotations" (list "*") -}}{{- end -}}
-{{- $validators = append $validators $entry -}}
+{{- if include "haptic.ruleConfig" . -}}
+{{- $validators = append $validators (include "haptic.ruleValidator" . | fromJson) -}}
 {{- end -}}
 {{- /* Omit empty lists, which Helm would print as null. */ -}}
 {{- with concat $plugins ($spec.plugins | default list) -}}{{- $_ := set $spec "plugins" . -}}{{- end -}}

@@ -52,6 +52,11 @@
       labels: [code]
       help: Findings of the latest render, by code.
       note: The label is one of the [general codes](findings.md#general-codes).
+    - name: haptic_rule_violations
+      type: gauge
+      labels: [rule, namespace, outcome]
+      help: Violations of validators' rules in the latest render, by rule, namespace and outcome.
+      note: The outcome is `skipped`, `tolerated` or `audited`.
     - name: haptic_rejected_watched_inputs
       type: gauge
       help: Objects that are fully or partly excluded from the latest render.

@@ -62,8 +62,12 @@ impl RenderOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let adjust =
-            |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
+        let adjust = |candidate: &mut Candidate| {
+            candidate.templates.write_access.installation.standalone = !self.cluster;
+            if self.routes {
+                candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = true.into();
+            }
+        };
         let (rendered, prepared) = self
             .manifests
             .render_with(minor, adjust)?

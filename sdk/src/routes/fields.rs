@@ -169,6 +169,8 @@ pub struct Backend<'a> {
     pub port_number: Option<u16>,
     /// `None` for an ordinary backend.
     pub role: Option<BackendRole>,
+    /// Whether HAProxy uses TLS to it, and verifies its certificate.
+    pub verified: bool,
 }
 
 /// The purpose of a backend that is not an ordinary one.

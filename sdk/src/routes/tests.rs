@@ -94,6 +94,7 @@ fn reads_every_part_of_a_route() {
             port: "80".into(),
             port_number: Some(80),
             role: Some(BackendRole::Mirror),
+            verified: true,
         };
         assert_eq!(route.backends(), Ok(vec![backend]));
     });

@@ -14,6 +14,7 @@ use haptic_pipeline::{
     config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     quarantine::RejectedUnit,
     routes::RouteFile,
+    rules::Tolerance,
 };
 use haptic_render::Quarantined;
 use haptic_store::{RawChange, Snapshot};
@@ -226,7 +227,8 @@ impl Admission {
             ValidatorPhase::Auxiliary => validators.validate_auxiliary(files, now),
             ValidatorPhase::Output => validators.validate_output(files, now),
         };
-        let validate = |rendered: &Rendered, snapshot| -> Result<_, EarlyExit> {
+        let mut tolerance = Tolerance::for_admission(validators.rules(), states.verdicts.clone(), now);
+        let validate = |rendered: &Rendered, snapshot, tolerance: &mut Tolerance| -> Result<_, EarlyExit> {
             let routes = match phase {
                 ValidatorPhase::Auxiliary => None,
                 ValidatorPhase::Output => review.route_list(rendered, snapshot)?,
@@ -238,19 +240,18 @@ impl Admission {
             };
             let reports = match phase {
                 ValidatorPhase::Auxiliary => call(&output.files()),
-                ValidatorPhase::Output => pipeline.validate_output(&*validators, output, &output.files(), now),
+                ValidatorPhase::Output => pipeline.validate_output(output, &output.files(), tolerance, now),
             };
-            Ok((validator_issues(&reports, output, review.proposals), routes, reports))
+            Ok((validator_issues(&reports, output), routes, reports))
         };
         let [earlier, proposed] = &states.snapshots;
-        let (mut issues, proposed_routes, _) = validate(after, proposed)?;
+        let (mut issues, proposed_routes, _) = validate(after, proposed, &mut tolerance)?;
+        let is_proposed = |finding: &Finding| finding.object.as_ref().is_some_and(|object| review.is_proposed(object));
+        warnings.extend(tolerance.warnings().filter(is_proposed));
+        issues.retain(|(issue, finding)| {
+            is_proposed(finding) || !issue.route_key().is_some_and(|key| tolerance.has_rejected(key))
+        });
         if let Some(list) = proposed_routes.filter(|_| pipeline.route_enforcement() > Enforcement::Audit) {
-            let is_proposed = |error: &Finding| {
-                review
-                    .proposals
-                    .iter()
-                    .any(|proposal| error.object.as_ref() == Some(&proposal.object))
-            };
             let errors: Vec<_> = list.oversized_findings().filter(is_proposed).collect();
             if !errors.is_empty() {
                 return Err(EarlyExit::rejected(errors));
@@ -260,7 +261,7 @@ impl Admission {
             return Ok(None);
         }
         let (known, routes, reports) = match &states.before {
-            Ok(before) => validate(before, earlier)?,
+            Ok(before) => validate(before, earlier, &mut tolerance)?,
             Err(_) => Default::default(),
         };
         // Deleting a route can uncover a neighbour's with the same match. That one is then skipped, and must not deny it.
@@ -270,7 +271,7 @@ impl Admission {
                 .is_some_and(|list| list.has_route_from(&proposal.object))
         };
         if review.only_deletes() && review.proposals.iter().all(has_routes) {
-            for (_, finding) in issues.iter_mut().filter(|(issue, _)| issue.is_about_route()) {
+            for (_, finding) in issues.iter_mut().filter(|(issue, _)| issue.route_key().is_some()) {
                 finding.severity = Severity::Warning;
             }
         }

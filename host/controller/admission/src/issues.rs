@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::{
-    CONFIG_PATH, Digest, Finding, Framer, ObjectRef, Rendered, Severity,
+    CONFIG_PATH, Digest, Finding, Framer, Rendered, Severity,
     traits::{Diagnostic, PluginReport},
 };
 use haptic_pipeline::{
@@ -13,9 +13,8 @@ use haptic_pipeline::{
         without_line_numbers,
     },
     config_check::ConfigCheckMessage,
+    rules::violation_key,
 };
-
-use crate::Proposal;
 
 /// The identity of an error or warning. It omits line numbers, so it matches across renders.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,12 +38,8 @@ enum Subject {
     },
     /// One unit's part of a joined map entry.
     Part { key: String, value: Arc<str> },
-    /// A route, with its line if its owner is under review. Other objects can change that line without causing the issue.
-    Route {
-        owner: Option<ObjectRef>,
-        description: String,
-        line: Option<String>,
-    },
+    /// A route, by the key of the violation.
+    Route(Arc<str>),
 }
 
 /// Returns the issues that are not in `known`, counting duplicates.
@@ -56,6 +51,8 @@ pub(crate) fn new_issues<T>(issues: Vec<(Issue, T)>, known: Vec<Issue>) -> Vec<T
     let mut new = Vec::new();
     for (issue, notice) in issues {
         match counts.get_mut(&issue).filter(|count| **count > 0) {
+            // One route has a line for each of its policies, and their number may change.
+            Some(_) if issue.route_key().is_some() => {}
             Some(count) => *count -= 1,
             None => new.push(notice),
         }
@@ -63,20 +60,22 @@ pub(crate) fn new_issues<T>(issues: Vec<(Issue, T)>, known: Vec<Issue>) -> Vec<T
     new
 }
 
-pub(crate) fn validator_issues(
-    reports: &[PluginReport],
-    output: ValidatedOutput<'_>,
-    proposals: &[&Proposal],
-) -> Vec<(Issue, Finding)> {
+pub(crate) fn validator_issues(reports: &[PluginReport], output: ValidatedOutput<'_>) -> Vec<(Issue, Finding)> {
     let mut issues = Vec::new();
     for report in reports {
         let diagnostics = report.errors.iter().chain(&report.warnings).map(|diagnostic| {
             let path = diagnostic_path(report, diagnostic);
-            (
-                path,
-                diagnostic.message.clone(),
-                Subject::from_diagnostic(path, diagnostic, output, proposals),
-            )
+            let key = output
+                .route_at(path, diagnostic.line)
+                .and_then(|_| violation_key(report, diagnostic, output));
+            match key {
+                Some(key) => (path, String::new(), Subject::Route(key)),
+                None => (
+                    path,
+                    diagnostic.message.clone(),
+                    Subject::from_diagnostic(path, diagnostic, output),
+                ),
+            }
         });
         let failure = report
             .failure
@@ -110,32 +109,19 @@ impl Issue {
         }
     }
 
-    pub(crate) fn is_about_route(&self) -> bool {
-        matches!(self.subject, Subject::Route { .. })
+    /// Returns the key of the violation, if it is about a route.
+    pub(crate) fn route_key(&self) -> Option<&str> {
+        match &self.subject {
+            Subject::Route(key) => Some(key),
+            _ => None,
+        }
     }
 }
 
 // === impl Subject ===
 
 impl Subject {
-    fn from_diagnostic(
-        path: &str,
-        diagnostic: &Diagnostic,
-        output: ValidatedOutput<'_>,
-        proposals: &[&Proposal],
-    ) -> Self {
-        if let Some(route) = output.route_at(path, diagnostic.line) {
-            let is_proposed = proposals
-                .iter()
-                .any(|proposal| route.object() == Some(&proposal.object));
-            let owner = route.object().cloned();
-            let description = route.description();
-            return Self::Route {
-                owner,
-                description,
-                line: is_proposed.then(|| route.text.clone()),
-            };
-        }
+    fn from_diagnostic(path: &str, diagnostic: &Diagnostic, output: ValidatedOutput<'_>) -> Self {
         match output.part_at(path, diagnostic) {
             Some((key, part)) => Self::Part {
                 key: key.to_owned(),

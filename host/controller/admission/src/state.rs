@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity};
+use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity};
 use haptic_pipeline::compiled::CompiledConfig;
-use haptic_render::{Inputs, Quarantined, RenderError};
+use haptic_render::{Decisions, Inputs, Quarantined, RenderError};
 use haptic_store::{RawChange, Read, Snapshot};
 
 use crate::{Admission, Proposal};
@@ -13,6 +13,10 @@ use crate::{Admission, Proposal};
 pub(crate) struct States {
     pub(crate) before: Result<Rendered, RenderError>,
     pub(crate) after: Result<Rendered, RenderError>,
+    /// The violations that the controller tolerates and rejects.
+    pub(crate) verdicts: Decisions,
+    /// The objects with a route that the controller skips.
+    rejected_objects: BTreeSet<ObjectRef>,
     /// The objects of the current and of the proposed state.
     pub(crate) snapshots: [Arc<Snapshot>; 2],
     /// Findings for proposed objects that templates would not see.
@@ -44,6 +48,9 @@ impl Admission {
         // Objects that a proposal changes are released from quarantine in both states.
         let mut quarantined = self.quarantine.still_quarantined(&after);
         quarantined.extend(&review.rejected);
+        if let Some(routes) = &review.compiled.pipeline.routes {
+            routes.exclude_skipped(&mut quarantined, |object| review.is_proposed(object));
+        }
         let renderer = &review.compiled.pipeline.renderer;
         let mut memo = self.memo.lock();
         // The copy shares the outputs of all units with the reconciliations.
@@ -64,6 +71,8 @@ impl Admission {
         let mut states = States {
             before,
             after,
+            verdicts: memo.verdicts().clone(),
+            rejected_objects: quarantined.remains.into_keys().collect(),
             snapshots,
             skipped,
             missing: Vec::new(),
@@ -84,6 +93,10 @@ impl Admission {
 // === impl ReviewInputs ===
 
 impl ReviewInputs<'_> {
+    pub(crate) fn is_proposed(&self, object: &ObjectRef) -> bool {
+        self.proposals.iter().any(|proposal| proposal.object == *object)
+    }
+
     /// Returns whether all proposals are deletions. A deletion may fix a failing render or plugin, so those failures do
     /// not block it.
     pub(crate) fn only_deletes(&self) -> bool {
@@ -117,6 +130,14 @@ impl States {
 
     fn denies(&self, finding: &Finding, proposals: &[&Proposal]) -> bool {
         let tolerates = |proposal: &&Proposal| proposal.tolerates(finding, findings(&self.after));
+        // A rejected route has no claim to its host.
+        let is_rejected = finding
+            .object
+            .as_ref()
+            .is_some_and(|object| self.rejected_objects.contains(object));
+        if is_rejected && finding.code == FindingCode::RouteConflict {
+            return false;
+        }
         is_error(finding) && (self.after.is_err() || !proposals.iter().all(tolerates))
     }
 

@@ -1,5 +1,6 @@
 //! The Basic validator of the load gate: validations that need no compilation or execution.
 
+use haptic_api::RuleException;
 use haptic_model::{FilePath, Finding, FindingCode};
 
 use crate::Candidate;
@@ -56,6 +57,23 @@ pub(crate) fn check(candidate: &Candidate) -> Vec<Finding> {
                 validator.plugin
             );
             report(message, "add it to plugins, or fix the name");
+        }
+        for exception in &validator.exceptions {
+            let RuleException {
+                rule, object, until, ..
+            } = exception;
+            if exception.end().is_none() {
+                report(
+                    format!("the exception for {object} ends on {until}, which is no date"),
+                    "write YEAR-MONTH-DAY",
+                );
+            }
+            if !validator.rules.is_empty() && !validator.rules.contains_key(rule) {
+                report(
+                    format!("the exception for {object} names the unknown rule `{rule}`"),
+                    "correct the name",
+                );
+            }
         }
     }
     findings

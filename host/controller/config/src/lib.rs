@@ -337,8 +337,11 @@ impl ConfigObjects {
             match plugin.decode::<HAProxyPlugin>() {
                 Err(decode_errors) => findings.extend(decode_errors),
                 Ok(mut decoded) => {
-                    // An audit blocks nothing, even if its module cannot be loaded.
-                    if is_only_audit(config, &reference.name) && decoded.spec.request.is_none() {
+                    // An audit blocks nothing, even if its module cannot be loaded. A built-in one fails only for its config.
+                    if is_only_audit(config, &reference.name)
+                        && decoded.spec.module.builtin.is_none()
+                        && decoded.spec.request.is_none()
+                    {
                         decoded.spec.failure_policy = haptic_api::FailurePolicy::Ignore;
                     }
                     let directory = plugin
@@ -382,7 +385,9 @@ fn is_only_audit(config: &HAProxyTemplateConfig, plugin: &str) -> bool {
         .iter()
         .filter(|validator| validator.plugin == plugin)
         .peekable();
-    entries.peek().is_some() && entries.all(|validator| validator.mode == haptic_api::ValidatorMode::Audit)
+    let is_audit = |mode: &haptic_api::ValidatorMode| *mode == haptic_api::ValidatorMode::Audit;
+    entries.peek().is_some()
+        && entries.all(|validator| is_audit(&validator.mode) && validator.rules.values().all(is_audit))
 }
 
 /// Returns the objects that a plugin references. It reads the raw manifest, so it also works if decoding fails.

@@ -160,6 +160,11 @@ pub(crate) fn candidate(
         return Err(merged.findings);
     }
     let address_lists = merged.watched.iter().filter_map(AddressList::from_watch).collect();
+    if spec.validators.iter().any(|validator| validator.routes.is_some()) {
+        merged
+            .extra_context
+            .insert(haptic_model::LISTS_ROUTES_SETTING.to_owned(), true.into());
+    }
     let templates = TemplateSet {
         config: config_template,
         snippets: merged.snippets,

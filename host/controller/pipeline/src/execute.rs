@@ -9,7 +9,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_config::ConfigCheckBudget;
 use haptic_model::{
-    FileSet, Finding, FindingCode, MinorVersion, Rendered, Severity,
+    FileSet, Finding, FindingCode, MinorVersion, Rendered,
     traits::{Enforcement, Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, LastGood, Memo, Quarantined, Renderer};
@@ -26,7 +26,8 @@ use crate::{
     },
     config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
-    routes::{self, ExcludedRoutes, RouteFile, RouteLine, RouteLister},
+    routes::{self, RouteFile, RouteLine},
+    rules::{self, RouteRounds, RouteValidation, Tolerance},
 };
 
 /// The output of the pipeline.
@@ -103,7 +104,7 @@ pub struct Pipeline {
     /// The resource limits for checking its output.
     pub check_budget: ConfigCheckBudget,
     /// Set if a validator reads the route list.
-    pub routes: Option<Arc<RouteLister>>,
+    pub routes: Option<Arc<RouteValidation>>,
 }
 
 // === impl Pipeline ===
@@ -114,7 +115,7 @@ impl Pipeline {
         validators: Arc<dyn OutputValidators>,
         check_budget: ConfigCheckBudget,
     ) -> Self {
-        let routes = RouteLister::for_validators(&*validators).map(Arc::new);
+        let routes = RouteValidation::new(&*validators).map(Arc::new);
         Self {
             renderer,
             validators,
@@ -185,65 +186,56 @@ impl Pipeline {
         let mut timing = PipelineTiming::default();
         let mut rejected = Vec::new();
         let mut suspects = Suspects::new(memo.suspects.clone());
-        let mut excluded_routes = self
-            .routes
-            .as_ref()
-            .map(|lister| lister.excluded.lock().clone())
+        let mut tolerance = Tolerance::new(self.validators.rules(), memo.verdicts().clone(), now);
+        let validation = self.routes.as_deref();
+        let mut rounds = validation
+            .map(|validation| RouteRounds::new(validation, memo))
             .unwrap_or_default();
-        let mut needs_review = !excluded_routes.is_empty();
         loop {
-            let quarantined = excluded_routes.added_to(exclusions.quarantined.clone());
+            let quarantined = rounds.excluded.added_to(exclusions.quarantined.clone());
             let rendered = self.render(snapshot, haproxy, quarantined, memo, &mut timing)?;
+
             let started = Instant::now();
             let routes = self.route_list(&rendered, snapshot)?;
-            let mut has_other_exclusions = false;
-            if let Some(list) = &routes {
-                if std::mem::take(&mut needs_review) {
-                    let confirmed = self.review_excluded_routes(&excluded_routes, list, &rendered, snapshot, now);
-                    has_other_exclusions = !confirmed.has_same_effect(&excluded_routes);
-                    excluded_routes = confirmed;
-                }
-                if self.route_enforcement() == Enforcement::Enforce {
-                    has_other_exclusions |= excluded_routes.add_oversized(list);
-                }
-            }
+            let output = ValidatedOutput {
+                rendered: &rendered,
+                renderer: &self.renderer,
+                routes: routes.as_deref(),
+            };
+            let review =
+                |output: ValidatedOutput<'_>| self.validate_output(output, &output.files(), &mut tolerance, now);
+            let needs_render =
+                validation.is_some_and(|validation| rounds.update(validation, output, snapshot, memo, review));
             timing.external += started.elapsed();
-            if has_other_exclusions {
+            if needs_render {
                 continue;
             }
+
             let mut validate = || -> Result<_, Rejection> {
-                let mut run_validators = |phase, routes: Option<&RouteFile>, elapsed: &mut Duration| {
-                    let output = ValidatedOutput {
-                        rendered: &rendered,
-                        renderer: &self.renderer,
-                        routes,
-                    };
-                    self.validate(phase, output, now, &mut suspects, elapsed)
+                let mut run_validators = |phase, output, elapsed: &mut Duration| {
+                    let started = Instant::now();
+                    let verdict = self.validate(phase, output, now, &mut suspects, &mut tolerance);
+                    *elapsed += started.elapsed();
+                    verdict
                 };
-                let mut warnings = run_validators(Phase::Auxiliary, None, &mut timing.auxiliary)?;
+                let without_routes = ValidatedOutput { routes: None, ..output };
+                let mut warnings = run_validators(Phase::Auxiliary, without_routes, &mut timing.auxiliary)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(run_validators(
-                    Phase::External,
-                    routes.as_deref(),
-                    &mut timing.external,
-                )?);
+                warnings.extend(run_validators(Phase::External, output, &mut timing.external)?);
                 Ok(warnings)
             };
             match validate() {
                 Ok(mut findings) => {
-                    memo.suspects = suspects.found;
-                    findings.extend(excluded_routes.simplify(&rendered.findings));
+                    findings.extend(tolerance.warnings());
+                    findings.extend(rounds.excluded.simplify(&rendered.findings));
                     findings.extend(exclusions.findings);
-                    rejected.extend(excluded_routes.rejections().cloned());
-                    if let Some((lister, list)) = self.routes.as_ref().zip(routes) {
-                        findings.extend(list.oversized_findings().map(|error| Finding {
-                            severity: Severity::Warning,
-                            ..error
-                        }));
-                        findings.extend((!list.has_maps).then(routes::uncovered_configuration));
-                        excluded_routes.set_basis(&list, snapshot);
-                        *lister.excluded.lock() = excluded_routes;
+                    rejected.extend(rounds.excluded.rejections().cloned());
+                    if let Some((validation, list)) = validation.zip(routes) {
+                        findings.extend(rounds.finish(validation, &list, snapshot));
                     }
+
+                    memo.suspects = suspects.found;
+                    *memo.verdicts() = tolerance.into_record();
                     return Ok(Output {
                         rendered,
                         findings: sorted(findings),
@@ -257,8 +249,8 @@ impl Pipeline {
                     mut units,
                     routes,
                 }) => {
-                    let has_new_routes = excluded_routes.extend(routes);
-                    units.retain(|unit| !excluded_routes.contains(unit) && exclusions.add(unit));
+                    let has_new_routes = rounds.reject(routes, &rendered);
+                    units.retain(|unit| !rounds.excluded.contains(unit) && exclusions.add(unit));
                     if units.is_empty() && !has_new_routes {
                         return Err(error);
                     }
@@ -268,47 +260,30 @@ impl Pipeline {
         }
     }
 
-    /// Passes the routes that the last run excluded to the validators again, together with all others. Returns the routes
-    /// that they reject now.
-    fn review_excluded_routes(
-        &self,
-        excluded: &ExcludedRoutes,
-        list: &RouteFile,
-        rendered: &Rendered,
-        snapshot: &Snapshot,
-        now: Now,
-    ) -> ExcludedRoutes {
-        let (complete_list, mut confirmed) = excluded.prepare_review(list, rendered, snapshot);
-        let output = ValidatedOutput {
-            rendered,
-            renderer: &self.renderer,
-            routes: Some(&complete_list),
-        };
-        let reports = self.validate_output(&*self.validators, output, &output.files(), now);
-        confirmed.extend(output.rejected_routes(&reports));
-        confirmed
-    }
-
-    /// Calls the rendered-output validators with the files of `output`, and marks the routes that have changed.
+    /// Calls the rendered-output validators with the files of `output`, and marks the routes that have changed. The
+    /// reports keep only the errors that block, and `tolerance` gets the others.
     pub fn validate_output(
         &self,
-        validators: &dyn OutputValidators,
         output: ValidatedOutput<'_>,
         files: &FileSet,
+        tolerance: &mut Tolerance,
         now: Now,
     ) -> Vec<PluginReport> {
-        let call = |files: &FileSet| validators.validate_output(files, now);
-        match self.routes.as_ref().zip(output.routes) {
-            Some((lister, list)) => lister.changes.validate(list, files, call),
-            None => call(files),
+        let call = |files: &FileSet| self.validators.validate_output(files, now);
+        if let Some((validation, list)) = self.routes.as_ref().zip(output.routes) {
+            return validation.changes.validate(list, output, files, tolerance, call);
         }
+
+        let mut reports = call(files);
+        rules::apply_modes(&mut reports, output, tolerance);
+        reports
     }
 
     /// Returns the strongest mode among the validators that read the route list.
     pub fn route_enforcement(&self) -> Enforcement {
         self.routes
             .as_ref()
-            .map_or(Enforcement::Audit, |lister| lister.options.enforcement)
+            .map_or(Enforcement::Audit, |validation| validation.lister.options.enforcement)
     }
 
     /// Returns the route list of a render, if a validator reads it.
@@ -320,7 +295,7 @@ impl Pipeline {
         let list = self
             .routes
             .as_ref()
-            .map(|lister| lister.list(rendered, snapshot, &self.renderer));
+            .map(|validation| validation.lister.list(rendered, snapshot, &self.renderer));
         list.transpose().map_err(|error| {
             let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
             PipelineError {
@@ -387,26 +362,25 @@ impl Pipeline {
         rendered.and_then(|rendered| check_limits(rendered, memo))
     }
 
-    /// Runs the validators of a phase, and adds their time to `elapsed`.
+    /// Runs the validators of a phase.
     fn validate(
         &self,
         phase: Phase,
         output: ValidatedOutput<'_>,
         now: Now,
         suspects: &mut Suspects,
-        elapsed: &mut Duration,
+        tolerance: &mut Tolerance,
     ) -> Result<Vec<Finding>, Rejection> {
         let call = |files: &FileSet| match phase {
             Phase::Auxiliary => self.validators.validate_auxiliary(files, now),
             _ => self.validators.validate_output(files, now),
         };
-        let started = Instant::now();
         let files = output.files();
         let reports = match phase {
             Phase::Auxiliary => call(&files),
-            _ => self.validate_output(&*self.validators, output, &files, now),
+            _ => self.validate_output(output, &files, tolerance, now),
         };
-        let verdict = output.verdict(&reports).map_err(|findings| {
+        output.verdict(&reports).map_err(|findings| {
             let mut units = output.rejected(&reports);
             if units.is_empty() {
                 units = causes_of_failure(&reports, &files, output, suspects, &call);
@@ -416,9 +390,7 @@ impl Pipeline {
                 units,
                 routes: output.rejected_routes(&reports),
             }
-        });
-        *elapsed += started.elapsed();
-        verdict
+        })
     }
 }
 

@@ -21,6 +21,7 @@ pub mod lookups;
 pub mod quarantine;
 pub mod redact;
 pub mod routes;
+pub mod rules;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod validation_tests;

@@ -192,6 +192,8 @@ impl ValidatedConfig {
             .filter(|finding| finding.object.is_none());
         let template_warnings = located(general.cloned().collect());
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
+        // The objects' own statuses have their violations, of which there may be thousands.
+        warnings.retain(|finding| finding.rule.is_none() || finding.object.is_none());
         warnings.splice(0..0, losses);
         warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.

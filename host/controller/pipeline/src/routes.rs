@@ -1,10 +1,8 @@
 //! The route list for validators, which docs/plugins/routes.md#the-route-list specifies.
 //!
-//! The plugin `explain` reads the routes from the maps, so the list has those of any library. Three things outlast a run,
-//! so that the cost of a change follows its size: the lines, the list that the validators saw last, and the routes that
-//! they rejected.
+//! The plugin `explain` reads the routes from the maps, so the list has those of any library. The lines outlast a run,
+//! so that the cost of a change follows its size.
 
-mod changes;
 mod declarations;
 mod exclusions;
 mod file;
@@ -27,8 +25,9 @@ use serde_json::Value;
 
 use self::listing::{Listing, Sources};
 pub(crate) use self::{
-    changes::ChangeTracker,
     exclusions::{ExcludedRoutes, is_skipped},
+    file::{LineChange, compare},
+    line::hash_host,
 };
 pub use self::{file::RouteFile, input::InputEntry, line::RouteLine};
 use crate::lookups::Lookups;
@@ -38,9 +37,6 @@ pub struct RouteLister {
     plugin: BuiltinPlugin,
     pub(crate) options: RouteListOptions,
     previous: Mutex<Option<Listing>>,
-    pub(crate) changes: ChangeTracker,
-    /// The routes that the last run of the pipeline excluded.
-    pub(crate) excluded: Mutex<ExcludedRoutes>,
 }
 
 impl RouteLister {
@@ -54,8 +50,6 @@ impl RouteLister {
             plugin,
             options,
             previous: Mutex::default(),
-            changes: ChangeTracker::default(),
-            excluded: Mutex::default(),
         }
     }
 
@@ -92,11 +86,6 @@ impl RouteLister {
         let previous = guard.take().filter(|previous| previous.sources == sources);
         let listing = Listing::build(previous, sources, &self.options, rendered, snapshot, &mut lookups);
         Ok(Arc::clone(&guard.insert(listing).file))
-    }
-
-    /// Makes the next request mark all routes as changed.
-    pub fn mark_all_routes(&self) {
-        self.changes.reset();
     }
 }
 

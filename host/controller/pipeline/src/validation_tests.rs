@@ -8,6 +8,7 @@ mod assertion;
 mod declared;
 mod fixtures;
 pub mod request;
+mod rules;
 
 use std::{
     collections::BTreeMap,
@@ -141,7 +142,8 @@ impl TestRun<'_> {
             .map(|(name, test)| (name.as_str(), merge_global(test, global)))
             .collect();
         let mut tests = self.run_all(&selected);
-        tests.extend(selection.unknown(&self.candidate.tests));
+        tests.extend(self.run_rule_tests(selection));
+        tests.extend(selection.unknown(&tests));
         tests.sort_by(|a, b| a.test_name.cmp(&b.test_name));
         let passed_tests = tests.iter().filter(|test| test.passed).count();
         TestResults {
@@ -217,11 +219,11 @@ impl TestSelection {
     }
 
     /// Returns a failure for each selected name that matches no test, so that a mistyped `--test` does not pass.
-    fn unknown(&self, tests: &BTreeMap<String, ValidationTest>) -> Vec<TestResult> {
+    fn unknown(&self, tests: &[TestResult]) -> Vec<TestResult> {
         let Self::Named(names) = self else { return Vec::new() };
         let unknown = names
             .iter()
-            .filter(|name| !tests.contains_key(*name) || *name == GLOBAL_TEST);
+            .filter(|name| tests.iter().all(|test| test.test_name != **name));
         unknown
             .map(|name| TestResult {
                 test_name: name.clone(),

@@ -19,6 +19,10 @@ use haptic_model::{
     Digest, Finding, FindingCode,
     traits::{Contract, FailurePolicy},
 };
+use haptic_model::{
+    RuleException, RuleModes,
+    traits::{Enforcement, Now},
+};
 use haptic_plugin_fetch::{
     Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
@@ -503,13 +507,32 @@ fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
             reads_routes: validator.routes.is_some(),
             labels: validator.labels.clone(),
             annotations: validator.annotations.clone(),
-            enforcement: match validator.mode {
-                api::ValidatorMode::Enforce => haptic_model::traits::Enforcement::Enforce,
-                api::ValidatorMode::DenyNew => haptic_model::traits::Enforcement::DenyNew,
-                api::ValidatorMode::Audit => haptic_model::traits::Enforcement::Audit,
-            },
+            modes: rule_modes(validator),
         })
         .collect()
+}
+
+fn rule_modes(validator: &api::Validator) -> RuleModes {
+    let enforcement = |mode| match mode {
+        api::ValidatorMode::Enforce => Enforcement::Enforce,
+        api::ValidatorMode::DenyNew => Enforcement::DenyNew,
+        api::ValidatorMode::Audit => Enforcement::Audit,
+    };
+    let by_rule = validator
+        .rules
+        .iter()
+        .map(|(rule, mode)| (rule.clone(), enforcement(*mode)));
+    let exceptions = validator.exceptions.iter().map(|exception| RuleException {
+        rule: exception.rule.clone(),
+        object: exception.object.clone(),
+        end: Now(exception.end().unwrap_or_default()),
+    });
+
+    RuleModes {
+        default: enforcement(validator.mode),
+        by_rule: by_rule.collect(),
+        exceptions: exceptions.collect(),
+    }
 }
 
 #[cfg(test)]

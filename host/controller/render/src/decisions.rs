@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-pub(crate) type Decisions = OrdMap<Arc<str>, Arc<str>>;
+pub type Decisions = OrdMap<Arc<str>, Arc<str>>;
 
 #[derive(Clone)]
 pub(crate) struct Decision {

@@ -25,6 +25,8 @@ pub struct LastGood {
     pub(crate) objects: OrdMap<Arc<str>, GoodItem>,
     pub fetched: HttpContents,
     pub(crate) decisions: Decisions,
+    /// The pipeline's record of the violations that it tolerates and rejects.
+    pub verdicts: Decisions,
     /// Whether a release without decisions has stored these versions, and no render has succeeded since.
     pub predates_decisions: bool,
 }
@@ -48,6 +50,8 @@ struct StoredVersions<V> {
     objects: BTreeMap<Arc<str>, (ObjectRef, V)>,
     fetched: Vec<StoredResponse>,
     decisions: Option<BTreeMap<Arc<str>, Arc<str>>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    verdicts: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -63,6 +67,7 @@ impl LastGood {
         changes.compare(&earlier.certificates, &self.certificates);
         changes.compare(&earlier.objects, &self.objects);
         changes.compare(&earlier.decisions, &self.decisions);
+        changes.compare(&earlier.verdicts, &self.verdicts);
         if !self.fetched.is_same(&earlier.fetched) {
             changes.compare(&earlier.fetched_texts(), &self.fetched_texts());
         }
@@ -89,6 +94,7 @@ impl LastGood {
             objects: objects.collect(),
             fetched: fetched.collect(),
             decisions: Some(self.decisions.clone().into_iter().collect()),
+            verdicts: self.verdicts.clone().into_iter().collect(),
         };
         let json = serde_json::to_vec(&versions).expect("the objects were read from JSON");
         let path = FilePath::new(VERSIONS_FILE).expect("the path is a constant");
@@ -96,11 +102,12 @@ impl LastGood {
             .update(path.clone(), File::new(path, FileKind::General, json))
     }
 
-    /// Returns only the decisions, for when the rest is too large to store.
+    /// Returns only the decisions and verdicts, for when the rest is too large to store.
     #[must_use]
     pub fn only_decisions(&self) -> Self {
         Self {
             decisions: self.decisions.clone(),
+            verdicts: self.verdicts.clone(),
             ..Self::default()
         }
     }
@@ -123,6 +130,7 @@ impl LastGood {
         let mut restored = Self {
             certificates,
             decisions,
+            verdicts: versions.verdicts.into_iter().collect(),
             predates_decisions,
             ..Self::default()
         };

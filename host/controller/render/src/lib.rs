@@ -65,6 +65,7 @@ use haptic_model::{Finding, MinorVersion, Rendered, traits::TemplateFilters};
 use haptic_store::{Snapshot, strings};
 
 pub use compile::is_builtin;
+pub use decisions::Decisions;
 pub use last_good::{LastGood, LastGoodChanges};
 pub use memo::Memo;
 pub use meter::UnitMeter;

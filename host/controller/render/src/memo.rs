@@ -10,13 +10,13 @@ use std::{
 
 use foldhash::quality::RandomState;
 use haptic_model::{Digest, MinorVersion, ObjectRef};
-use haptic_store::{Changes, HttpContents, HttpRequest, Presence, Read, ReadError, Selection, Snapshot, Stamp};
+use haptic_store::{Changes, HttpContents, HttpRequest, Object, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
 
 use crate::{
     Inputs, Quarantined, UnitMeter,
     assemble::Assembly,
-    decisions::PendingDecisions,
+    decisions::{Decisions, PendingDecisions},
     history::History,
     http::HttpCalls,
     last_good::LastGood,
@@ -120,6 +120,16 @@ impl Memo {
             fetched,
             ..self.history.newest.clone()
         }
+    }
+
+    pub fn verdicts(&mut self) -> &mut Decisions {
+        &mut self.history.newest.verdicts
+    }
+
+    /// Makes the next render recall earlier decisions, because the renders since then were not published.
+    pub fn rewind_decisions(&mut self, earlier: &LastGood) {
+        self.history.newest.decisions = earlier.decisions.clone();
+        self.has_own_decisions = false;
     }
 
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
@@ -231,7 +241,10 @@ impl Memo {
         if !self.same_quarantine {
             let now = &inputs.quarantined;
             self.units.retain(|key, CachedUnit { unit, .. }| {
-                let named = now.units.contains(key) || now.outputs.contains_key(key);
+                let has_remains = |object: &Object| now.remains.contains_key(object.reference());
+                let named = now.units.contains(key)
+                    || now.outputs.contains_key(key)
+                    || (!now.remains.is_empty() && Object::from_value(&unit.item).is_some_and(has_remains));
                 !(named || unit.depends_on_quarantine || now.contains_any(&unit.output.claims))
             });
             self.quarantined.clone_from(now);

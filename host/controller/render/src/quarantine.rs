@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use haptic_model::{Digest, Entries, FilePath, Finding, Rendered, ServerLines};
+use haptic_model::{Digest, Entries, FilePath, Finding, ObjectRef, Rendered, ServerLines};
 
 use crate::records::{Claims, UnitOutput};
 
@@ -21,6 +21,8 @@ pub struct Quarantined {
     pub outputs: BTreeMap<Arc<str>, BTreeMap<Digest, Finding>>,
     /// Whole files, map entries and crt-list entries; see [`content_at`]. Declaring one fails the enclosing part or unit.
     pub files: Arc<BTreeMap<(FilePath, Digest), Finding>>,
+    /// The hosts on which an object with a rejected route still has an accepted one. Its units can look them up.
+    pub remains: BTreeMap<ObjectRef, BTreeSet<String>>,
 }
 
 /// Identifies the content that a line of a rendered file belongs to: its entry in a map or crt-list, or else the whole file.
@@ -66,6 +68,7 @@ impl Quarantined {
             .iter()
             .map(|(file, finding)| (file.clone(), finding.clone()));
         Arc::make_mut(&mut self.files).extend(files);
+        self.remains.extend(other.remains.clone());
     }
 
     pub(crate) fn file(&self, path: &FilePath, digest: Digest) -> Option<&Finding> {

@@ -293,13 +293,13 @@ impl Run {
         // The span attaches the correlation ID to the logs of templates and plugins.
         let _span = tracing::info_span!("render", %correlation).entered();
         let started = Instant::now();
-        if let Some(lister) = &compiled.pipeline.routes
+        if let Some(routes) = &compiled.pipeline.routes
             && trigger
                 .causes
                 .iter()
                 .any(|cause| matches!(cause, crate::events::Cause::Drift))
         {
-            lister.mark_all_routes();
+            routes.mark_all_routes();
         }
         let mut first_wait = None;
         let (snapshot, result) = loop {

@@ -33,7 +33,7 @@ mod watch;
 
 pub use chart_values::VALUES_FILE;
 pub use library::template_file;
-pub use manifest::{SkippedContent, SkippedManifest};
+pub use manifest::{SkippedContent, SkippedManifest, default_namespace};
 pub use tree::{LIBRARY_MANIFEST, library_manifest};
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 

@@ -21,7 +21,7 @@ mod pending;
 pub(crate) mod precedence;
 mod reader;
 pub(crate) mod restricting;
-mod spellings;
+pub(crate) mod spellings;
 mod table;
 pub(crate) mod unenforced;
 pub(crate) mod unhandled;

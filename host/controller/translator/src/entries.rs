@@ -156,6 +156,7 @@ impl Encoder {
     }
 
     pub(crate) fn groups(self, translation: &mut Translation, route: &mut Route) -> Result<Vec<EntryGroup>, String> {
+        let facts: Vec<_> = route.targets.iter_mut().map(|target| target.listed.take()).collect();
         let entries = self.entries(route)?;
         if let Some(listener) = route
             .listener
@@ -164,7 +165,10 @@ impl Encoder {
         {
             WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
         }
-        Ok(groups::group_entries(entries, route.yields))
+        let facts = crate::listed::entries(&facts, &entries);
+        let mut groups = groups::group_entries(entries, route.yields);
+        groups.extend(facts);
+        Ok(groups)
     }
 
     fn close(

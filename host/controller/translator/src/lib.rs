@@ -13,6 +13,7 @@ mod entries;
 mod gateway;
 mod ingress;
 mod isolation;
+mod listed;
 mod options;
 mod policies;
 mod stages;

@@ -37,6 +37,11 @@ struct ClientSet {
 // === impl Protection ===
 
 impl Protection {
+    /// Returns whether a list of networks may have all addresses of a family.
+    pub fn may_include_everyone(list: &str, fragment: FragmentReader<'_>) -> bool {
+        ClientSet::default().with(list, fragment).is_none()
+    }
+
     /// Analyses the parameters of a target, in which fragments are expanded. Each path of its route starts with `path`.
     /// `trusted_peers` are the networks that the settings allow to name any client.
     pub fn from_parameters(

@@ -196,9 +196,60 @@ pub struct Validator {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub annotations: Vec<String>,
     /// What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-    /// `DenyNew` denies a write that adds an error, and otherwise acts as `Audit`. Default: Enforce.
+    /// `DenyNew` tolerates the violations that existed when the validator was added or changed. Default: Enforce.
     #[serde(default, skip_serializing_if = "ValidatorMode::is_default")]
     pub mode: ValidatorMode,
+    /// The modes of single rules, by name. A finding belongs to a rule if its message ends with `(rule NAME)`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rules: BTreeMap<String, ValidatorMode>,
+    /// The objects that may violate a rule for a time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exceptions: Vec<RuleException>,
+    /// Manifests, with the rules that they violate. The load gate and `haptic validate` run them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<RuleTest>,
+}
+
+/// The permission for one object to violate one rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RuleException {
+    /// The name of the rule.
+    #[schemars(length(min = 1))]
+    pub rule: String,
+    /// The object, such as `Ingress/shop/legacy`.
+    #[schemars(regex(pattern = r"^[A-Z][A-Za-z0-9]*/[a-z0-9-]*/[^/ ]+$"))]
+    pub object: String,
+    /// Why the exception exists.
+    #[schemars(length(min = 1))]
+    pub reason: String,
+    /// Its last day in UTC, such as `2027-03-01`.
+    #[schemars(regex(pattern = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}$"))]
+    pub until: String,
+}
+
+/// Manifests, and the rules that they violate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RuleTest {
+    /// The name in results. Default: its position.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// All objects of the test, also an IngressClass or a Gateway.
+    #[schemars(schema_with = "schema::manifests")]
+    pub manifests: Vec<Value>,
+    /// The names of all rules that they violate, in any mode. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violates: Vec<String>,
+}
+
+impl RuleException {
+    /// Returns the time at which it ends, in seconds since the Unix epoch, or `None` if there is no such day.
+    pub fn end(&self) -> Option<u64> {
+        let next_day = self.until.parse::<jiff::civil::Date>().ok()?.tomorrow().ok()?;
+        let end = next_day.to_zoned(jiff::tz::TimeZone::UTC).ok()?;
+        end.timestamp().as_second().try_into().ok()
+    }
 }
 
 /// A version of the route list.
@@ -217,7 +268,7 @@ pub enum ValidatorMode {
     Enforce,
     /// Report them as warnings, and block nothing.
     Audit,
-    /// Deny a write that adds one in the admission webhook, and report the existing ones as warnings.
+    /// Report those that existed at the start as warnings, and treat later ones as `Enforce` does.
     DenyNew,
 }
 

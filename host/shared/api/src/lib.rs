@@ -36,7 +36,8 @@ pub use conditions::{ConfigConditionType, ConfigReason, OutputConditionType, Out
 pub use config::{
     ControllerSettings, Deployment, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateConfigStatus,
     IngressStatus, LeaderElection, LibraryEdition, LibraryRef, PluginRef, PodSelector, RawText, RenderGate,
-    RouteListVersion, SecretRef, ServiceRef, Templating, UnitFailure, Validator, ValidatorMode,
+    RouteListVersion, RuleException, RuleTest, SecretRef, ServiceRef, Templating, UnitFailure, Validator,
+    ValidatorMode,
 };
 pub use crds::{crds, manifest, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode, validate};

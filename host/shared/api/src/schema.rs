@@ -22,3 +22,8 @@ pub(crate) fn fixtures(_: &mut SchemaGenerator) -> Schema {
         },
     })
 }
+
+/// A list of Kubernetes objects of any kind.
+pub(crate) fn manifests(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    schemars::json_schema!({ "type": "array", "items": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } })
+}

@@ -1,6 +1,7 @@
-//! The values of [`Finding::detail`](crate::Finding::detail) that the host reads. The route list sets [`ROUTE_SKIPPED`].
+//! The values of [`Finding::detail`](crate::Finding::detail) that the host reads. The pipeline sets those about validators.
 //! The enum `Detail` of the translator describes the others.
 
+pub const AUDITED: &str = "Audited";
 pub const CANARY_DEFAULT_BACKEND: &str = "CanaryDefaultBackend";
 pub const CLOSED_BY_NEIGHBOUR: &str = "ClosedByNeighbour";
 pub const CONFLICTING_KEYS: &str = "ConflictingKeys";
@@ -14,6 +15,7 @@ pub const NO_MAIN_INGRESS: &str = "NoMainIngress";
 pub const NOT_FOUND: &str = "NotFound";
 pub const PORT_NOT_FOUND: &str = "PortNotFound";
 pub const ROUTE_SKIPPED: &str = "RouteSkipped";
+pub const TOLERATED: &str = "Tolerated";
 pub const UNENFORCED_KEYS: &str = "UnenforcedKeys";
 pub const UNKNOWN_KEYS: &str = "UnknownKeys";
 pub const UNUSED_WITH_PASSTHROUGH: &str = "UnusedWithPassthrough";

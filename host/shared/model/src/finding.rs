@@ -44,6 +44,9 @@ pub struct Finding {
     /// A CamelCase word that distinguishes findings with the same reason, such as `NotFound`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<Arc<str>>,
+    /// The name of the validator's rule that the object violates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<Arc<str>>,
 }
 
 /// The other object that a finding is about, such as a missing Service or the winner of a conflict.
@@ -166,6 +169,7 @@ impl Finding {
             field: None,
             reference: None,
             detail: None,
+            rule: None,
         }
     }
 

@@ -25,6 +25,7 @@ mod object;
 mod op;
 mod plan;
 mod rendered;
+mod rules;
 mod set_hash;
 mod shared_list;
 mod version;
@@ -48,6 +49,7 @@ pub use rendered::{
     CompiledModule, DeclaredPart, EntryPart, ModuleCode, Origin, OutputOwners, Rendered, RequestModules, ServerLines,
     SourceMap, SourceSpans,
 };
+pub use rules::{LISTS_ROUTES_SETTING, RuleException, RuleModes, ValidatorRules};
 pub use set_hash::SetHash;
 pub use shared_list::SharedList;
 pub use version::MinorVersion;

@@ -110,7 +110,12 @@ pub trait OutputValidators: Send + Sync {
         RouteListOptions::default()
     }
 
-    /// Returns the validators for admission, if any has the mode [`Enforcement::DenyNew`].
+    /// Returns the rules of the rendered-output validators. The errors of any other one are enforced.
+    fn rules(&self) -> Vec<crate::ValidatorRules> {
+        Vec::new()
+    }
+
+    /// Returns the validators for admission, if an auxiliary-file validator has the mode [`Enforcement::DenyNew`].
     fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
         None
     }
@@ -121,7 +126,7 @@ pub trait OutputValidators: Send + Sync {
 pub enum Enforcement {
     /// They are warnings.
     Audit,
-    /// They deny a write that adds one, and are otherwise warnings.
+    /// Those that existed when the validator became active are warnings.
     DenyNew,
     #[default]
     Enforce,

@@ -56,6 +56,12 @@ pub struct Route {
     /// The parts of the URL that may differ at the backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rewrites: Vec<Rewrite>,
+    /// The merged options, under the names of RoutePolicy's fields.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: serde_json::Map<String, serde_json::Value>,
+    /// Whether the route is not served, and is listed only to be validated again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub skipped: bool,
 }
 
 /// The object that declares a route.
@@ -166,17 +172,43 @@ pub struct Backend {
     /// The number or name of the Service's port.
     #[serde(default, skip_serializing_if = "is_default")]
     pub port: String,
+    /// The number of the Service's port.
+    #[serde(default, rename = "portNumber", skip_serializing_if = "is_default")]
+    pub port_number: Option<u16>,
+    /// `None` for a backend that gets the route's ordinary requests.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub role: Option<BackendRole>,
     /// Its weight, if the route has several backends. That of a mirror is 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub weight: Option<u64>,
+    /// Whether HAProxy uses TLS to it, and verifies its certificate.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verified: bool,
+}
+
+/// The job of a backend that gets no ordinary requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum BackendRole {
+    /// It gets copies.
+    Mirror,
+    /// It serves error pages, or replaces a backend without endpoints.
+    Errors,
 }
 
 /// The encryption of a route's connections.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "a released format")]
 pub struct Tls {
     /// The certificate that HAProxy presents, or `None` without TLS.
     #[serde(default, skip_serializing_if = "is_default")]
     pub certificate: Option<Certificate>,
+    /// Whether that certificate names the host.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub valid: bool,
+    /// The names in the owner's `spec.tls` for which it has no route.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hosts: Vec<String>,
     /// Whether the owner names a Secret for the host that is not in use yet.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pending: bool,
@@ -216,6 +248,12 @@ pub struct DeclaredRoute {
     /// Whether the owner names a Secret with a certificate for the host.
     #[serde(default, skip_serializing_if = "is_default")]
     pub names_secret: bool,
+    /// The value of [`Tls::hosts`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls_hosts: Vec<String>,
+    /// The action that the loser of a conflict would have as the winner.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub action_as_winner: Option<Action>,
 }
 
 /// A route's use of TLS.

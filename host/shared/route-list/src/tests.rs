@@ -42,7 +42,10 @@ fn the_fixture_of_the_sdks_has_every_field() {
             namespace: "shop".into(),
             service: "web".into(),
             port: "80".into(),
+            port_number: Some(80),
+            role: Some(BackendRole::Mirror),
             weight: Some(3),
+            verified: true,
         }],
         action: Action::Forward,
         access: Access {
@@ -63,9 +66,13 @@ fn the_fixture_of_the_sdks_has_every_field() {
             bytes_per_second: Some(4096),
         },
         rewrites: vec![Rewrite::Path, Rewrite::Host],
+        options: serde_json::from_str(r#"{"jwtIssuer":"https://login.example","maxBodySize":1024}"#).unwrap(),
+        skipped: true,
     };
     let tls = Tls {
         certificate: Some(Certificate::Default),
+        valid: true,
+        hosts: vec!["shop.example".into()],
         pending: true,
         required: true,
         passthrough: true,

@@ -10,6 +10,7 @@ mod filters;
 mod fragments;
 mod headers;
 mod levels;
+mod listed;
 mod matching;
 pub mod pattern;
 mod policy;
@@ -21,6 +22,7 @@ mod target;
 mod tests;
 pub mod text;
 
+pub use self::listed::ListedFacts;
 pub use address_lists::{AddressPage, ListReference, MAX_NETWORKS, PageResult, store_networks};
 pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Filters, Fragments, Level, Policy, policy::is_default, text};
+use crate::{Check, Filters, Fragments, Level, ListedFacts, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -40,6 +40,9 @@ pub struct Target {
     /// Further filters and the policy, after [`Self::store_large`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredSettings>,
+    /// Set if a validator reads the route list. It is no part of the target's text.
+    #[serde(skip)]
+    pub listed: Option<Box<ListedFacts>>,
 }
 
 /// Valid filters and a policy whose long values are fragments.

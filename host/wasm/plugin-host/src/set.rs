@@ -9,7 +9,7 @@ use std::{
 };
 
 use haptic_model::{
-    CHANGED_ROUTES_PATH, CONFIG_PATH, FileSet, ROUTES_PATH,
+    CHANGED_ROUTES_PATH, CONFIG_PATH, FileSet, Framer, ROUTES_PATH, RuleModes, ValidatorRules,
     traits::{
         Enforcement, FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters,
         PluginReport, RequestChecks, RouteListOptions, TemplateFilters,
@@ -52,14 +52,14 @@ pub struct ValidatorScope {
     pub labels: Option<Vec<String>>,
     /// The annotations that it needs there.
     pub annotations: Vec<String>,
-    pub enforcement: Enforcement,
+    pub modes: RuleModes,
 }
 
 /// The immutable plugins of one accepted configuration. Changing a plugin or its config creates a new set.
 #[derive(Clone)]
 pub struct PluginSet {
     plugins: Arc<[ScopedPlugin]>,
-    /// The weakest mode whose errors block.
+    /// The weakest mode in which the errors of an auxiliary-file validator block.
     blocking_mode: Enforcement,
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
@@ -88,7 +88,7 @@ pub enum InvalidPluginSet {
     #[error("plugin `{plugin}` has `routes` in `validators`, but exports no rendered-output validator")]
     NoRouteReader { plugin: Arc<str> },
     #[error(
-        "plugin `{plugin}` validates the whole output in one call, so its entries in `validators` need the same mode"
+        "plugin `{plugin}` validates the whole output in one call, so its entries in `validators` need the same modes and exceptions"
     )]
     MixedModes { plugin: Arc<str> },
 }
@@ -135,11 +135,7 @@ impl PluginSet {
                     plugin: Arc::clone(name),
                 });
             }
-            if exports.rendered_output.is_some()
-                && validators
-                    .windows(2)
-                    .any(|pair| pair[0].enforcement != pair[1].enforcement)
-            {
+            if exports.rendered_output.is_some() && validators.windows(2).any(|pair| pair[0].modes != pair[1].modes) {
                 return Err(InvalidPluginSet::MixedModes {
                     plugin: Arc::clone(name),
                 });
@@ -255,7 +251,7 @@ impl OutputValidators for PluginSet {
                     calls.push(ValidatorCall {
                         plugin: &scoped.plugin,
                         request,
-                        is_audit: entry.enforcement < self.blocking_mode,
+                        is_audit: entry.modes.default < self.blocking_mode,
                     });
                 }
             }
@@ -277,10 +273,7 @@ impl OutputValidators for PluginSet {
                 .as_ref()
                 .filter(|_| !scoped.reads_routes())
                 .unwrap_or(files);
-            let is_audit = scoped
-                .scopes
-                .iter()
-                .all(|scope| scope.entry.enforcement < self.blocking_mode);
+            let is_audit = scoped.scopes[0].entry.modes.strongest() == Enforcement::Audit;
             calls.push(ValidatorCall {
                 plugin: &scoped.plugin,
                 request: ValidatorRequest::RenderedOutput { files, now },
@@ -312,15 +305,19 @@ impl OutputValidators for PluginSet {
                     .extend_from_slice(entry.labels.as_ref().unwrap_or(&all_labels));
                 options.annotations.extend_from_slice(&entry.annotations);
                 options.max_bytes = options.max_bytes.min(plugin.limits.input_bytes);
-                options.enforcement = options.enforcement.max(entry.enforcement);
+                options.enforcement = options.enforcement.max(entry.modes.strongest());
             }
         }
         options
     }
 
+    fn rules(&self) -> Vec<ValidatorRules> {
+        self.plugins.iter().filter_map(ScopedPlugin::rules).collect()
+    }
+
     fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
         let mut scopes = self.plugins.iter().flat_map(|scoped| &scoped.scopes);
-        let differs = scopes.any(|scope| scope.entry.enforcement == Enforcement::DenyNew);
+        let differs = scopes.any(|scope| scope.entry.modes.default == Enforcement::DenyNew);
         differs.then(|| {
             Arc::new(Self {
                 blocking_mode: Enforcement::DenyNew,
@@ -333,6 +330,24 @@ impl OutputValidators for PluginSet {
 // === impl ScopedPlugin ===
 
 impl ScopedPlugin {
+    fn rules(&self) -> Option<ValidatorRules> {
+        let modes = &self.scopes.first()?.entry.modes;
+        let mut version = Framer::default();
+        version.field(self.plugin.digest().as_bytes());
+        version.field(self.plugin.config());
+        version.field([modes.default as u8]);
+        for (rule, mode) in &modes.by_rule {
+            version.field(rule);
+            version.field([*mode as u8]);
+        }
+
+        Some(ValidatorRules {
+            plugin: Arc::clone(self.plugin.name()),
+            version: version.finish(),
+            modes: modes.clone(),
+        })
+    }
+
     fn reads_routes(&self) -> bool {
         self.scopes.iter().any(|scope| scope.entry.reads_routes)
     }
@@ -358,8 +373,11 @@ impl ValidatorCall<'_> {
     fn run(&self) -> PluginReport {
         let mut report = run_validator(self.plugin, &self.request);
         if self.is_audit {
-            report.warnings.splice(..0, std::mem::take(&mut report.errors));
             report.failure_policy = FailurePolicy::Ignore;
+        }
+        // The pipeline applies the modes of a rendered-output validator, because each rule has its own.
+        if self.is_audit && matches!(self.request, ValidatorRequest::AuxiliaryFile { .. }) {
+            report.warnings.splice(..0, std::mem::take(&mut report.errors));
         }
         report
     }

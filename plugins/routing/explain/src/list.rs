@@ -71,9 +71,20 @@ pub(crate) struct DecodedRoute<'a> {
 pub(crate) fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
     let mut routes = Vec::new();
     for (frontend, port) in render.binds("tcp:") {
+        let name = frontend.trim_start_matches("tcp:");
+        let services = render.setting("tcp_services");
+        let text = |field: &str| {
+            services[name][field]
+                .as_str()
+                .map_or_else(|| services[name][field].to_string(), str::to_owned)
+        };
         routes.push(Route {
             backends: vec![Backend {
-                name: frontend.replacen("tcp:", "tcp-service:", 1),
+                name: format!("tcp-service:{name}"),
+                namespace: text("namespace"),
+                service: text("service"),
+                port: text("service_port"),
+                port_number: text("service_port").parse().ok(),
                 ..Backend::default()
             }],
             listener: Some(Listener {

@@ -3,15 +3,18 @@
 //! The routes of an object depend only on its own entries and fields, on the [`RouteListSources`], and on the maps that those
 //! name as context. The host therefore reads an object again only if one of them changes.
 
+mod facts;
 mod policy;
 mod settings;
+
+use std::collections::BTreeSet;
 
 use crate::translation::Translation;
 use ::route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
-use self::{policy::TargetPolicy, settings::RouteListSettings};
+use self::{facts::FactIndex, policy::TargetPolicy, settings::RouteListSettings};
 use crate::{
     list::{self, CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTES, entries, listeners},
     render::RenderLookups,
@@ -52,6 +55,8 @@ pub(crate) struct OwnerFields {
 struct ObjectReader<'a> {
     settings: &'a RouteListSettings,
     entries: &'a [DeclaredEntry],
+    facts: FactIndex<'a>,
+    tls_hosts: Vec<String>,
     /// `None` unless the object is an Ingress.
     ingress: Option<&'a OwnerFields>,
 }
@@ -62,7 +67,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::tr
     let services = list::tcp_services(render).into_iter();
     let maps = list::ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
     Ok(RouteListSources {
-        maps: maps.chain([REDIRECTS]).collect(),
+        maps: maps.chain([REDIRECTS, facts::MAP]).collect(),
         context: [[LISTENERS, ROUTES]],
         owner_fields: OWNER_FIELDS,
         settings: RouteListSettings::read(render),
@@ -85,13 +90,18 @@ pub(crate) fn routes(
     let mut routes = Vec::new();
     for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
         let ingress = entries[0].object.as_ref().filter(|object| object.kind == "Ingress");
+        let decoded_routes = entries::decode(render, entries, &listeners);
         let object = ObjectReader {
             settings: &settings,
             entries,
+            facts: FactIndex::new(entries),
+            tls_hosts: ingress
+                .map(|ingress| ingress.unrouted_hosts(&decoded_routes))
+                .unwrap_or_default(),
             ingress,
         };
-        for decoded in entries::decode(render, entries, &listeners) {
-            routes.extend(object.read(render, &decoded));
+        for decoded in &decoded_routes {
+            routes.extend(object.read(render, decoded));
         }
     }
     Ok(routes)
@@ -120,6 +130,7 @@ impl ObjectReader<'_> {
                 limits,
                 rewrites,
                 redirects_to_https,
+                options,
             } = policy;
             let route = Route {
                 class: self.class(gateway).to_owned(),
@@ -132,11 +143,14 @@ impl ObjectReader<'_> {
                 access,
                 limits,
                 rewrites,
+                options,
                 ..decoded.route.clone()
             };
             routes.push(DeclaredRoute {
                 route,
                 entry: Some(decoded.entry.number),
+                tls_hosts: self.tls_hosts.clone(),
+                action_as_winner: decoded.entry.is_lost.then_some(action),
                 certificates: decoded.certificates.clone(),
                 https: self.https_use(decoded, redirects_to_https),
                 names_secret: self
@@ -153,10 +167,18 @@ impl ObjectReader<'_> {
         decoded: &DecodedRoute<'_>,
     ) -> Vec<(TargetPolicy, Vec<Backend>)> {
         let mut groups: Vec<(TargetPolicy, Vec<Backend>)> = Vec::new();
-        for target in &decoded.targets {
-            let policy = TargetPolicy::read(render, &self.settings.trusted_peers, &decoded.route.matching, target);
+        let all_facts = self.facts.read(decoded.value);
+        for (index, target) in decoded.targets.iter().enumerate() {
+            let facts = all_facts.get(index).cloned().flatten().unwrap_or_default();
+            let policy = TargetPolicy::read(
+                render,
+                &self.settings.trusted_peers,
+                &decoded.route.matching,
+                target,
+                &facts,
+            );
             let backends = if policy.action == Action::Forward {
-                policy::backends(target)
+                policy::backends(target, &facts)
             } else {
                 Vec::new()
             };
@@ -200,6 +222,16 @@ impl ObjectReader<'_> {
 impl OwnerFields {
     fn class(&self) -> Option<&str> {
         self.class_name.as_str().or(self.class_annotation.as_str())
+    }
+
+    fn unrouted_hosts(&self, routes: &[DecodedRoute<'_>]) -> Vec<String> {
+        let entries = self.tls.as_array().into_iter().flatten();
+        let names = entries.filter_map(|entry| entry["hosts"].as_array()).flatten();
+        let mut hosts: BTreeSet<&str> = names.filter_map(Value::as_str).collect();
+        for decoded in routes {
+            hosts.remove(decoded.route.host.as_str());
+        }
+        hosts.into_iter().map(str::to_owned).collect()
     }
 
     fn names_secret_for(&self, host: &str) -> bool {

@@ -1,6 +1,7 @@
 //! The addresses of Gateways through the life of a release, and the admission of their routes.
 
 mod admission;
+mod rules;
 
 use std::{path::Path, time::Duration};
 

@@ -105,6 +105,33 @@ on_haproxy!(audit_reports_and_enforcement_skips:
     an_audit_reports_an_open_route_and_enforcement_skips_it = "3.4",
 );
 
+async fn tolerance_outlasts_a_restart(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    add_plugin_and_routes(&shop)?;
+    set_validator(&shop, "DenyNew")?;
+    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.curl("a.test", "/open").until(200).await;
+    haptic.stop().await;
+    drop(haptic);
+
+    let mut exempt: Value = serde_json::from_str(&ingress("exempt", "b.test", "/exempt", &[], "web"))?;
+    exempt["metadata"]["labels"] = json!({ "example.com/public": "true" });
+    shop.apply(
+        "later",
+        &[exempt.to_string(), ingress("later", "b.test", "/open", &[], "web")],
+    )?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.curl("b.test", "/exempt").until(200).await;
+    shop.curl("b.test", "/open").until(404).await;
+    shop.curl("a.test", "/open").until(200).await;
+    Ok(())
+}
+
+on_haproxy!(tolerance_outlasts_a_restart:
+    #[ignore = "make test-proxy"]
+    a_users_validator_tolerates_only_old_violations_after_a_restart = "3.4",
+);
+
 async fn wait_for_accepted(haptic: &Haptic, status: &str) {
     let has_status = async || (haptic.status("config").ok()?["accepted"]["status"] == status).then_some(());
     eventually("the verdict on the configuration", has_status).await;

@@ -39,6 +39,20 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
         .as_object_mut()
         .context("the plugin schema is not an object")?
         .shift_remove("required");
+    let mut validator = config["properties"]["validators"]["items"].clone();
+    for field in ["exceptions", "tests"] {
+        schema["properties"]["routeRules"]["properties"][field] = validator["properties"][field].clone();
+    }
+    // The key in `plugins` names the plugin.
+    validator["properties"]
+        .as_object_mut()
+        .context("a validator has no fields")?
+        .shift_remove("plugin");
+    validator
+        .as_object_mut()
+        .context("a validator is not an object")?
+        .shift_remove("required");
+    schema["$defs"]["plugin"]["properties"]["validators"]["items"] = validator;
     schema["properties"]["config"] = config;
     schema["$defs"]["pluginSpec"] = plugin;
     let text = serde_json::to_string_pretty(&schema).context("write the schema")?;

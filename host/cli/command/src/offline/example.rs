@@ -45,10 +45,11 @@ impl ExampleRender {
             .filter_map(added_object)
             .collect();
         objects.extend(added.iter().cloned());
-        let candidate = match ConfigObjects::select(objects.iter().cloned()).candidate() {
+        let mut candidate = match ConfigObjects::select(objects.iter().cloned()).candidate() {
             Ok(candidate) => without_validators(candidate),
             Err(errors) => return Ok(Err(merged(findings, errors))),
         };
+        candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = routes.is_some().into();
         let loaded = Loaded {
             objects: objects.into_iter().map(RawChange::Upsert).collect(),
             candidate,

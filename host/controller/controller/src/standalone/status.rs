@@ -58,6 +58,8 @@ pub(super) struct StatusApplier {
     pods: BTreeMap<Arc<str>, PodStatus>,
     render_findings: Vec<Finding>,
     gate_findings: Vec<Finding>,
+    /// The findings in `objects.yaml`. Thousands of unchanged ones must not slow every change.
+    written_findings: Option<Vec<Finding>>,
     due: Option<Instant>,
 }
 
@@ -100,6 +102,7 @@ impl StatusApplier {
             config,
             pods: BTreeMap::new(),
             render_findings: Vec::new(),
+            written_findings: None,
             gate_findings: Vec::new(),
             due: Some(Instant::now()),
         }
@@ -229,7 +232,12 @@ impl StatusApplier {
         let manifests = self.manifests.borrow_and_update().clone();
         let findings = manifests.all().chain(&self.render_findings).chain(&self.gate_findings);
         let failed_checks = self.pods.values().flat_map(|pod| pod.failed_checks.iter());
-        let objects = ObjectsStatus::from_findings(findings.chain(failed_checks));
+        let findings: Vec<_> = findings.chain(failed_checks).collect();
+        let is_written = self
+            .written_findings
+            .as_ref()
+            .is_some_and(|written| written.iter().eq(findings.iter().copied()));
+        let changed_findings = (!is_written).then(|| findings.into_iter().cloned().collect::<Vec<_>>());
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self
@@ -248,7 +256,13 @@ impl StatusApplier {
         self.files.write("config.yaml", &self.config).await;
         self.config.observed_plan = plan;
         self.files.write("pods.yaml", &self.pods).await;
-        self.files.write("objects.yaml", &objects).await;
+        if let Some(findings) = changed_findings {
+            let is_written = self
+                .files
+                .write("objects.yaml", &ObjectsStatus::from_findings(findings.iter()))
+                .await;
+            self.written_findings = is_written.then_some(findings);
+        }
         self.files.write("plugins.yaml", &plugins).await;
         if let Some(progress) = self.progress.clone() {
             self.declared_files.write(progress, self.clock.timestamp()).await;

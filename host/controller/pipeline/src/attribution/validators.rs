@@ -158,10 +158,13 @@ impl<'a> ValidatedOutput<'a> {
         let path = diagnostic_path(report, diagnostic);
         let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
         let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
-        let finding = Finding::error(
-            FindingCode::RefusedByValidator,
-            format!("plugin `{}`: {text}", report.plugin),
-        );
+        let finding = Finding {
+            rule: diagnostic.rule().map(Arc::from),
+            ..Finding::error(
+                FindingCode::RefusedByValidator,
+                format!("plugin `{}`: {text}", report.plugin),
+            )
+        };
         if let Some(route) = self.route_at(path, diagnostic.line) {
             return about_route(finding, route);
         }

@@ -1,7 +1,8 @@
 //! The routes that validators have rejected.
 //!
 //! A render is incremental only while its exclusions stay the same, so the next run starts with these. They are no cached
-//! verdicts: each run puts their lines back into the list, and keeps only those that the validators reject again.
+//! verdicts: each run puts their lines back into the list, and keeps only those that the validators reject again. A host
+//! that has changed starts without exclusions, so its result is that of a new process.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,12 +32,16 @@ pub(crate) struct ExcludedRoutes {
     entries: BTreeMap<RejectedFile, ExcludedEntry>,
     /// The objects and the list for which the lines are current.
     basis: Option<(Arc<Snapshot>, Arc<RouteFile>)>,
+    /// The hosts on which the objects of the entries still have routes.
+    remains: BTreeMap<ObjectRef, BTreeSet<String>>,
 }
 
 /// A map entry that declares a rejected route.
 #[derive(Clone)]
 struct ExcludedEntry {
     rejection: RejectedUnit,
+    /// One finding for each violated rule.
+    reasons: BTreeSet<Finding>,
     /// Its rejected lines. An owner that is too large for the list has none.
     lines: Vec<Arc<RouteLine>>,
 }
@@ -61,10 +66,11 @@ impl ExcludedRoutes {
         for rejection in self.rejections() {
             rejection.add_to(&mut quarantined);
         }
+        quarantined.remains.clone_from(&self.remains);
         quarantined
     }
 
-    /// Returns whether both exclude the same entries for the same reasons.
+    /// Returns whether both give a render the same exclusions.
     pub(crate) fn has_same_effect(&self, other: &Self) -> bool {
         let own = self.rejections().map(|rejection| (&rejection.file, &rejection.finding));
         own.eq(other
@@ -73,12 +79,14 @@ impl ExcludedRoutes {
     }
 
     /// Adds rejected lines. Returns whether the entry of any is new.
-    pub(crate) fn extend(&mut self, rejected: Vec<(RejectedUnit, Arc<RouteLine>)>) -> bool {
+    pub(crate) fn extend(&mut self, rejected: Vec<(RejectedUnit, Arc<RouteLine>)>, rendered: &Rendered) -> bool {
         let known = self.entries.len();
+        let mut certificates = Certificates::new(rendered);
         for (rejection, line) in rejected {
             let Some(lines) = self.insert(rejection) else { continue };
+            let line = line.as_skipped(&mut certificates);
             if lines.iter().all(|known| known.text != line.text) {
-                lines.push(line);
+                lines.push(Arc::new(line));
             }
         }
         self.entries.len() > known
@@ -101,68 +109,117 @@ impl ExcludedRoutes {
     }
 
     fn insert(&mut self, rejection: RejectedUnit) -> Option<&mut Vec<Arc<RouteLine>>> {
-        let entry = self.entries.entry(rejection.file.clone()?);
-        Some(
-            &mut entry
-                .or_insert(ExcludedEntry {
-                    rejection,
-                    lines: Vec::new(),
-                })
-                .lines,
-        )
+        let reason = rejection.finding.clone();
+        let entry = self.entries.entry(rejection.file.clone()?).or_insert(ExcludedEntry {
+            rejection,
+            reasons: BTreeSet::new(),
+            lines: Vec::new(),
+        });
+        entry.reasons.insert(reason);
+        Some(&mut entry.lines)
     }
 
-    /// Returns `list` with the excluded lines that are still current, and the exclusions that need no validator.
-    pub(crate) fn prepare_review(
-        &self,
-        list: &RouteFile,
-        rendered: &Rendered,
-        snapshot: &Snapshot,
-    ) -> (RouteFile, Self) {
-        let mut without_lines = Self::default();
+    pub(crate) fn release(&mut self, is_released: impl Fn(&ObjectRef) -> bool) {
+        self.entries
+            .retain(|_, entry| !entry.rejection.object.as_ref().is_some_and(&is_released));
+        self.remains.retain(|object, _| !is_released(object));
+    }
+
+    /// Removes the exclusions of the last run on each host that has changed since. Returns whether there were any.
+    pub(crate) fn release_changed_hosts(&mut self, list: &RouteFile, rendered: &Rendered, snapshot: &Snapshot) -> bool {
+        let known = self.entries.len();
+        let Some((earlier, earlier_list)) = self.basis.take().filter(|(_, earlier)| earlier.context == list.context)
+        else {
+            self.entries.clear();
+            return known > 0;
+        };
+
+        let mut hosts = BTreeSet::new();
+        compare(&earlier_list.lines, &list.lines, |change, line| {
+            if change != LineChange::Kept {
+                hosts.insert(line.host().to_owned());
+            }
+        });
+        let changed = ChangedObjects::between(&earlier, snapshot);
+        let errors = ErrorIndex::new(&rendered.findings);
+        let mut certificates = Certificates::new(rendered);
+        self.entries.retain(|_, ExcludedEntry { rejection, lines, .. }| {
+            let is_current = errors.has_rejected_object(rejection)
+                && !rejection.object.as_ref().is_some_and(|object| changed.affect(object))
+                && !lines.iter().any(|line| line.has_other_certificates(&mut certificates));
+            if !is_current {
+                hosts.extend(lines.iter().map(|line| line.host().to_owned()));
+            }
+            is_current
+        });
+
+        self.entries
+            .retain(|_, entry| entry.lines.iter().all(|line| !hosts.contains(line.host())));
+        self.entries.len() < known
+    }
+
+    /// Returns `list` with the excluded lines, and the exclusions that need no validator.
+    ///
+    /// The losers of a conflict with an excluded route are added too. Each would otherwise win in its own round.
+    pub(crate) fn prepare_review(&self, list: &RouteFile, rendered: &Rendered) -> (RouteFile, Self) {
+        let mut without_lines = Self {
+            remains: self.remains.clone(),
+            ..Self::default()
+        };
+        let errors = ErrorIndex::new(&rendered.findings);
         let mut lines = Vec::new();
-        if let Some((earlier, earlier_list)) = self
-            .basis
-            .as_ref()
-            .filter(|(_, earlier)| earlier.context == list.context)
-        {
-            // Another route for the same host and path can win or lose against an excluded one.
-            let mut changed_places = BTreeSet::new();
-            compare(&earlier_list.lines, &list.lines, |change, line| {
-                if change != LineChange::Kept {
-                    changed_places.insert(line.host_and_path());
-                }
-            });
-            let changed = ChangedObjects::between(earlier, snapshot);
-            let errors = ErrorIndex::new(&rendered.findings);
-            let mut certificates = Certificates::new(rendered);
-            for (file, entry) in &self.entries {
-                let is_declared = errors.has_rejected_object(&entry.rejection);
-                if !is_declared
-                    || entry
-                        .rejection
-                        .object
-                        .as_ref()
-                        .is_some_and(|object| changed.affect(object))
-                {
-                    continue;
-                }
-                if entry.lines.is_empty() {
-                    without_lines.entries.insert(file.clone(), entry.clone());
-                } else if errors.reports(&entry.rejection) {
-                    let current = entry.lines.iter().filter(|line| {
-                        !changed_places.contains(&line.host_and_path())
-                            && !line.has_other_certificates(&mut certificates)
-                    });
-                    lines.extend(current.cloned());
-                }
+        for (file, entry) in &self.entries {
+            if entry.lines.is_empty() {
+                without_lines.entries.insert(file.clone(), entry.clone());
+            } else if errors.reports(&entry.rejection) {
+                lines.extend_from_slice(&entry.lines);
             }
         }
+
+        let places: BTreeSet<_> = lines.iter().map(|line| line.host_and_path()).collect();
+        let mut certificates = Certificates::new(rendered);
+        let losers = list
+            .lines
+            .iter()
+            .filter(|line| line.action() == Action::Conflict && places.contains(&line.host_and_path()));
+        let losers: Vec<_> = losers
+            .map(|line| Arc::new(line.as_skipped(&mut certificates)))
+            .collect();
+        lines.extend(losers);
         (list.with_lines(lines), without_lines)
+    }
+
+    /// Notes the hosts that remain to the objects with excluded routes. Returns whether the render needs that news.
+    ///
+    /// No object is removed, because an object that has lost its host to another no longer declares the excluded route.
+    pub(crate) fn update_remains(&mut self, list: &RouteFile) -> bool {
+        let mut has_changed = false;
+        for object in self
+            .entries
+            .values()
+            .filter_map(|entry| entry.rejection.object.as_ref())
+        {
+            let served = list
+                .lines_of(object)
+                .iter()
+                .filter(|line| line.action() != Action::Closed);
+            let hosts: BTreeSet<_> = served.map(|line| line.host().to_owned()).collect();
+            if self.remains.get(object) != Some(&hosts) {
+                self.remains.insert(object.clone(), hosts);
+                has_changed = true;
+            }
+        }
+        has_changed
     }
 
     /// Prepares the exclusions for the next run. Their lines must be from lists of `snapshot`.
     pub(crate) fn set_basis(&mut self, list: &Arc<RouteFile>, snapshot: &Arc<Snapshot>) {
+        let objects: BTreeSet<_> = self
+            .entries
+            .values()
+            .filter_map(|entry| entry.rejection.object.as_ref())
+            .collect();
+        self.remains.retain(|object, _| objects.contains(object));
         self.basis = (!self.is_empty()).then(|| (Arc::clone(snapshot), Arc::clone(list)));
     }
 
@@ -204,7 +261,7 @@ impl ExcludedRoutes {
         };
         let shown: BTreeSet<_> = reported()
             .filter(|entry| !is_replacement(entry))
-            .map(|entry| &entry.rejection.finding)
+            .flat_map(|entry| &entry.reasons)
             .collect();
         others.chain(shown.into_iter().map(skipped_route)).collect()
     }

@@ -12,9 +12,9 @@ use super::{
 /// The route list of one render.
 #[derive(Debug)]
 pub struct RouteFile {
-    pub(super) file: File,
+    pub(crate) file: File,
     /// Sorted by owner.
-    pub(super) lines: Arc<[Arc<RouteLine>]>,
+    pub(crate) lines: Arc<[Arc<RouteLine>]>,
     pub(super) oversized: Vec<OversizedOwner>,
     /// The digest of the settings and maps on which all lines depend.
     pub(super) context: Digest,
@@ -31,14 +31,14 @@ pub(super) struct OversizedOwner {
 
 /// The place of a line in a comparison of two lists.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum LineChange {
+pub(crate) enum LineChange {
     Kept,
     Removed,
     Added,
 }
 
 /// Visits the lines of two lists in order. Within one owner, it may report an unchanged line as removed and added.
-pub(super) fn compare<'a>(
+pub(crate) fn compare<'a>(
     mut old: &'a [Arc<RouteLine>],
     mut new: &'a [Arc<RouteLine>],
     mut visit: impl FnMut(LineChange, &'a RouteLine),
@@ -135,7 +135,12 @@ impl RouteFile {
     }
 
     pub fn has_route_from(&self, object: &ObjectRef) -> bool {
-        self.lines.iter().any(|line| line.object() == Some(object))
+        !self.lines_of(object).is_empty()
+    }
+
+    pub(super) fn lines_of(&self, object: &ObjectRef) -> &[Arc<RouteLine>] {
+        let rest = &self.lines[self.lines.partition_point(|line| line.object() < Some(object))..];
+        &rest[..rest.partition_point(|line| line.object() == Some(object))]
     }
 
     pub(crate) fn line(&self, line: u32) -> Option<&Arc<RouteLine>> {

@@ -1,9 +1,12 @@
 //! One line of the route list: the plugin's route, with the owner and the TLS state that only the host knows.
 
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    sync::Arc,
+};
 
-use haptic_model::{Digest, Finding, ObjectRef};
-use route_list::{Action, Certificate, DeclaredRoute, HttpsUse, Line, Tls};
+use haptic_model::{Digest, Finding, Framer, ObjectRef};
+use route_list::{Action, Certificate, DeclaredRoute, HttpsUse, Line, Route, Tls};
 
 use super::{
     declarations::{Declaration, Owner},
@@ -15,6 +18,9 @@ use crate::{lookups::certificates::Certificates, quarantine::RejectedUnit};
 pub struct RouteLine {
     /// The JSON object and its line break.
     pub text: String,
+    /// Copies of two fields, so that a scan of all lines follows no further pointer.
+    pub(crate) host_hash: u64,
+    action: Action,
     pub(super) owner: Arc<Owner>,
     facts: Option<Arc<ObjectFacts>>,
     declared: Arc<DeclaredRoute>,
@@ -23,13 +29,8 @@ pub struct RouteLine {
     presented: PresentedCertificates,
 }
 
-/// The certificates for a route's host, as far as its line depends on them.
-#[derive(Debug, PartialEq)]
-enum PresentedCertificates {
-    None,
-    Default,
-    Configured(Vec<Digest>),
-}
+/// The digests of the certificates for a route's host, and whether they are the default ones.
+type PresentedCertificates = Option<(Vec<Digest>, bool)>;
 
 impl RouteLine {
     pub(super) fn new(
@@ -50,6 +51,8 @@ impl RouteLine {
         let presented = presented_certificates(&declared, certificates);
         Self {
             text,
+            host_hash: hash_host(&declared.route.host),
+            action: declared.route.action,
             owner: Arc::clone(owner),
             facts,
             declared,
@@ -69,6 +72,43 @@ impl RouteLine {
         )
     }
 
+    /// Returns the line with which validators review a route that is not served. A loser of a conflict has the action
+    /// that it would have as the winner.
+    pub(super) fn as_skipped(&self, certificates: &mut Certificates<'_>) -> Self {
+        let mut declared = DeclaredRoute::clone(&self.declared);
+        declared.route.skipped = true;
+        declared.route.action = declared.action_as_winner.unwrap_or(declared.route.action);
+        Self::new(
+            &self.owner,
+            self.facts.clone(),
+            Arc::new(declared),
+            self.declaration.clone(),
+            certificates,
+        )
+    }
+
+    /// Adds the object, the host and the match to the key of a violation.
+    pub(crate) fn identify(&self, key: &mut Framer) {
+        if let Some(object) = self.object() {
+            for part in [&object.kind, &object.namespace, &object.name] {
+                key.field(&**part);
+            }
+        }
+
+        let Route {
+            host,
+            matching,
+            listener,
+            ..
+        } = &self.declared.route;
+        key.field(host);
+        key.field(serde_json::to_string(matching).expect("a match has only texts as keys"));
+        // Only the listener distinguishes the configuration's own routes.
+        if let Some(listener) = listener.as_ref().filter(|_| self.object().is_none()) {
+            key.field(&listener.name);
+        }
+    }
+
     pub(super) fn has_other_certificates(&self, certificates: &mut Certificates<'_>) -> bool {
         presented_certificates(&self.declared, certificates) != self.presented
     }
@@ -81,12 +121,12 @@ impl RouteLine {
         self.owner.unit.as_ref()
     }
 
-    pub(super) fn host(&self) -> &str {
+    pub(crate) fn host(&self) -> &str {
         &self.declared.route.host
     }
 
     pub(crate) fn action(&self) -> Action {
-        self.declared.route.action
+        self.action
     }
 
     pub(super) fn host_and_path(&self) -> (&str, &str) {
@@ -104,20 +144,25 @@ impl RouteLine {
     }
 }
 
+pub(crate) fn hash_host(host: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(host)
+}
+
 fn presented_certificates(declared: &DeclaredRoute, certificates: &mut Certificates<'_>) -> PresentedCertificates {
-    match certificates.select(&declared.certificates, &declared.route.host) {
-        None => PresentedCertificates::None,
-        Some(selection) if selection.is_default => PresentedCertificates::Default,
-        Some(selection) => PresentedCertificates::Configured(certificates.digests(&selection)),
-    }
+    let selection = certificates.select(&declared.certificates, &declared.route.host)?;
+    Some((certificates.digests(&selection), selection.is_default))
 }
 
 fn tls(declared: &DeclaredRoute, certificates: &mut Certificates<'_>) -> Tls {
     let host = &declared.route.host;
-    let certificate = certificates.select(&declared.certificates, host).map(|selection| {
+    let selection = certificates.select(&declared.certificates, host);
+    let valid = selection
+        .as_ref()
+        .is_some_and(|selection| certificates.all_name(selection, host));
+    let certificate = selection.map(|selection| {
         if selection.is_default {
             Certificate::Default
-        } else if certificates.all_name(&selection, host) {
+        } else if valid {
             Certificate::Own
         } else {
             Certificate::Other
@@ -132,6 +177,8 @@ fn tls(declared: &DeclaredRoute, certificates: &mut Certificates<'_>) -> Tls {
     let pending = declared.names_secret && !passthrough && matches!(certificate, None | Some(Certificate::Default));
     Tls {
         certificate,
+        valid,
+        hosts: declared.tls_hosts.clone(),
         pending,
         required,
         passthrough,

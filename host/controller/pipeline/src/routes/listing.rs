@@ -113,6 +113,11 @@ impl Listing {
                 let line = |route| RouteLine::new(&configuration, None, Arc::clone(route), None, &mut certificates);
                 let mut lines: Vec<_> = sources.routes.iter().map(line).map(Arc::new).collect();
                 let oversized = index.oversized(options.max_bytes);
+                lines.reserve(
+                    earlier
+                        .as_ref()
+                        .map_or(0, |earlier| earlier.lines.len() + changed.len()),
+                );
                 for (owner, routes) in &index.owners {
                     if oversized.iter().all(|oversized| oversized.owner != *owner) {
                         lines.extend_from_slice(&routes.lines);
@@ -393,12 +398,15 @@ impl OwnerIndex {
 
     /// Returns the owners without which the list fits into its limit.
     fn oversized(&self, max_bytes: u64) -> Vec<OversizedOwner> {
-        let mut total: u64 = self.owners.values().map(|routes| routes.bytes).sum();
-        let mut large: Vec<_> = self
-            .owners
-            .iter()
-            .filter(|(_, routes)| routes.bytes > max_bytes / LARGE_OWNER_SHARE)
-            .collect();
+        let mut total = 0;
+        let mut large = Vec::new();
+        for (owner, routes) in &self.owners {
+            total += routes.bytes;
+            if routes.bytes > max_bytes / LARGE_OWNER_SHARE {
+                large.push((owner, routes));
+            }
+        }
+
         // What remains of an owner that is already skipped goes first, so that it displaces no other.
         let is_served = |routes: &OwnerRoutes| {
             routes

@@ -1,6 +1,7 @@
 //! The route list, and what a validator's findings in it and in shared lines do.
 
 mod facts;
+mod modes;
 mod rejections;
 
 use haptic_admission::{Admission, AdmissionDecision, FreshObjects, Proposal};
@@ -231,6 +232,12 @@ fn ingress(name: &str, path: &str, annotations: &[(&str, &str)]) -> Value {
     })
 }
 
+fn on_host(name: &str) -> Value {
+    let mut object = ingress(name, "/", &[]);
+    object["spec"]["rules"][0]["host"] = format!("{name}.test").into();
+    object
+}
+
 fn labelled(mut object: Value, label: &str) -> Value {
     object["metadata"]["labels"] = json!({ label: "true" });
     object
@@ -296,9 +303,9 @@ fn a_line_has_the_documented_fields_and_no_secret() {
     let expected = json!({
         "owner": { "kind": "Ingress", "namespace": "shop", "name": "admin", "labels": { "team": "true" }, "namespaceLabels": {} },
         "class": "haptic",
-        "tls": { "certificate": "own", "required": true },
+        "tls": { "certificate": "own", "valid": true, "required": true },
         "host": "shop.test", "protocol": "http", "match": { "type": "prefix", "path": "/admin" }, "action": "forward",
-        "backends": [{ "name": "shop_admin_web_80", "namespace": "shop", "service": "web", "port": "80" }],
+        "backends": [{ "name": "shop_admin_web_80", "namespace": "shop", "service": "web", "port": "80", "portNumber": 80 }],
         "access": { "login": true, "methods": ["password"] },
         "limits": { "rates": [{ "perSecond": 10.0, "burst": 20 }], "bodyBytes": 1_048_576 },
     });

@@ -66,6 +66,13 @@ impl Query {
                 .into(),
             "recall" => with(|session| session.memo.history.newest.decisions.get(name.as_str()).cloned())?.into(),
             "predates-decisions" => with(|session| session.memo.history.newest.predates_decisions)?.into(),
+            "remains" => with(|session| {
+                let object = session.frame().object.clone()?;
+                let hosts = session.inputs.quarantined.remains.get(&object)?.clone();
+                session.frame().depends_on_quarantine = true;
+                Some(Value::from_iter(hosts))
+            })?
+            .into(),
             "decide" => {
                 let value = key.first().and_then(Value::as_str).unwrap_or_default().into();
                 let decision = Decision {

@@ -32,7 +32,7 @@ use crate::{
         commentator::HISTORY_CAPACITY,
         metrics::labels::{
             ApplyLabels, CacheLabel, CodeLabel, NameLabel, PhaseLabel, PodLabel, ReasonLabel, RejectionLabel,
-            ResultLabel, StateLabel, VerdictLabel,
+            ResultLabel, StateLabel, VerdictLabel, ViolationLabels,
         },
     },
 };
@@ -68,6 +68,7 @@ pub struct Metrics {
     output_bytes: IntGauge,
     in_flight: IntGauge,
     findings: Family<CodeLabel, IntGauge>,
+    violations: Family<ViolationLabels, IntGauge>,
     rejected_inputs: IntGauge,
     deployments: Counter,
     deployment_seconds: Histogram,
@@ -152,6 +153,7 @@ impl Metrics {
             output_bytes: Gauge::default(),
             in_flight: Gauge::default(),
             findings: Family::default(),
+            violations: Family::default(),
             rejected_inputs: Gauge::default(),
             deployments: Counter::default(),
             deployment_seconds: histogram(),
@@ -225,6 +227,11 @@ impl Metrics {
             "haptic_findings",
             "Findings of the latest render, by code",
             self.findings.clone(),
+        );
+        registry.register(
+            "haptic_rule_violations",
+            "Violations of validators' rules in the latest render, by rule, namespace and outcome",
+            AlwaysListed(self.violations.clone()),
         );
         registry.register(
             "haptic_rejected_watched_inputs",

@@ -1,28 +1,114 @@
 //! Reads the configuration from a Helm values file, so that one file serves both Helm and standalone mode.
 
+mod route_rules;
+
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// The name of a file that has chart values instead of manifests.
 pub const VALUES_FILE: &str = "values.haptic.yaml";
 /// The value that the chart turns into the configuration's `spec`.
 pub(super) const SPEC_KEY: &str = "config";
 
+/// The values that [`objects`] reads.
+const READ: &[&str] = &[SPEC_KEY, "libraries", "plugins", "routeRules", "haproxy"];
+/// The values that only describe how haptic is deployed in a cluster.
+#[rustfmt::skip]
+const DEPLOYMENT: &[&str] = &[
+    "global", "enabled", "nameOverride", "fullnameOverride", "commonLabels", "commonAnnotations", "imageRegistry",
+    "imagePullSecrets", "platformChoosesUser", "allowInterruption", "ingressStatus", "certificates", "webhook",
+    "controller", "rbac", "metrics", "networkPolicies", "tests",
+];
+
+/// The objects that the chart would create from a values file.
+pub(super) struct ChartObjects {
+    pub(super) configuration: Value,
+    pub(super) plugins: Vec<Value>,
+}
+
 pub(super) fn is_values_file(file: &str) -> bool {
     Path::new(file).ends_with(VALUES_FILE)
 }
 
-/// Returns the `HAProxyTemplateConfig` for the values `config`, `libraries` and `haproxy.extraPorts`. The others
-/// describe a cluster. A value of the wrong type is passed on, so that the decoder reports it.
-pub(super) fn configuration(values: &Value) -> Value {
+/// Returns the objects for the values in [`READ`]. A value of the wrong type is passed on, so that the decoder reports it.
+pub(super) fn objects(values: &Value) -> ChartObjects {
     let mut spec = values[SPEC_KEY].clone();
+    if spec.is_null() {
+        spec = json!({});
+    }
+
+    let mut plugins = Vec::new();
     if spec.is_object() {
         add_libraries(&mut spec, &values["libraries"]);
         add_ports(&mut spec, &values["haproxy"]);
+        let mut given = values["plugins"].as_object().cloned().unwrap_or_default();
+        route_rules::add_plugin(&values["routeRules"], &mut given, &mut spec);
+        plugins = add_plugins(&mut spec, &given);
     }
-    let metadata = json!({ "name": "haptic" });
-    json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig", "metadata": metadata, "spec": spec })
+    ChartObjects {
+        configuration: object("HAProxyTemplateConfig", "haptic", &spec),
+        plugins,
+    }
+}
+
+/// Returns the keys that would change the configuration in a cluster, and the unknown ones.
+pub(super) fn ignored_keys(values: &Value) -> impl Iterator<Item = &String> {
+    let is_ignored = |(key, value): &(&String, &Value)| {
+        !READ.contains(&key.as_str())
+            && !DEPLOYMENT.contains(&key.as_str())
+            && value["enabled"] != false
+            && value["create"] != false
+    };
+    values
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(is_ignored)
+        .map(|(key, _)| key)
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
+}
+
+/// Lists the enabled plugins and their validators in the configuration, and returns their objects.
+fn add_plugins(spec: &mut Value, given: &Map<String, Value>) -> Vec<Value> {
+    let mut objects = Vec::new();
+    let mut references = Vec::new();
+    let mut validators = Vec::new();
+    for (name, plugin) in given.iter().filter(|(_, plugin)| plugin["enabled"] == true) {
+        let own = with_defaults(&plugin["spec"], json!({ "module": { "builtin": { "name": name } } }));
+        objects.push(object("HAProxyPlugin", name, &own));
+        references.push(json!({ "name": name }));
+        let entries = plugin["validators"].as_array().into_iter().flatten();
+        validators.extend(entries.map(|entry| with_defaults(entry, json!({ "plugin": name }))));
+    }
+
+    for (field, items) in [("plugins", references), ("validators", validators)] {
+        if !items.is_empty() {
+            prepend(&mut spec[field], items);
+        }
+    }
+    objects
+}
+
+/// Adds the fields of `defaults` that a map lacks.
+fn with_defaults(given: &Value, mut defaults: Value) -> Value {
+    match (given, defaults.as_object_mut()) {
+        (Value::Object(own), Some(fields)) => fields.extend(own.clone()),
+        (Value::Null, _) => {}
+        _ => return given.clone(),
+    }
+    defaults
+}
+
+fn prepend(list: &mut Value, items: Vec<Value>) {
+    match list {
+        Value::Array(own) => drop(own.splice(..0, items)),
+        Value::Null => *list = items.into(),
+        _ => {}
+    }
 }
 
 fn add_libraries(spec: &mut Value, names: &Value) {
@@ -31,11 +117,7 @@ fn add_libraries(spec: &mut Value, names: &Value) {
         .into_iter()
         .flatten()
         .map(|name| json!({ "name": name, "bundled": true }));
-    match &mut spec["libraryRefs"] {
-        Value::Array(references) => drop(references.splice(..0, bundled)),
-        absent @ Value::Null => *absent = bundled.collect(),
-        _ => {}
-    }
+    prepend(&mut spec["libraryRefs"], bundled.collect());
 }
 
 /// Declares the pods' ports, if `extraPorts` has all of them.

@@ -114,7 +114,7 @@ impl Reader<'_> {
     fn document(&mut self, mut document: Document) {
         let line = document.start.line;
         if chart_values::is_values_file(self.file) {
-            document.value = chart_values::configuration(&document.value);
+            document.value = self.read_values(&document.value, document.start);
         }
         let item_kind = document.value["kind"]
             .as_str()
@@ -133,6 +133,30 @@ impl Reader<'_> {
             }
             self.object(item, line, vec![Step::Field("items".to_owned()), Step::Item(index)]);
         }
+    }
+
+    /// Adds the plugins of a values file, and returns its configuration.
+    fn read_values(&mut self, values: &Value, start: Position) -> Value {
+        for key in chart_values::ignored_keys(values) {
+            let message = format!("the value `{key}` has no effect without Helm");
+            let hint = "correct its name, set it below `config`, or validate the output of `helm template`";
+            self.report(
+                Finding::warning(FindingCode::InvalidManifest, message).hint(hint),
+                start,
+            );
+        }
+
+        let objects = chart_values::objects(values);
+        for mut plugin in objects.plugins {
+            let source = SourceLocation {
+                file: Arc::clone(self.file),
+                line: start.line,
+                column: start.column,
+            };
+            let namespace = default_namespace(&mut plugin).unwrap_or_default();
+            self.parsed.objects.extend(RawObject::new(&plugin, &namespace, source));
+        }
+        objects.configuration
     }
 
     /// Reads one object. `path` leads to it within the document that starts on `document_line`.
@@ -292,7 +316,7 @@ fn may_affect_identity(violation: &Violation) -> bool {
 }
 
 /// Sets the namespace as the API server would: `default` if it is missing, and none for a cluster-scoped kind.
-fn default_namespace(value: &mut Value) -> Option<String> {
+pub fn default_namespace(value: &mut Value) -> Option<String> {
     let cluster_scoped = value["kind"]
         .as_str()
         .is_some_and(|kind| CLUSTER_SCOPED.contains(&kind));

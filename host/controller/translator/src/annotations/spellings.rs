@@ -6,7 +6,7 @@ use super::forms::is_in;
 
 /// Returns the canonical spelling of a value for a native key that is validated by a pattern. An unknown text is only
 /// trimmed.
-pub(super) fn plain(option: &str, text: &str) -> String {
+pub(crate) fn plain(option: &str, text: &str) -> String {
     let text = text.trim();
     let lower = text.to_ascii_lowercase();
     let rewritten = match option {

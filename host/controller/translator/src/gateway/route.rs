@@ -98,6 +98,8 @@ pub(crate) struct RouteScope<'a> {
 #[derive(Default)]
 struct UsedReferences {
     backends: BTreeSet<String>,
+    /// Those of `backends` that have a BackendTLSPolicy.
+    verified_backends: BTreeSet<String>,
     policies: BTreeSet<String>,
     /// The redirect paths of its logins. The value is the length of the most specific match that covers the path in a
     /// rule with that login, or `None` if there is no such match.
@@ -247,6 +249,10 @@ impl<'a> Route<'a> {
 impl RouteScope<'_> {
     pub(crate) fn is_closed(&self) -> bool {
         self.access.is_closed
+    }
+
+    pub(crate) fn is_verified(&self, backend: &str) -> bool {
+        self.used.verified_backends.contains(backend)
     }
 
     pub(crate) fn port(&self) -> ListenerPort {

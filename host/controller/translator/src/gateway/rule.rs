@@ -219,6 +219,9 @@ impl RuleTranslator<'_, '_, '_> {
                     for target in &mut targets {
                         target.backend.clone_from(&backend);
                         target.weight = weight;
+                        if self.scope.is_verified(&backend) && crate::listed::is_requested(self.translation)? {
+                            target.listed.get_or_insert_default().is_verified = true;
+                        }
                     }
                     by_backend.push(targets);
                 }

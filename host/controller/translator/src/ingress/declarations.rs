@@ -22,6 +22,7 @@ use crate::{
     backends::rules::BackendRules,
     entries::Encoder,
     isolation::Isolation,
+    listed,
     policies::ingress::{AppliedPolicies, Reporting},
     translation::{Result, Translation},
 };
@@ -112,6 +113,9 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     let extra_hosts = extra_hosts.unwrap_or_default();
 
     let mut routes = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(closer.normalize_paths));
+    if listed::is_requested(translation)? {
+        routes.listed_options = Some(listed::basic_options(closer.annotations));
+    }
     routes.add_plan(translation, plan)?;
     if let Some(backend) = &applied.passthrough {
         tls::report_unused(translation, spec, closer.annotations);

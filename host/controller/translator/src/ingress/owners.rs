@@ -8,7 +8,7 @@ pub(super) mod foreign;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use route_model::text;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use super::{Ingress, Spec, parent_wildcard, redirects::www_counterpart, summary:
 use crate::{
     isolation::Isolation,
     options::{Options, is_on},
-    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Result, Translation, to_text},
+    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Query, Result, Translation, to_text},
 };
 
 /// The annotation with the namespaces that may use the hosts of an Ingress too.
@@ -56,6 +56,9 @@ pub(crate) struct Claim {
     /// The value of [`MOVE_ANNOTATION`].
     #[serde(skip_serializing_if = "Option::is_none")]
     moves_from: Option<String>,
+    /// Whether validators have rejected the Ingress on this host, so that any other claim precedes this one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_rejected: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -95,7 +98,13 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
     let isolation = Isolation::read(translation)?;
     translation.spend_names(spec.count_certificate_hosts())?;
 
-    let claims = list_claims(&Claim::new(&metadata), &spec, options, isolation);
+    let mut claims = list_claims(&Claim::new(&metadata), &spec, options, isolation);
+    if let Some(accepted) = translation.get::<Option<BTreeSet<String>>>(Query::remains())? {
+        for (name, claim) in &mut claims {
+            claim.is_rejected = !accepted.contains(name) && !name.starts_with(CERTIFICATE_PREFIX);
+        }
+    }
+
     let shares = read_shares(translation, &metadata);
     for (name, claim) in &claims {
         claim.emit(translation, name);

@@ -26,6 +26,7 @@ use crate::{
         url::mark_auth_endpoint,
         variables::PolicyTexts,
     },
+    listed,
     options::{CertificateMode, Options, is_on},
 };
 
@@ -117,6 +118,15 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     for level in &levels {
         satisfy::report_merge(translation, &level.contributions);
     }
+    let mut parent_options = Vec::new();
+    if listed::is_requested(translation)? {
+        parent_options.push(default_options.only(restricts_or_limits));
+        parent_options.extend(
+            levels
+                .iter()
+                .map(|level| level.parsed.options.only(restricts_or_limits)),
+        );
+    }
     let parsed_policies = levels.into_iter().map(|level| level.parsed).collect();
     let defaults = DefaultSettings {
         options: &default_options,
@@ -149,7 +159,24 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     layers.add_backend(translation, &request)?;
     translation.spend_copies(request.matches.len(), &(&layers.own.options, &layers.default))?;
     layers.add_targets(&request, &settings)?;
+    if !parent_options.is_empty() {
+        let own = &layers.own;
+        let facts = listed::from_options(
+            translation,
+            parent_options.iter().chain([&own.options]),
+            own.resolved.fallback.clone(),
+        )?;
+        translation.spend_copies(layers.effect.targets.len(), &facts)?;
+        for target in &mut layers.effect.targets {
+            target.listed = Some(facts.clone());
+        }
+    }
     Ok(layers.effect)
+}
+
+/// Returns whether an option applies at the level of its own object, so that inner objects do not inherit it.
+fn restricts_or_limits(option: &str) -> bool {
+    crate::options::option_role(option).is_some()
 }
 
 /// Returns why a restriction of one object's policies cannot be enforced.

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{Result, Translation, parse, without_nulls};
 
 /// The kinds of lookups that can be repeated without changing anything.
-const READS: [&str; 19] = [
+const READS: [&str; 20] = [
+    "remains",
     "recall",
     "decide",
     "predates-decisions",
@@ -90,6 +91,11 @@ impl Query {
     /// Requests whether the last render was one of a release that kept no decisions.
     pub(crate) fn predates_decisions() -> Self {
         Self::new("predates-decisions", "", json!([]))
+    }
+
+    /// Requests the hosts on which the unit's object has accepted routes. It is null unless a validator rejects one.
+    pub(crate) fn remains() -> Self {
+        Self::new("remains", "", json!([]))
     }
 
     /// Requests a field of the unit's item.

@@ -1,8 +1,9 @@
 //! Derives the effective policy and the backends of a route from a target.
 
 use request_engine::Protection;
-use route_list::{Access, Action, Backend, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
-use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, Policy, Rule, Target};
+use route_list::{Access, Action, Backend, BackendRole, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
+use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, ListedFacts, Policy, Rule, Target};
+use serde_json::{Map, Value};
 
 use crate::{
     list::{ROUTES, targets::WeightedTarget},
@@ -20,6 +21,7 @@ pub(super) struct TargetPolicy {
     pub(super) rewrites: Vec<Rewrite>,
     /// `None` if the settings decide.
     pub(super) redirects_to_https: Option<bool>,
+    pub(super) options: Map<String, Value>,
 }
 
 impl TargetPolicy {
@@ -28,6 +30,7 @@ impl TargetPolicy {
         trusted_peers: &[String],
         matching: &Match,
         WeightedTarget { target, text, .. }: &WeightedTarget,
+        facts: &ListedFacts,
     ) -> Self {
         let parameters = text.splitn(3, '|').nth(2).unwrap_or_default();
         let is_literal = !matching.ignore_case && matching.kind != MatchType::Regex;
@@ -48,7 +51,8 @@ impl TargetPolicy {
         Self {
             action,
             access: access(target, protection, methods),
-            limits: limits(target, &levels),
+            limits: limits(target, &levels, facts, &mut fragment),
+            options: facts.options.clone(),
             rewrites: if action == Action::Forward {
                 rewrites(target)
             } else {
@@ -68,19 +72,41 @@ impl TargetPolicy {
     }
 }
 
-/// Returns the target's own backend, its canary and its mirrors.
-pub(super) fn backends(weighted: &WeightedTarget) -> Vec<Backend> {
-    let mirrors = mirrors(&weighted.target).map(|name| (name, Some(0)));
-    weighted
-        .backends()
-        .into_iter()
-        .chain(mirrors)
-        .map(|(name, weight)| backend(name, weight))
-        .collect()
+/// Returns the target's own backend, its canary, its mirrors and those for its errors.
+pub(super) fn backends(weighted: &WeightedTarget, facts: &ListedFacts) -> Vec<Backend> {
+    let mut backends = Vec::new();
+    for (name, weight) in weighted.backends() {
+        backends.push(Backend {
+            weight,
+            verified: facts.is_verified,
+            ..backend(name, facts)
+        });
+    }
+
+    let pages = weighted
+        .target
+        .policy
+        .errors
+        .iter()
+        .map(|pages| &pages.destination.backend);
+    let for_errors = pages
+        .chain(&facts.fallback)
+        .map(|name| (name.as_str(), BackendRole::Errors));
+    let mirrors = mirrors(&weighted.target).map(|name| (name, BackendRole::Mirror));
+    for (name, role) in mirrors.chain(for_errors) {
+        if role == BackendRole::Mirror || backends.iter().all(|known| known.name != name) {
+            backends.push(Backend {
+                weight: Some(0),
+                role: Some(role),
+                ..backend(name, facts)
+            });
+        }
+    }
+    backends
 }
 
 /// Reads the Service from a name of the form `NAMESPACE_OBJECT_SERVICE_PORT`, which may have a suffix after `:`.
-fn backend(name: &str, weight: Option<u64>) -> Backend {
+fn backend(name: &str, facts: &ListedFacts) -> Backend {
     let parts: Vec<_> = name.split(':').next().unwrap_or_default().split('_').collect();
     let [namespace, _, service, port] = parts.try_into().unwrap_or([""; 4]);
     Backend {
@@ -88,7 +114,8 @@ fn backend(name: &str, weight: Option<u64>) -> Backend {
         namespace: namespace.into(),
         service: service.into(),
         port: port.into(),
-        weight,
+        port_number: port.parse().ok().or(facts.ports.get(name).copied()),
+        ..Backend::default()
     }
 }
 
@@ -272,15 +299,28 @@ fn login_methods(target: &Target, levels: &[AccessControl]) -> Vec<LoginMethod> 
         .collect()
 }
 
-fn limits(target: &Target, levels: &[AccessControl]) -> Limits {
-    let limits = || levels.iter().filter_map(|level| level.limits.as_ref());
+/// Returns the limits that apply to some client.
+fn limits(
+    target: &Target,
+    levels: &[AccessControl],
+    facts: &ListedFacts,
+    fragment: &mut dyn FnMut(&str) -> Option<String>,
+) -> Limits {
+    let mut exempts_everyone = |list: &str| !list.is_empty() && Protection::may_include_everyone(list, fragment);
+    let exempt = facts.options.get("limitExempt").and_then(Value::as_array);
+    let exempt: Vec<_> = exempt.into_iter().flatten().filter_map(Value::as_str).collect();
+    let has_shared_clients = !exempts_everyone(&exempt.join(","));
+
+    let mut effective: Vec<_> = levels.iter().filter_map(|level| level.limits.as_ref()).collect();
+    effective.retain(|limits| !exempts_everyone(limits.exempt.as_deref().unwrap_or_default()));
+    let limits = || effective.iter();
     let rates = limits()
         .flat_map(|limits| &limits.rates)
         .flat_map(|rates| rates.split(','));
     let outer_bodies = target.levels.iter().filter_map(|level| level.decode()?.filters.body);
     Limits {
         rates: rates.filter_map(parse_rate).collect(),
-        shared_rate: target.checks.iter().any(|check| check.name == "rate-limit"),
+        shared_rate: has_shared_clients && target.checks.iter().any(|check| check.name == "rate-limit"),
         connections: limits()
             .map(|limits| limits.connections)
             .filter(|limit| *limit > 0)
@@ -295,7 +335,22 @@ fn parse_rate(text: &str) -> Option<Rate> {
     let (interval, burst) = text.split_once(':')?;
     let interval = interval.parse::<f64>().ok()?.max(1.0);
     Some(Rate {
-        per_second: MICROSECONDS_PER_SECOND / interval,
+        per_second: simplest_rate(interval),
         burst: burst.parse::<u64>().ok()?.saturating_add(1),
     })
+}
+
+/// Returns the rate with the fewest digits that has this interval, which is rounded down to whole microseconds.
+fn simplest_rate(interval: f64) -> f64 {
+    let highest = MICROSECONDS_PER_SECOND / interval;
+    let too_low = MICROSECONDS_PER_SECOND / (interval + 1.0);
+    let mut rounded = (-6..12).map(|digits| {
+        let factor = 10_f64.powi(i32::abs(digits));
+        if digits < 0 {
+            (highest / factor).floor() * factor
+        } else {
+            (highest * factor).floor() / factor
+        }
+    });
+    rounded.find(|rate| *rate > too_low).unwrap_or(highest)
 }

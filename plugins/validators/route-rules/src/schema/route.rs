@@ -21,6 +21,7 @@ pub(super) fn route(owner: &Type) -> Type {
         ("service", Text),
         ("port", Text),
         ("portNumber", Integer),
+        ("verified", Boolean),
         ("role", Type::choice(["mirror", "errors", ""])),
         ("weight", Integer),
     ]);

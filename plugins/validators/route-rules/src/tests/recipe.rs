@@ -22,10 +22,10 @@ fn compliant() -> Value {
             "namespaceLabels": {}, "namespaceAnnotations": { "example.com/domains": "shop.example" },
         },
         "host": "shop.example", "protocol": "http", "match": { "type": "prefix", "path": "/" }, "action": "forward",
-        "backends": [{ "service": "web", "port": "http", "portNumber": 80 }],
+        "backends": [{ "service": "web", "port": "http", "portNumber": 80, "verified": true }],
         "tls": { "certificate": "default", "valid": true, "required": true, "hosts": ["www.shop.example"] },
         "access": { "login": true },
-        "options": { "jwtIssuer": "https://id.example", "backendCaSecret": "ca" },
+        "options": { "jwtIssuer": "https://id.example" },
     })
 }
 
@@ -49,7 +49,6 @@ fn each_change_of_a_compliant_route_violates_its_rules() {
         ("options", "backendSnippet", json!("hidden"), "no-snippets"),
         ("options", "oidcIssuer", json!("https://other.example"), "our-provider"),
         ("options", "jwtJwksSecret", json!("keys"), "provider-keys"),
-        ("options", "backendCaSecret", json!(null), "verified-backends"),
     ] {
         let mut route = compliant();
         route[field][part] = value;
@@ -60,6 +59,8 @@ fn each_change_of_a_compliant_route_violates_its_rules() {
     let mut route = compliant();
     route["backends"][0]["portNumber"] = 22.into();
     assert_eq!(violated_by_route(&route), ["backend-ports"]);
+    route["backends"][0]["verified"] = false.into();
+    assert_eq!(violated_by_route(&route), ["backend-ports", "verified-backends"]);
 }
 
 #[test]
@@ -69,10 +70,7 @@ fn only_a_challenge_may_be_open_also_while_its_service_is_missing() {
         route[field] = json!({});
     }
     route["action"] = "error".into();
-    assert_eq!(
-        violated_by_route(&route),
-        ["certificate", "https-only", "login", "verified-backends"]
-    );
+    assert_eq!(violated_by_route(&route), ["certificate", "https-only", "login"]);
 
     route["match"]["path"] = "/.well-known/acme-challenge/a".into();
     assert_eq!(violated_by_route(&route), [""; 0]);

@@ -92,6 +92,8 @@ type RouteBackend struct {
 	PortNumber uint16
 	// Role is mirror or errors. It is empty for an ordinary backend.
 	Role string
+	// Verified is true if HAProxy uses TLS to it, and verifies its certificate.
+	Verified bool
 }
 
 // RouteTLS describes the encryption of a route's connections.

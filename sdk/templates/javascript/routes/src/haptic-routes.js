@@ -43,6 +43,7 @@ const MAX_NAME_CHARACTERS = 120;
  * @property {string} [port]
  * @property {number} [portNumber]
  * @property {string} [role] `mirror` or `errors`. Undefined for an ordinary backend.
+ * @property {boolean} [verified] Whether HAProxy uses TLS to it, and verifies its certificate.
  *
  * @typedef {object} Tls
  * @property {string} certificate `own`, `other` or `default`. Empty without TLS.

@@ -198,6 +198,8 @@ class Backend:
     port_number: int | None = None
     # `mirror` or `errors`. Empty for an ordinary backend.
     role: str = ""
+    # Whether HAProxy uses TLS to it, and verifies its certificate.
+    verified: bool = False
 
 
 @dataclass(frozen=True)

@@ -21,23 +21,26 @@ impl StatusFiles {
     }
 
     /// Writes one file. A failure is logged and retried on the next update, because a full disk must not stop traffic.
-    pub(super) async fn write(&mut self, name: &'static str, document: &impl Serialize) {
+    /// Returns whether the file is current.
+    pub(super) async fn write(&mut self, name: &'static str, document: &impl Serialize) -> bool {
         let text = match serde_norway::to_string(document) {
             Ok(text) => text,
             Err(error) => {
                 tracing::error!(%error, file = name, "failed to serialize the status as YAML");
-                return;
+                return false;
             }
         };
         if self.written.get(name) == Some(&text) {
-            return;
+            return true;
         }
         match self.replace(name, &text).await {
             Ok(()) => {
                 self.written.insert(name, text);
+                true
             }
             Err(error) => {
                 tracing::warn!(%error, directory = %self.directory.display(), file = name, "failed to write the status file");
+                false
             }
         }
     }

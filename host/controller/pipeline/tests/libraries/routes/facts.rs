@@ -106,3 +106,119 @@ fn peers_that_can_name_any_client_are_among_the_networks() {
         }
     }
 }
+
+#[test]
+fn a_route_has_its_merged_options_and_every_backend() {
+    let libraries = ["ssl", "annotations", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
+    let settings = json!({ haptic_model::LISTS_ROUTES_SETTING: true });
+    let installation = Installation::with_rule(
+        &Fixture(json!({ "libraryRefs": libraries, "extraContext": settings })),
+        Rule::LOGIN,
+    );
+    let mut options = ingress(
+        "options",
+        "/",
+        &[
+            ("haptic.rs/rate-limit", "300/s"),
+            ("haptic.rs/max-body-size", "0"),
+            ("haptic.rs/response-timeout", "2s"),
+            ("haptic.rs/request-headers", "Authorization: secret"),
+            ("haptic.rs/fallback-service", "pages"),
+        ],
+    );
+    options["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
+    let pages = json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": { "name": "pages", "namespace": "shop" },
+        "spec": { "type": "ExternalName", "externalName": "pages.example", "ports": [{ "port": 81 }] },
+    });
+    let endpoints = json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": { "name": "web", "namespace": "shop", "labels": { "kubernetes.io/service-name": "web" } },
+        "ports": [{ "name": "http", "port": 8080 }], "endpoints": [{ "addresses": ["10.0.0.1"] }],
+    });
+    let basic = [
+        ("haptic.rs/backend-protocol", "HTTPS"),
+        ("haptic.rs/backend-ca-secret", "ca"),
+    ];
+    installation.apply([
+        ingress("basic", "/basic", &basic),
+        options,
+        pages,
+        endpoints,
+        gateway(8000),
+        gateway_policy(json!({ "allowList": ["10.0.0.0/8"], "maxBodySize": "1k" })),
+        http_route("inner", "GET", Some("login")),
+    ]);
+
+    let route = installation.listed_routes("options").remove(0);
+    assert_eq!(route["options"]["responseTimeout"], 2000, "{route}");
+    assert_eq!(route["options"]["requestHeaders"], json!(["Authorization"]));
+    assert!(
+        route["options"]["maxBodySize"].is_null() && !route.to_string().contains("secret"),
+        "{route}"
+    );
+    assert_eq!(route["limits"]["rates"][0]["perSecond"], 300.0);
+    let services = route["backends"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|backend| (&backend["service"], &backend["portNumber"]));
+    assert_eq!(
+        json!(services.collect::<Vec<_>>()),
+        json!([["web", 80], ["pages", 81]]),
+        "{route}"
+    );
+
+    let route = installation.listed_routes("basic").remove(0);
+    assert_eq!(
+        (&route["options"]["backendProtocol"], &route["backends"][0]["verified"]),
+        (&json!("https"), &json!(true)),
+        "{route}"
+    );
+
+    let expected = json!({ "allowList": ["10.0.0.0/8"], "basicAuthSecret": "shop/users", "maxBodySize": 1024 });
+    assert_eq!(installation.listed_routes("inner")[0]["options"], expected);
+}
+
+#[test]
+fn the_facts_for_the_list_change_no_other_file() {
+    for libraries in [json!(["ssl", "ingress"]), json!(["ssl", "ingress-nginx", "gateway"])] {
+        let references: Vec<_> = libraries
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|name| json!({ "name": name, "bundled": true }))
+            .collect();
+        let installations = [false, true].map(|is_listed| {
+            let settings = json!({ haptic_model::LISTS_ROUTES_SETTING: is_listed });
+            let silent = Rule {
+                path: CONFIG_PATH,
+                find: |_| Vec::new(),
+            };
+            Installation::with_rule(
+                &Fixture(json!({ "libraryRefs": references, "extraContext": settings })),
+                silent,
+            )
+        });
+        let mut named = on_host("named");
+        named["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
+        let mut changes = random_changes(4);
+
+        for step in 0..20 {
+            let change = [RawChange::Upsert(raw(&named)), changes(), changes()];
+            let [plain, listed] = installations.each_ref().map(|installation| {
+                installation.change(&change);
+                let files = installation
+                    .execute()
+                    .rendered
+                    .files
+                    .without("maps/haptic-route-facts.map");
+                files
+                    .iter()
+                    .map(|(path, file)| (path.clone(), file.digest))
+                    .collect::<Vec<_>>()
+            });
+            assert_eq!(plain, listed, "{libraries}, step {step}");
+        }
+    }
+}

@@ -78,12 +78,6 @@ impl OutputValidators for HostRule {
     }
 }
 
-fn on_host(name: &str) -> Value {
-    let mut object = ingress(name, "/", &[]);
-    object["spec"]["rules"][0]["host"] = format!("{name}.test").into();
-    object
-}
-
 fn findings_about<'a>(output: &'a Output, name: &str) -> Vec<&'a Finding> {
     output
         .findings

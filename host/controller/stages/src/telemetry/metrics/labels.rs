@@ -57,3 +57,10 @@ pub(super) struct ResultLabel {
 pub(super) struct NameLabel {
     pub(super) name: &'static str,
 }
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(super) struct ViolationLabels {
+    pub(super) rule: String,
+    pub(super) namespace: String,
+    pub(super) outcome: &'static str,
+}

@@ -20,7 +20,7 @@ use crate::{
         fleet::FleetState,
         labels::{
             ApplyLabels, CacheLabel, CodeLabel, PhaseLabel, PodLabel, ReasonLabel, RejectionLabel, ResultLabel,
-            StateLabel, VerdictLabel,
+            StateLabel, VerdictLabel, ViolationLabels,
         },
     },
 };
@@ -221,6 +221,31 @@ impl Metrics {
         let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
         let objects: BTreeSet<_> = errors.filter_map(|finding| finding.object.as_ref()).collect();
         self.rejected_inputs.set(objects.len() as u64);
+        self.update_violations(findings);
+    }
+
+    fn update_violations(&self, findings: &[Finding]) {
+        let mut counts = std::collections::BTreeMap::<_, u64>::new();
+        for finding in findings {
+            let Some(rule) = &finding.rule else { continue };
+            let namespace = finding.object.as_ref().map_or("", |object| &object.namespace);
+            let outcome = match finding.detail.as_deref() {
+                Some(haptic_model::detail::TOLERATED) => "tolerated",
+                _ if finding.severity == Severity::Warning => "audited",
+                _ => "skipped",
+            };
+            *counts.entry((rule, namespace, outcome)).or_default() += 1;
+        }
+
+        self.violations.clear();
+        for ((rule, namespace, outcome), count) in counts {
+            let labels = ViolationLabels {
+                rule: rule.to_string(),
+                namespace: namespace.to_owned(),
+                outcome,
+            };
+            self.violations.get_or_create(&labels).set(count);
+        }
     }
 
     fn count_apply(&self, report: &PodReport) {

@@ -121,6 +121,9 @@ impl RouteScope<'_> {
             TLS_POLICY_USERS.insert(translation, (namespace, service, &attachment.gateway));
         }
         let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port_name)?;
+        if policy.is_some() {
+            self.used.verified_backends.insert(name.clone());
+        }
         Ok((Some(name), policy.and_then(|policy| policy.backend_problem(namespace))))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Finding, Metadata, PartLabel, Result, Stop, Translation, to_text};
+use crate::translation::{Finding, Metadata, PartLabel, Reason, Result, Stop, Translation, to_text};
 use route_model::{CLOSED_BACKEND, Route, Target, text};
 use serde_json::{Value, json};
 
@@ -24,7 +24,8 @@ use crate::{
         guards::closed_routes,
         plan::{AnnotatedPlan, PartialRoute, Plan, PlannedPath},
     },
-    options::OptionMap,
+    listed,
+    options::{OptionMap, Options},
 };
 
 /// The size limit for the settings of all paths.
@@ -36,6 +37,8 @@ pub(super) struct RouteBuilder<'a> {
     metadata: &'a Metadata,
     applied: &'a AppliedAnnotations,
     encoder: Encoder,
+    /// The basic options, if a validator reads the route list.
+    pub(super) listed_options: Option<Options>,
     /// The position of each backend, by its name.
     positions: BTreeMap<String, usize>,
     backends: Vec<UsedBackend>,
@@ -61,6 +64,8 @@ struct Part {
     /// The positions of its backends.
     backends: Vec<usize>,
     entries: Vec<EntryGroup>,
+    /// The entries without the path's canary, for when a validator rejects those with it.
+    without_canary: Option<Vec<EntryGroup>>,
     /// The data with which the path is closed if this part fails. Only an Ingress with options has it.
     closing: Option<ClosedFallback>,
 }
@@ -71,6 +76,12 @@ struct ClosedFallback {
     /// Whether it is known which requests the route matches, and that it is not closed already.
     has_target: bool,
     is_guarded: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum CanaryUse {
+    Included,
+    Omitted,
 }
 
 /// The backends and the entries of a part.
@@ -126,6 +137,7 @@ impl<'a> RouteBuilder<'a> {
             metadata,
             applied,
             encoder,
+            listed_options: None,
             positions: BTreeMap::new(),
             backends: Vec::new(),
             closed_services: BTreeMap::new(),
@@ -144,7 +156,7 @@ impl<'a> RouteBuilder<'a> {
                 let entries = encode(translation, self.encoder, &path.route, Target::new(CLOSED_BACKEND));
                 entries.map(|entries| (Vec::new(), entries))
             } else {
-                self.route(translation, &path, annotated.as_ref())
+                self.route(translation, &path, annotated.as_ref(), CanaryUse::Included)
             };
             bytes += routed
                 .iter()
@@ -155,6 +167,12 @@ impl<'a> RouteBuilder<'a> {
                 let message = format!("the settings of all paths need more than {MAX_BYTES} bytes");
                 return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
             }
+            let without_canary = if routed.as_ref().is_ok_and(|(backends, _)| backends.len() > 1) {
+                self.route(translation, &path, annotated.as_ref(), CanaryUse::Omitted)
+                    .ok()
+            } else {
+                None
+            };
             let PlannedPath {
                 field,
                 route,
@@ -168,7 +186,7 @@ impl<'a> RouteBuilder<'a> {
                 has_target: target.index.is_some(),
                 is_guarded: target.is_guarded,
             });
-            self.add_part(field, routed, closing);
+            self.add_part(field, routed, closing).without_canary = without_canary.map(|(_, entries)| entries);
         }
         let Some(annotated) = annotated else {
             self.add_backend_settings(translation);
@@ -266,7 +284,7 @@ impl<'a> RouteBuilder<'a> {
         }
     }
 
-    fn add_part(&mut self, field: String, routed: PartResult, closing: Option<ClosedFallback>) {
+    fn add_part(&mut self, field: String, routed: PartResult, closing: Option<ClosedFallback>) -> &mut Part {
         let part = match routed {
             Ok((backends, entries)) => {
                 let backends = backends
@@ -285,6 +303,7 @@ impl<'a> RouteBuilder<'a> {
             },
         };
         self.parts.push(Part { field, closing, ..part });
+        self.parts.last_mut().expect("a part was added")
     }
 
     fn backend_position(&mut self, backend: Backend, field: &str) -> usize {
@@ -316,8 +335,20 @@ impl<'a> RouteBuilder<'a> {
         translation: &mut Translation,
         path: &PlannedPath,
         annotated: Option<&AnnotatedPlan>,
+        canary: CanaryUse,
     ) -> PartResult {
-        let (target, backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
+        let (mut target, mut backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
+        if canary == CanaryUse::Omitted {
+            target.policy.canary = None;
+            backends.truncate(1);
+        }
+        if let Some(options) = self.listed_options.as_ref().filter(|_| !backends.is_empty()) {
+            if !options.is_empty() {
+                listed::add_options(target.listed.get_or_insert_default(), options);
+            }
+            listed::add_port_numbers(translation, &mut target, &backends);
+        }
+
         Ok((backends, encode(translation, self.encoder, &path.route, target)?))
     }
 
@@ -437,7 +468,17 @@ impl Part {
             Some(problem) => Err(Stop::Failed(problem.clone())),
             None => declare_entries(translation, &self.entries),
         })?;
-        Ok(declared.is_some())
+        let Some(entries) = self.without_canary.as_ref().filter(|_| declared.is_none()) else {
+            return Ok(declared.is_some());
+        };
+
+        let is_served = translation.unless_rejected(|translation| declare_entries(translation, entries))?;
+        if is_served {
+            let message = format!("{} is served without its canary", self.field);
+            let finding = Finding::warning(Reason::UnsupportedValue, message, "fix or delete the canary Ingress");
+            translation.warn(&finding.at(&self.field));
+        }
+        Ok(is_served)
     }
 }
 

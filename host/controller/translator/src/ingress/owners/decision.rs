@@ -212,6 +212,9 @@ impl<'a> Contest<'a> {
         if candidates.is_empty() {
             candidates = fallbacks;
         }
+        if candidates.iter().any(|claim| !claim.is_rejected) {
+            candidates.retain(|claim| !claim.is_rejected);
+        }
 
         let namespaces: BTreeSet<&String> = candidates.iter().map(|claim| &claim.namespace).collect();
         if let Some(user) = self.previous_users.iter().find(|user| namespaces.contains(user)) {

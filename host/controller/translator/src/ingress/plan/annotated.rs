@@ -4,6 +4,7 @@ mod hosts;
 
 use std::collections::BTreeMap;
 
+use crate::listed;
 use crate::translation::{Metadata, Result, Translation, non_empty};
 
 use super::{AnnotatedPlan, PathTarget, Plan, PlanContext, PlannedPath, implicit};
@@ -314,6 +315,13 @@ impl Planner<'_> {
         }
         for finding in &findings {
             translation.warn(finding);
+        }
+        if listed::is_requested(translation)? {
+            target.listed = Some(listed::from_options(
+                translation,
+                [&scope.as_written(options)],
+                resolved.fallback.clone(),
+            )?);
         }
         let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));

@@ -1,0 +1,161 @@
+//! Adds what validators need to the routes: their merged options, and facts about their backends.
+
+use route_model::{ListedFacts, RouteEntries, Target, text};
+use route_options::OptionName;
+use serde_json::{Value, json};
+
+use crate::{
+    annotations::{fields::annotation_key, spellings},
+    backends::Backend,
+    checks::CheckFamily,
+    entries::EntryGroup,
+    options::{HttpsRedirect, OptionMap, Options},
+    policies::outer::default_options,
+    translation::{Query, Result, Translation, to_text},
+};
+
+/// The size of one entry's value, well below HAProxy's limit for a line.
+const ENTRY_BYTES: usize = 4096;
+/// A longer list appears as its digest.
+const MAX_ITEMS: usize = 256;
+
+pub(crate) fn is_requested(translation: &mut Translation) -> Result<bool> {
+    translation.setting(haptic_model::LISTS_ROUTES_SETTING)
+}
+
+/// Returns the facts of a route with these options, the outermost first.
+pub(crate) fn from_options<'a>(
+    translation: &mut Translation,
+    levels: impl IntoIterator<Item = &'a Options>,
+    fallback: Option<String>,
+) -> Result<Box<ListedFacts>> {
+    // The checks of the defaults apply to every route, although no route's options have them.
+    let mut merged = default_options(translation)?.only(|name| CheckFamily::for_option(name).is_some());
+    for options in levels {
+        merged.overlay(options.clone());
+    }
+
+    let mut facts = Box::new(ListedFacts {
+        fallback,
+        ..ListedFacts::default()
+    });
+    add_options(&mut facts, &merged);
+    Ok(facts)
+}
+
+/// Returns the options that the library `ingress` reads itself, and that a plan therefore lacks.
+pub(crate) fn basic_options(annotations: &OptionMap) -> Options {
+    let mut options = Options::default();
+    for &option in OptionName::ALL {
+        let is_basic = option.native_key().is_some_and(|key| key.basic);
+        let Some(value) = annotations.get(&annotation_key(option)).filter(|_| is_basic) else {
+            continue;
+        };
+
+        // An invalid value has a finding, and no effect.
+        let text = spellings::plain(option.key_name(), &to_text(value));
+        if !text.is_empty() {
+            let value = text.parse::<bool>().map_or_else(|_| Value::from(text), Value::from);
+            options.set(option.as_str(), &value).ok();
+        }
+    }
+    options
+}
+
+/// Adds the options that the facts do not have yet.
+pub(crate) fn add_options(facts: &mut ListedFacts, options: &Options) {
+    for (option, value) in values(options) {
+        if let Some((field, _)) = option.listed_field() {
+            facts
+                .options
+                .entry(field)
+                .or_insert_with(|| shortened(option.listed_value(value)));
+        }
+    }
+
+    let protocol = facts.options.get("backendProtocol").and_then(Value::as_str);
+    facts.is_verified = matches!(protocol, Some("https" | "h2" | "grpcs"))
+        && facts.options.contains_key("backendCaSecret")
+        && facts.options.get("backendSkipTlsVerify") != Some(&Value::Bool(true));
+}
+
+fn values(options: &Options) -> Vec<(OptionName, Value)> {
+    let mut values = Vec::new();
+    for (name, value) in options.to_map() {
+        let listed = match OptionName::find(&name) {
+            // Other controllers' snippets are stored in the form in which they are applied.
+            Some(OptionName::ServerBlock) => (OptionName::NginxServerSnippet, Value::Null),
+            Some(OptionName::LocationBlock) => (OptionName::NginxLocationSnippet, Value::Null),
+            Some(OptionName::AuthBlock) => (OptionName::NginxAuthSnippet, Value::Null),
+            Some(OptionName::BackendDirectives) if value != "" => (OptionName::BackendSnippet, Value::Null),
+            Some(OptionName::HttpsRedirect) => (
+                OptionName::HttpsRedirect,
+                (options.https_redirect != Some(HttpsRedirect::Never)).into(),
+            ),
+            // These disable their limit.
+            Some(OptionName::MaxBodySize | OptionName::ConnectionLimit | OptionName::BandwidthLimit) if value == 0 => {
+                continue;
+            }
+            Some(option) => (option, value),
+            None => continue,
+        };
+        values.push(listed);
+    }
+    values
+}
+
+fn shortened(value: Value) -> Value {
+    if value.as_array().is_some_and(|items| items.len() > MAX_ITEMS) {
+        return json!([format!("list:{}", text::digest(&value.to_string(), 32))]);
+    }
+    value
+}
+
+/// Adds the numbers of the ports that the backends of an Ingress refer to by name.
+pub(crate) fn add_port_numbers(translation: &mut Translation, target: &mut Target, backends: &[Backend]) {
+    for backend in backends.iter().filter(|backend| backend.port.is_string()) {
+        let service = Query::object("services", &[&backend.namespace, &backend.service]);
+        let ports = translation.value(service.field(&["spec", "ports"]));
+        let port = ports
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|port| port["name"] == backend.port);
+        if let Some(number) = port.and_then(|port| port["port"].as_u64()?.try_into().ok()) {
+            target
+                .listed
+                .get_or_insert_default()
+                .ports
+                .insert(backend.name.clone(), number);
+        }
+    }
+}
+
+/// Returns the entries with the facts of a route's targets.
+pub(crate) fn entries(facts: &[Option<Box<ListedFacts>>], route: &RouteEntries) -> Vec<EntryGroup> {
+    if facts.iter().all(Option::is_none) {
+        return Vec::new();
+    }
+
+    let encoded = text::encode(&json!(facts).to_string(), "{}[]:,/");
+    // Two rules can have the same value with options that differ without an effect.
+    let version = text::digest(&encoded, 8);
+
+    let candidates = route.candidates.iter().filter(|candidate| candidate.order.is_none());
+    let values = candidates.map(|candidate| &candidate.value).chain([&route.value]);
+    let mut groups = Vec::new();
+    for prefix in values
+        .filter(|value| !value.is_empty())
+        .map(|value| ListedFacts::key_prefix(value))
+    {
+        for (number, part) in encoded.as_bytes().chunks(ENTRY_BYTES).enumerate() {
+            let key = format!("{prefix}{version}:{number:04}");
+            groups.push(EntryGroup::single(
+                ListedFacts::MAP,
+                key,
+                String::from_utf8_lossy(part).into_owned(),
+            ));
+        }
+    }
+    groups
+}
