@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use haptic_haproxy::{
-    file_uses::{file_uses, loaded_words},
+    file_uses::{file_uses, loaded_words, tested_variables},
     process::USER_SWITCH_VARIABLE,
 };
 use haptic_model::{
@@ -44,8 +44,6 @@ pub(super) struct Import {
     pub(super) files: ImportedFiles,
     /// The variables of this process that the configuration reads.
     pub(super) variables: BTreeMap<String, String>,
-    /// Those of `variables` that a condition reads, each with the file and line of its first one.
-    pub(super) conditions: BTreeMap<String, String>,
     pub(super) ports: Vec<Port>,
     pub(super) sections: Sections,
     /// Whether a server has a host name that HAProxy resolves only when it loads.
@@ -55,8 +53,6 @@ pub(super) struct Import {
     /// The variables that the configuration sets itself.
     assigned: BTreeMap<String, String>,
     unset: BTreeSet<String>,
-    /// The file and line that is being converted.
-    location: String,
     has_chroot: bool,
     logs: SectionLogs,
     has_consistent_hash: bool,
@@ -153,25 +149,9 @@ impl Import {
                 "{sources}: these variables are not set here: {names}; {remedy}"
             ));
         }
-        import.require_condition_variables();
         import.has_fixed_names &= !has_keyword(|keyword| keyword == "resolvers");
         import.ports = import.sections.ports();
         Ok(import)
-    }
-
-    /// Makes HAProxy reject the configuration without a variable of a condition. The condition would otherwise select
-    /// other lines than it does here, for example none of those that deny requests.
-    fn require_condition_variables(&mut self) {
-        let mut guards = String::new();
-        for (name, location) in &self.conditions {
-            let alert =
-                format!("a condition needs the variable {name}; set it, or delete this check to make it optional");
-            guards += &format!(".if !defined({name})\n  .alert \"{alert}\"\n.endif\n");
-            self.notes.push(format!(
-                "{location}: HAProxy now needs the variable {name}, because this condition reads it"
-            ));
-        }
-        self.template.insert_str(0, &as_template(&guards));
     }
 
     fn add_file(&mut self, path: &Path, config: &str) -> anyhow::Result<()> {
@@ -186,7 +166,6 @@ impl Import {
                 is_text,
                 "{location}: the line is not UTF-8 text; save the file as UTF-8"
             );
-            self.location.clone_from(&location);
             let mut notes = Vec::new();
             let line = self.convert(section, line.trim_end_matches('\n'), &mut notes);
             self.template.extend([&as_template(&line), "\n"]);
@@ -308,20 +287,11 @@ impl Import {
             names.borrow_mut().insert(name.to_owned());
             self.assigned.get(name).cloned().or_else(|| std::env::var(name).ok())
         });
-        let tested = ["defined(", "env("]
-            .into_iter()
-            .flat_map(|call| words.iter().flat_map(move |word| word.text.split(call).skip(1)));
-        let tested = tested.filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()));
-        for name in names.take().into_iter().chain(tested) {
+        for name in names.take().into_iter().chain(tested_variables(&words)) {
             if self.assigned.contains_key(&name) || is_set_by_haproxy(&name) {
                 continue;
             }
             if let Ok(value) = std::env::var(&name) {
-                if matches!(syntax::keyword(line), ".if" | ".elif") {
-                    self.conditions
-                        .entry(name.clone())
-                        .or_insert_with(|| self.location.clone());
-                }
                 self.variables.insert(name, value);
             } else if !name.starts_with('.') && !line.contains(&format!("{{{name}-")) {
                 self.unset.insert(name);

@@ -78,9 +78,7 @@ fn config_settings(import: &Import, namespace: &str) -> Map<String, Value> {
         config["watchedResources"][name] = watch;
     }
     for (name, value) in &import.variables {
-        // The check does not define a variable whose example is empty.
-        let needs_example = is_credential(name, value) || (value.is_empty() && import.conditions.contains_key(name));
-        config["haproxyPod"]["variables"][name] = if needs_example { "example" } else { value }.into();
+        config["haproxyPod"]["variables"][name] = if is_credential(name, value) { "example" } else { value }.into();
     }
     if !import.files.in_pod.is_empty() {
         config["haproxyPod"]["files"] = import.files.in_pod.iter().map(|path| json!({ "path": path })).collect();

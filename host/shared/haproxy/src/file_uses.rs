@@ -47,6 +47,14 @@ pub fn loaded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Vec<
     words
 }
 
+/// Returns the variables that the words of a line test with `defined(…)` or read with `env(…)`.
+pub fn tested_variables(words: &[Word]) -> impl Iterator<Item = String> {
+    let arguments = ["defined(", "env("]
+        .into_iter()
+        .flat_map(move |call| words.iter().flat_map(move |word| word.text.split(call).skip(1)));
+    arguments.filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()))
+}
+
 /// Returns the files that a line names. `words` are those of the line.
 pub fn file_uses(line: &str, words: &[Word]) -> Vec<FileUse> {
     let texts = syntax::texts(words);

@@ -32,6 +32,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open};
 use thiserror::Error;
 use tokio::io::{Interest, unix::AsyncFd};
 
+use crate::config_check::PodContents;
 pub use bind::{BindError, failed_binds, test_bind};
 pub use master::{Master, Processes, ReloadError};
 pub use pipes::{OutputPipes, PIPE_BYTES};
@@ -181,10 +182,12 @@ impl Launch {
         let script = self.run_dir.join("agent.lua");
         let previous = std::fs::read_to_string(self.agent_config()).unwrap_or_default();
         let hosts = hosts::assignments(&config, &previous).await;
+        let base = self.config.with_file_name("");
+        let guards = PodContents::from_directory(&base).condition_guards(&config);
         for (path, text) in [
             (
                 self.agent_config(),
-                settings.render(&self.worker_socket(), &config) + &hosts,
+                settings.render(&self.worker_socket(), &config) + &hosts + &guards,
             ),
             (self.script_config(), settings::load_script(&script, &config)),
             (script, include_str!("process/agent.lua").to_owned()),
