@@ -7,7 +7,10 @@ mod objects;
 mod restore;
 mod writer;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use haptic_config::ConfigObjects;
 use haptic_model::Digest;
@@ -43,6 +46,9 @@ pub(crate) struct Index {
     parts: BTreeMap<Section, Vec<Digest>>,
     /// The entries of [`Section::LastGood`] that have changed since it was written.
     outdated: BTreeSet<String>,
+    /// The decisions that were made since then. A crash must not give a host to another namespace.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    decided: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 /// Secrets in a cluster, and files in standalone mode.

@@ -43,6 +43,8 @@ pub struct LastGoodChanges {
     /// The keys of the earlier entries that were replaced or removed.
     pub outdated: BTreeSet<String>,
     pub has_additions: bool,
+    /// The decisions that are new or have changed.
+    pub decided: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -70,6 +72,12 @@ impl LastGood {
         changes.compare(&earlier.verdicts, &self.verdicts);
         if !self.fetched.is_same(&earlier.fetched) {
             changes.compare(&earlier.fetched_texts(), &self.fetched_texts());
+        }
+
+        for difference in earlier.decisions.diff(&self.decisions) {
+            if let DiffItem::Add(key, value) | DiffItem::Update { new: (key, value), .. } = difference {
+                changes.decided.insert(Arc::clone(key), Arc::clone(value));
+            }
         }
         changes
     }
@@ -110,6 +118,11 @@ impl LastGood {
             verdicts: self.verdicts.clone(),
             ..Self::default()
         }
+    }
+
+    /// Adds decisions that were made after these versions were stored.
+    pub fn add_decisions(&mut self, decided: BTreeMap<Arc<str>, Arc<str>>) {
+        self.decisions.extend(decided);
     }
 
     /// Restores the result of [`Self::to_files`], without the entries whose keys are `outdated`.

@@ -31,6 +31,7 @@ pub(crate) async fn restore<S: Storage>(
     let last_good = read(storage, Section::LastGood, &mut damaged).await?;
     let plugins = read(storage, Section::Plugins, &mut damaged).await?;
     let outdated = storage.index().outdated.clone();
+    let decided = storage.index().decided.clone();
     // Only a release without decisions omits the whole section for its size.
     let is_omitted = storage.index().parts.get(&Section::LastGood).is_some_and(Vec::is_empty);
     let unpack = move || {
@@ -42,6 +43,7 @@ pub(crate) async fn restore<S: Storage>(
         }
         let mut last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
         last_good.predates_decisions |= is_omitted;
+        last_good.add_decisions(decided);
         let objects = objects::from_files(&files(&config), &live);
         if objects.is_none() && !config.is_empty() {
             damaged.push("config".to_owned());

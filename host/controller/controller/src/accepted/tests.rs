@@ -153,6 +153,31 @@ async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_decision_survives_a_crash_before_the_next_write() {
+    let with_owners = |owners: &[(&str, &str)]| {
+        let mut last_good = LastGood::default();
+        last_good.add_decisions(
+            owners
+                .iter()
+                .map(|&(host, owner)| (host.into(), owner.into()))
+                .collect(),
+        );
+        last_good
+    };
+    let before = with_owners(&[("kept", "a"), ("contested", "a"), ("deleted", "a")]);
+    let after = with_owners(&[("kept", "a"), ("contested", "a !b"), ("new", "b")]);
+
+    let mut storage = Memory::default();
+    let mut config_writer = RetainedConfigWriter::new(modules().0);
+    let config = config("");
+    config_writer.sync(&mut storage, &config, Some(&before)).await.unwrap();
+    let due = config_writer.sync(&mut storage, &config, Some(&after)).await.unwrap();
+
+    assert!(due.is_some(), "the write of the section is postponed");
+    assert!(restored(&storage).await.last_good.changes_since(&after).is_empty());
+}
+
 #[tokio::test]
 async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
     let (first, directory) = modules();

@@ -10,8 +10,8 @@ use tokio::{task::spawn_blocking, time::Instant};
 use super::{ConfigSource, Index, Section, Storage, objects, restore::read};
 use crate::archive::{self, Encoder, PART_BYTES, Part, next_write};
 
-/// With more outdated entries than this, the section is written at once, which bounds the size of the index.
-const MAX_OUTDATED: usize = 1_000;
+/// With more changed entries than this, the section is written at once, which bounds the size of the index.
+const MAX_POSTPONED: usize = 1_000;
 
 pub(crate) struct RetainedConfigWriter {
     modules: Arc<Modules>,
@@ -123,16 +123,17 @@ impl RetainedConfigWriter {
     ) -> Result<Option<Instant>, S::Error> {
         let started = Instant::now();
         if let Some(changes) = self.last_good.as_ref().map(|stored| last_good.changes_since(stored))
-            && (changes.is_empty() || started < self.next_write && changes.outdated.len() <= MAX_OUTDATED)
+            && (changes.is_empty() || started < self.next_write)
+            && changes.outdated.len() + changes.decided.len() <= MAX_POSTPONED
         {
             let due = (!changes.is_empty()).then_some(self.next_write);
-            if changes.outdated != storage.index().outdated {
-                storage
-                    .put_index(Index {
-                        outdated: changes.outdated,
-                        parts: storage.index().parts.clone(),
-                    })
-                    .await?;
+            let index = Index {
+                outdated: changes.outdated,
+                decided: changes.decided,
+                parts: storage.index().parts.clone(),
+            };
+            if index != *storage.index() {
+                storage.put_index(index).await?;
             }
             return Ok(due);
         }
@@ -207,6 +208,7 @@ async fn write<S: Storage>(storage: &mut S, sections: &[(Section, Vec<Part>)]) -
             .insert(*section, parts.iter().map(|part| part.digest).collect());
         if *section == Section::LastGood {
             index.outdated.clear();
+            index.decided.clear();
         }
     }
     if index != *storage.index() {
