@@ -330,3 +330,25 @@ cases:
     routes: [{rules: [{policy: chosen}]}]
     policies: [{targets: [Gateway/edge], basicAuthSecret: users}, {name: chosen, httpsRedirect: false}]
     requests: [{scheme: http, expect: 308}, {scheme: https, expect: 401}]
+
+  - name: redirect-follows-the-listeners-certificate
+    gateway: &unnamed {listeners: [{name: unnamed, protocol: HTTPS, port: 8444, tls: {certificateRefs: [{name: tls}]}}]}
+    secrets: {users: {auth: "alice:<apr1>"}}
+    routes: [{hostnames: [<host>, plain.<host>], rules: [{policy: password}]}]
+    policies: [{name: password, basicAuthSecret: users}]
+    requests:
+      - {scheme: http, expect: {status: 308, headers: {location: "https://<host>:8444/", www-authenticate: null}}}
+      - {scheme: https, port: 8444, expect: 401}
+      - {scheme: http, host: plain.<host>, expect: 401}
+
+  - name: redirect-covers-a-route-for-all-hosts
+    secrets: {users: {auth: "alice:<apr1>"}}
+    routes: [{hostnames: [], rules: [{policy: password}]}]
+    policies: [{name: password, basicAuthSecret: users}]
+    requests: [{scheme: http, expect: 308}, {scheme: https, expect: 401}]
+
+  - name: redirect-precedes-a-default-login
+    gateway: *unnamed
+    settings: {default_annotations: {haptic.rs/auth-url: "http://<auth>/"}}
+    routes: [{}]
+    requests: [{scheme: http, expect: 308}, {scheme: https, expect: 401}]

@@ -139,7 +139,7 @@ cases:
       - RouteConflict route-1
     requests:
       - {host: api.<host>, path: /v1, scheme: http, expect: {backend: app}}
-      - {host: api.<host>, path: /v1, scheme: https, expect: {backend: app, headers: {mock-certificate: <host>}}}
+      - {host: api.<host>, path: /v1, scheme: https, expect: {backend: app, headers: {mock-certificate: edge.test}}}
       - {host: api.<host>, path: /login, expect: *missing}
       - {host: a.own.<host>, path: /v1, expect: {backend: app}}
       - {host: free.<host>, scheme: https, expect: {backend: other, headers: {mock-certificate: "*.<host>"}}}

@@ -28,3 +28,16 @@ cases:
   - name: missing-ca
     objects: [*policy]
     requests: [{headers: *alice, expect: *unverified}]
+
+  - name: a-tcproute-reports-the-policy-that-it-lacks
+    gateway: {listeners: [{name: tcp, protocol: TCP, port: 8090}]}
+    routes: [{kind: TCPRoute, listener: tcp}]
+    policies: []
+    secrets: {ca: {ca.crt: <server_ca>}}
+    objects:
+      - <<: *policy
+        spec:
+          targetRefs: [{group: "", kind: Service, name: app}]
+          validation: {hostname: backend.test, caCertificateRefs: [{group: "", kind: Secret, name: ca}]}
+    findings: [UnsupportedValue does not apply to a TCPRoute]
+    requests: [{scheme: http, http2: false, port: 8090, expect: {backend: app}}]

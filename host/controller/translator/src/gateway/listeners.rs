@@ -1,6 +1,6 @@
 //! Programs the listeners of a Gateway or a ListenerSet, and emits what routes and statuses need to know of them.
 
-mod certificates;
+pub(crate) mod certificates;
 #[cfg(test)]
 mod tests;
 mod validation;

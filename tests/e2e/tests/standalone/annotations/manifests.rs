@@ -54,6 +54,9 @@ pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec
         if case.gateway.is_some() || case.ingresses.iter().any(|ingress| ingress.tls) {
             objects.push(tls_secret(stage, namespace, "tls", &source.host())?);
         }
+        if case.gateway.is_some() {
+            objects.push(tls_secret(stage, namespace, "edge-tls", "edge.test")?);
+        }
         if source.mentions("wildcard-tls") {
             objects.push(tls_secret(
                 stage,

@@ -209,7 +209,13 @@ async fn prepare<'a>(
         let proxy = match &case.gateway {
             Some(written) => {
                 let proxy = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
-                objects.push(gateways::gateway(&stage, &source.namespace, proxy.http, "tls", written));
+                objects.push(gateways::gateway(
+                    &stage,
+                    &source.namespace,
+                    proxy.http,
+                    "edge-tls",
+                    written,
+                ));
                 proxy
             }
             None if case.routes.is_empty() => ingress_proxy,

@@ -19,6 +19,9 @@ use crate::gateway::{
 const DEFAULT_CERTIFICATES: Collection<(String, u64, ListenerMode, u64), String> =
     Collection::new("gateway-default-certificates");
 
+/// The set of the names in the certificates of each HTTPS listener without a host name, by its ID.
+const CERTIFIED_NAMES: Collection<(String, String), bool> = Collection::new("_gateway-certified-names");
+
 /// The number of names that one entry of a crt-list can exclude.
 pub(crate) const MAX_EXCLUSIONS: usize = 100;
 
@@ -44,6 +47,18 @@ pub(crate) fn closest_certificates<'a>(pairs: &'a [KeyPair], name: &str) -> Vec<
         .map(pairs_with_name)
         .find(|found| !found.is_empty());
     found.unwrap_or_else(|| pairs.iter().take(1).collect())
+}
+
+/// Returns whether an HTTPS listener without a host name has a certificate for a name. For the empty name, which stands
+/// for all hosts, any certificate counts.
+pub(crate) fn has_certificate_for(translation: &mut Translation, listener: &str, name: &str) -> bool {
+    if name.is_empty() {
+        return CERTIFIED_NAMES.contains(translation, (listener,));
+    }
+
+    with_wildcards(name)
+        .take(2)
+        .any(|name| CERTIFIED_NAMES.contains(translation, (listener, name)))
 }
 
 // === impl KeyPair ===
@@ -107,6 +122,12 @@ impl ObjectListeners<'_> {
                     .unresolved
                     .get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
                 report.valid &= !loaded.is_empty();
+            }
+
+            if listener.mode() == ListenerMode::Https && listener.hostname.is_empty() {
+                for name in loaded.iter().flat_map(KeyPair::names) {
+                    CERTIFIED_NAMES.insert(translation, (&report.id, name));
+                }
             }
             if port.shared.is_some() {
                 publish_certificates(translation, self.id, &listener.hostname, &loaded);

@@ -1,6 +1,6 @@
 //! The references of a route to its backends. Routes share a backend if it has the same key.
 
-use crate::translation::{Collection, Query, Reason, Result, Translation, parse, to_text};
+use crate::translation::{Collection, Finding, Query, Reason, Result, Translation, parse, to_text};
 use route_model::text;
 use serde_json::Value;
 
@@ -72,6 +72,16 @@ pub(crate) fn suspect_backends(translation: &mut Translation) -> Result<&'static
     })
 }
 
+/// Gateway API does not define the policy for a TCPRoute, whose clients may use TLS themselves.
+fn report_unused_policy(translation: &mut Translation, namespace: &str, policy: &BackendTlsPolicy) {
+    let message = format!(
+        "BackendTLSPolicy {namespace}/{} does not apply to a TCPRoute, which passes the client's bytes unchanged",
+        policy.name
+    );
+    let hint = "use TLS in the client, or a TLSRoute on a listener that terminates TLS";
+    translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint).at("spec.rules"));
+}
+
 impl RouteScope<'_> {
     /// Requests the backend of a reference. Returns its name, and why it cannot serve requests.
     pub(crate) fn resolve(
@@ -85,8 +95,7 @@ impl RouteScope<'_> {
         let namespace = reference.namespace_or(&self.route.metadata.namespace);
         let service = &reference.name;
         let context = self.group.first().map(|attachment| &attachment.context);
-        let has_policy = context.is_some_and(|context| context.protocol != "tcp")
-            && !TLS_POLICIES.keys(translation, (namespace, service))?.is_empty();
+        let has_policy = context.is_some() && !TLS_POLICIES.keys(translation, (namespace, service))?.is_empty();
         let port_name = match self.route.check_backend_reference(translation, &reference, namespace) {
             Ok(name) => name,
             Err(problem) => return Ok((None, Some(problem))),
@@ -117,10 +126,18 @@ impl RouteScope<'_> {
         if !has_policy {
             return Ok((Some(name), None));
         }
+
+        let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port_name)?;
+        if context.protocol == "tcp" {
+            if let Some(policy) = policy.filter(|_| self.route.kind == "TCPRoute") {
+                report_unused_policy(translation, namespace, &policy);
+            }
+            return Ok((Some(name), None));
+        }
+
         for attachment in self.group {
             TLS_POLICY_USERS.insert(translation, (namespace, service, &attachment.gateway));
         }
-        let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port_name)?;
         if policy.is_some() {
             self.used.verified_backends.insert(name.clone());
         }

@@ -13,7 +13,7 @@ use crate::annotations::unenforced::UnenforcedKeys;
 use crate::gateway::{
     claims::HOST_CLAIMS,
     conditions::{ACCEPTED, Problem},
-    listeners::{PARENTS, ParentListener, RouteParent},
+    listeners::{PARENTS, ParentListener, RouteParent, certificates::has_certificate_for},
     objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},
     permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
@@ -304,7 +304,7 @@ pub(super) fn with_https_ports(translation: &mut Translation, attachments: &[Att
         .iter()
         .filter(|attachment| attachment.is_valid)
         .cloned()
-        .partition(Attachment::has_certificate);
+        .partition(|attachment| attachment.mode == ListenerMode::Https);
     let secure_hosts = secure.iter().map(|attachment| attachment.hosts.len()).sum();
     secure.sort_by_key(|attachment| attachment.port != 443);
 
@@ -317,7 +317,8 @@ pub(super) fn with_https_ports(translation: &mut Translation, attachments: &[Att
             let name = attachment.narrowest_name(host);
             let twin = secure
                 .iter()
-                .find(|twin| is_plain && twin.gateway == attachment.gateway && twin.serves(name));
+                .filter(|twin| is_plain && twin.gateway == attachment.gateway && twin.serves(name))
+                .find(|twin| twin.has_certificate() || has_certificate_for(translation, &twin.listener, name));
             by_port
                 .entry(twin.and_then(|twin| twin.port.as_u64()))
                 .or_default()
