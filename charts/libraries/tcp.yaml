@@ -56,6 +56,13 @@ spec:
         {% for name, entry in tcp_services | dictsort if not result_of(declare, name, entry) %}
           {% call backend("tcp-service:" ~ name, from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
         {% endfor %}
+        {# Validators get the number of a named port from this map. #}
+        {% for name, entry in tcp_services | dictsort if entry.service_port is string %}
+          {% set service = resources.services.get_single(entry.namespace, entry.service) %}
+          {% for port in (service | dig("spec", "ports") or []) if port | dig("name") == entry.service_port %}
+            {% do map_entry("haptic-tcp-ports.map", key=name, value=port | dig("port") | int | string) %}
+          {% endfor %}
+        {% endfor %}
     frontends/70-tcp:
       template: |
         {% from "log-macros" import log_connections %}

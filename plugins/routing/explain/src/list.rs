@@ -24,6 +24,8 @@ pub(crate) const PATH_MAPS: [&str; 4] = [
 pub(crate) const CLOSED_PATHS: &str = "maps/closed-paths.map";
 const PATTERNS: &str = "maps/path-regex-targets.map";
 pub(crate) const ROUTES: &str = "maps/routes.map";
+/// The numbers of the named ports of TCP services.
+const TCP_PORTS: &str = "maps/haptic-tcp-ports.map";
 const TLS_HOSTS: &str = "maps/tls-hosts.map";
 pub(crate) const ROUTE_MAPS: [&str; 8] = [
     PATH_MAPS[0],
@@ -78,13 +80,14 @@ pub(crate) fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
                 .as_str()
                 .map_or_else(|| services[name][field].to_string(), str::to_owned)
         };
+        let number = render.entry(TCP_PORTS, name).map(|entry| entry.value);
         routes.push(Route {
             backends: vec![Backend {
                 name: format!("tcp-service:{name}"),
                 namespace: text("namespace"),
                 service: text("service"),
                 port: text("service_port"),
-                port_number: text("service_port").parse().ok(),
+                port_number: number.unwrap_or_else(|| text("service_port")).parse().ok(),
                 ..Backend::default()
             }],
             listener: Some(Listener {

@@ -21,6 +21,10 @@ const DEPLOYMENT: &[&str] = &[
     "controller", "rbac", "metrics", "networkPolicies", "tests",
 ];
 
+/// The values below `haproxy` from which only the chart derives settings.
+const HAPROXY_SETTINGS: &[&str] = &["ports", "http3", "tracing", "tcpServices"];
+const PLUGIN_FIELDS: &[&str] = &["enabled", "spec", "validators"];
+
 /// The objects that the chart would create from a values file.
 pub(super) struct ChartObjects {
     pub(super) configuration: Value,
@@ -52,20 +56,51 @@ pub(super) fn objects(values: &Value) -> ChartObjects {
     }
 }
 
-/// Returns the keys that would change the configuration in a cluster, and the unknown ones.
-pub(super) fn ignored_keys(values: &Value) -> impl Iterator<Item = &String> {
-    let is_ignored = |(key, value): &(&String, &Value)| {
-        !READ.contains(&key.as_str())
-            && !DEPLOYMENT.contains(&key.as_str())
-            && value["enabled"] != false
-            && value["create"] != false
-    };
-    values
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(is_ignored)
-        .map(|(key, _)| key)
+/// Returns the paths of the values that would change the configuration in a cluster, and of the unknown ones.
+pub(super) fn ignored_keys(values: &Value) -> Vec<String> {
+    let mut ignored = Vec::new();
+    for (key, value) in fields(values) {
+        if !READ.contains(&key.as_str()) && !DEPLOYMENT.contains(&key.as_str()) && !is_switched_off(key, value) {
+            ignored.push(key.clone());
+        }
+    }
+
+    for (key, value) in fields(&values["haproxy"]) {
+        let is_unused = *value == json!({}) || is_switched_off(key, value) || *value == json!({ "http": 0 });
+        if HAPROXY_SETTINGS.contains(&key.as_str()) && !is_unused {
+            ignored.push(format!("haproxy.{key}"));
+        }
+    }
+
+    for (name, plugin) in fields(&values["plugins"]) {
+        let is_rule_plugin = name == route_rules::PLUGIN && !values["routeRules"].is_null();
+        if !plugin["enabled"].is_boolean() && !is_rule_plugin {
+            ignored.push(format!("plugins.{name}"));
+            continue;
+        }
+        for (key, _) in fields(plugin) {
+            if !PLUGIN_FIELDS.contains(&key.as_str()) || (is_rule_plugin && key == "validators") {
+                ignored.push(format!("plugins.{name}.{key}"));
+            }
+        }
+        if is_rule_plugin {
+            let replaced = fields(&plugin["spec"]).filter(|(key, _)| *key != "limits");
+            ignored.extend(replaced.map(|(key, _)| format!("plugins.{name}.spec.{key}")));
+        }
+    }
+    ignored
+}
+
+fn is_switched_off(key: &str, value: &Value) -> bool {
+    match key {
+        "gateway" | "http3" => value["enabled"] == false,
+        "ingressClass" => value["create"] == false,
+        _ => false,
+    }
+}
+
+fn fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
 }
 
 fn object(kind: &str, name: &str, spec: &Value) -> Value {
@@ -134,4 +169,49 @@ fn add_ports(spec: &mut Value, haproxy: &Value) {
     let port =
         |entry: &Value| json!({ "port": entry["port"], "protocol": entry["protocol"].as_str().unwrap_or("TCP") });
     spec["haproxyPod"]["ports"] = extra_ports.values().map(port).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_value_without_an_effect_is_named() {
+        let off = json!({ "enabled": false });
+        let rules = json!({ "rules": [] });
+        for (values, expected) in [
+            (
+                json!({ "rbac": {}, "gateway": off, "ingressClass": { "create": false } }),
+                &[][..],
+            ),
+            (
+                json!({ "haproxy": { "ports": { "http": 0 }, "replicas": 3, "http3": off } }),
+                &[],
+            ),
+            (
+                json!({ "gatway": off, "gateway": { "enabled": true } }),
+                &["gateway", "gatway"],
+            ),
+            (
+                json!({ "haproxy": { "ports": { "http": 80 }, "tcpServices": { "a": {} } } }),
+                &["haproxy.ports", "haproxy.tcpServices"],
+            ),
+            (
+                json!({ "plugins": { "maps": off, "policy": { "spec": {} } } }),
+                &["plugins.policy"],
+            ),
+            (
+                json!({ "plugins": { "maps": { "enabled": true, "validator": [] } } }),
+                &["plugins.maps.validator"],
+            ),
+            (
+                json!({ "routeRules": rules, "plugins": { "route-rules": { "spec": { "limits": {}, "config": {} } } } }),
+                &["plugins.route-rules.spec.config"],
+            ),
+        ] {
+            let mut ignored = ignored_keys(&values);
+            ignored.sort();
+            assert_eq!(ignored, expected, "{values}");
+        }
+    }
 }

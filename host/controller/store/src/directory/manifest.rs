@@ -139,7 +139,7 @@ impl Reader<'_> {
     fn read_values(&mut self, values: &Value, start: Position) -> Value {
         for key in chart_values::ignored_keys(values) {
             let message = format!("the value `{key}` has no effect without Helm");
-            let hint = "correct its name, set it below `config`, or validate the output of `helm template`";
+            let hint = "correct its name, give a plugin `enabled: true`, set it below `config`, or validate the output of `helm template`";
             self.report(
                 Finding::warning(FindingCode::InvalidManifest, message).hint(hint),
                 start,

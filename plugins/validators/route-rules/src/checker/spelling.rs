@@ -66,7 +66,8 @@ fn is_typo(text: &str, known: &str) -> bool {
         .zip(&known)
         .take_while(|(left, right)| left == right)
         .count();
-    let (text, known) = (&text[start..], &known[start..]);
+    let text = &text[start..];
+    let known = &known[start..];
     let ends = text.iter().rev().zip(known.iter().rev());
     let end = ends.take_while(|(left, right)| left == right).count();
 

@@ -222,3 +222,18 @@ fn the_facts_for_the_list_change_no_other_file() {
         }
     }
 }
+
+#[test]
+fn a_tcp_service_has_the_number_of_its_named_port() {
+    let libraries = ["ingress", "tcp"].map(|name| json!({ "name": name, "bundled": true }));
+    let service = json!({ "port": 5432, "namespace": "shop", "service": "web", "service_port": "http" });
+    let settings = json!({ "tcp_services": { "web": service } });
+    let installation = Installation::with_rule(
+        &Fixture(json!({ "libraryRefs": libraries, "extraContext": settings })),
+        Rule::LOGIN,
+    );
+
+    let list = installation.list_with(&RouteLister::new(&LOADER, RouteListOptions::default()));
+    let route: Value = serde_json::from_str(&list).unwrap();
+    assert_eq!(route["backends"][0]["portNumber"], 80, "{route}");
+}

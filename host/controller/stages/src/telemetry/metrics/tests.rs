@@ -200,6 +200,33 @@ async fn counts_object_with_two_errors_once() {
 }
 
 #[tokio::test]
+async fn counts_the_violations_of_the_newest_render_by_rule_and_namespace() {
+    let violation = |name: &str, finding: Finding| Finding {
+        rule: Some("login".into()),
+        ..finding.about(Some(ObjectRef {
+            kind: "Ingress".into(),
+            namespace: "shop".into(),
+            name: name.into(),
+        }))
+    };
+    let tolerated = Finding {
+        detail: Some(haptic_model::detail::TOLERATED.into()),
+        ..Finding::warning(FindingCode::RefusedByValidator, "open")
+    };
+    let mut first = test_render(1, "a", trigger());
+    first.output.findings = vec![
+        violation("old", tolerated.clone()),
+        violation("older", tolerated),
+        violation("new", Finding::error(FindingCode::RefusedByValidator, "open")),
+    ];
+
+    let text = Fixture::new().after([rendered(&Arc::new(first))]).await;
+    let series = "haptic_rule_violations{rule=\"login\",namespace=\"shop\",outcome=";
+    assert_line(&text, &format!("{series}\"tolerated\"}} 2"));
+    assert_line(&text, &format!("{series}\"skipped\"}} 1"));
+}
+
+#[tokio::test]
 async fn counts_failures_by_phase_and_condition_reason() {
     let fixture = Fixture::new();
     let correlation = fixture.bus.correlate();

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::with_defaults;
 
-const PLUGIN: &str = "route-rules";
+pub(super) const PLUGIN: &str = "route-rules";
 
 /// Adds the plugin to the value `plugins`. Unknown fields become its config, which it then rejects.
 pub(super) fn add_plugin(route_rules: &Value, plugins: &mut Map<String, Value>, spec: &mut Value) {
