@@ -1,4 +1,4 @@
-// haptic-cluster runs a real Kubernetes cluster on one machine without a container engine, for haptic's tests. See
+// haptic-cluster runs a real Kubernetes cluster on one machine, in namespaces of its own, for haptic's tests. See
 // docs/development/testing.md#the-test-cluster.
 package main
 
@@ -11,12 +11,14 @@ import (
 	"haptic.rs/cluster/command"
 	"haptic.rs/cluster/component"
 	"haptic.rs/cluster/demo"
+	"haptic.rs/cluster/node"
 	"haptic.rs/cluster/supervisor"
 )
 
 const usage = `usage:
   haptic-cluster up --dir DIR [--images FILE.json] [--nodes N]             start a cluster
-                    [--load-balancers] [--detach]
+                    [--load-balancers] [--ipv6] [--kubelet-defaults]
+                    [--network-policies] [--memory-limits] [--detach]
   haptic-cluster down --dir DIR                                            stop a detached cluster
   haptic-cluster ctl --dir DIR COMMAND                                     control a running cluster
   haptic-cluster kubectl ARGS…                                             run the matching kubectl
@@ -49,6 +51,9 @@ func run(args []string) int {
 		return demo.Run()
 	case name == "component" && len(rest) > 0:
 		return component.Run(rest[0], rest[1:])
+	case name == "node" && len(rest) == 1:
+		fmt.Fprintln(os.Stderr, node.Hold(rest[0]))
+		return 1
 	case name == "inside" && len(rest) == 1:
 		var cfg supervisor.Config
 		if err := json.Unmarshal([]byte(rest[0]), &cfg); err != nil {

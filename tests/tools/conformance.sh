@@ -8,7 +8,7 @@ USAGE='usage: conformance.sh COMMAND
   run [TEST...] [--FLAG...]    start a temporary cluster, install the chart, run the tests and stop the cluster
 
   up [HELM_FLAG...]            start a cluster that stays up, and install the chart and the CRDs
-  upgrade [HELM_FLAG...]       deploy the current chart and binary to it
+  upgrade [HELM_FLAG...]       deploy the current chart and the images of "make cluster-images" to it
   test [TEST...] [--FLAG...]   run tests in it; a FLAG is passed to the suite
   logs [controller|haproxy]    print the logs of those pods
   config                       print the haproxy.cfg of one pod
@@ -19,14 +19,12 @@ Without a TEST, all tests run.
 
 environment:
   HAPROXY_VERSION          default 3.4
-  HAPTIC_BIN               default: the debug build
   HAPTIC_CONFORMANCE_DIR   the directory of the cluster that stays up'
 
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 cache=${HAPTIC_CACHE:-$HOME/.cache/haptic}
 tools=${HAPTIC_REGISTRY_TOOLS_DIR:-$cache/go/bin}
-haproxies=${HAPTIC_HAPROXY_DIR:-$cache/haproxy/bin}
-haptic=${HAPTIC_BIN:-${CARGO_TARGET_DIR:-$repository/target}/debug/haptic}
+layout=$cache/cluster-images/images
 chart=$repository/charts/haptic
 suite=$tools/gateway-conformance
 # Pods run as unprivileged users, which cannot enter root's home directory.
@@ -49,20 +47,15 @@ need_cluster() { [ -S "$dir/control.sock" ] || fail "no cluster is running in $d
 
 # Prints the image table. The suite's CoreDNS only has to be ready, because the UDP tests do not run.
 images() {
-  local version home every='"/haptic": "'$dir/haptic'"'
+  local version release
+  release=$(sed -n 's/^version: //p' "$chart/Chart.yaml")
   local backend='"entrypoint": ["/echo-basic"], "user": 65532, "binds": {"/echo-basic": "'$suite/echo-basic'"}'
   echo '{'
-  for version in 3.0 3.2 3.4; do
-    # The binary finds its libraries by this absolute path.
-    home=$(dirname "$(realpath "$haproxies/haproxy-$version")")
-    every+=', "/opt/haproxy/'$version'": "'$home'", "'$home'": "'$home'"'
-    cat <<JSON
-"haptic-haproxy:$version": {"entrypoint": ["/haptic"], "user": 65532, "env": {"PATH": "/opt/haproxy:/usr/bin:/bin"},
-  "binds": {"/haptic": "$dir/haptic", "/opt/haproxy": "$home", "$home": "$home"}},
-JSON
+  for version in 3.2 3.4; do
+    printf '"haptic-haproxy:%s": {"layout": "%s", "reference": "haptic-haproxy:%s"},\n' "$version" "$layout" "$release-$version"
   done
   cat <<JSON
-"haptic": {"entrypoint": ["/haptic"], "user": 65532, "binds": {$every}},
+"haptic": {"layout": "$layout", "reference": "haptic:$release"},
 "gateway-conformance": {"entrypoint": ["/suite"], "binds": {"/suite": "$suite/suite"}},
 "registry.k8s.io/gateway-api/conformance/echo-basic": {$backend, "env": {"GOMAXPROCS": "1"}},
 "registry.k8s.io/coredns/coredns": {$backend, "env": {"GOMAXPROCS": "1", "UDP_ECHO_SERVER": "1"}}
@@ -70,24 +63,16 @@ JSON
 JSON
 }
 
-# Gives the images their own link to the binary, so that a rebuild changes nothing before the next upgrade.
-link_binary() {
-  [ -x "$haptic" ] || fail "$haptic is missing: run make build-debug, or set HAPTIC_BIN"
-  rm -f "$dir/haptic"
-  ln -L "$haptic" "$dir/haptic" 2>/dev/null || cp -p "$haptic" "$dir/haptic"
-}
-
 up() {
   local file
-  for file in "$tools/haptic-cluster" "$suite/suite" "$haproxies"/haproxy-{3.0,3.2,3.4}; do
-    [ -x "$file" ] || fail "$file is missing: run make haproxies cluster-tools helm-tools conformance-tools"
+  for file in "$tools/haptic-cluster" "$suite/suite" "$layout/index.json"; do
+    [ -e "$file" ] || fail "$file is missing: run make cluster-tools helm-tools conformance-tools cluster-images"
   done
   if "$tools/haptic-cluster" ctl --dir "$dir" components &>/dev/null; then
     fail "a cluster is already running in $dir: run $0 upgrade, or $0 down"
   fi
   mkdir -p "$dir"
   rm -f "$dir/haproxy-version"
-  link_binary
   images >"$dir/images.json"
   say "starting the cluster in $dir"
   "$tools/haptic-cluster" up --dir "$dir" --images "$dir/images.json" --load-balancers --detach >"$dir/cluster.json"
@@ -106,18 +91,18 @@ up() {
 
 # === The release ===
 
-binary_stamp() { stat -c %s-%Y "$dir/haptic"; }
+binary_stamp() { stat -c %Y "$layout/index.json"; }
 
 # Installs or upgrades the chart. The pods restart if the binary has changed.
 deploy() {
   local binary version=${HAPROXY_VERSION:-$(cat "$dir/haproxy-version" 2>/dev/null || echo 3.4)}
-  [ -x "$haproxies/haproxy-$version" ] || fail "HAProxy $version is not installed: set HAPROXY_VERSION to 3.2 or 3.4"
+  [[ $version == 3.[24] ]] || fail "no image has HAProxy $version: set HAPROXY_VERSION to 3.2 or 3.4"
   echo "$version" >"$dir/haproxy-version"
   binary=$(binary_stamp)
   cat >"$dir/values.yaml" <<YAML
 gateway: {enabled: true, service: {aliases: true}}
-controller: {replicas: 1, haproxyVersions: ["$version"], podLabels: {binary: "$binary"}}
-haproxy: {version: "$version", image: {tag: "$version"}, podLabels: {binary: "$binary"}}
+controller: {replicas: 1, haproxyVersions: ["$version"], image: {pullPolicy: Always}, podLabels: {binary: "$binary"}}
+haproxy: {version: "$version", image: {tag: "$version", pullPolicy: Always}, podLabels: {binary: "$binary"}}
 YAML
   helm upgrade --install haptic "$chart" --values "$dir/values.yaml" "$@" >/dev/null
 }
@@ -137,7 +122,6 @@ await_release() {
 }
 
 upgrade() {
-  link_binary
   deploy "$@"
   # A controller with the previous binary would validate the configuration with its own libraries.
   kubectl -n haptic delete replicasets --cascade=foreground \

@@ -23,6 +23,7 @@ LAYERS = [
     "test-proxy",
     "test-cluster",
     "test-tools",
+    "test-addons",
     "test-images",
     "test-install",
     "test-logins",

@@ -7,6 +7,15 @@ SELECTION = $(strip $(FILTER:%=--filter %) $(SUITES))
 # One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
 GATEWAY_SAMPLE := GatewayStaticAddresses GRPCExactMethodMatching HTTPRouteSimpleSameNamespace TCPRouteReferenceGrant \
   TLSRouteSimpleSameNamespace
+# Of `make test-cluster`, only the conformance sample and the quick start run the images of `make images`.
+NEEDS_IMAGES = $(if $(FILTER),$(findstring quick,$(FILTER)),all)
+CLUSTER_IMAGES := $(HAPTIC_CACHE)/cluster-images
+
+.PHONY: cluster-images
+cluster-images: build-tests ## Build the images of `make images` with the debug binary, for the test cluster
+	@if [ ! $(CLUSTER_IMAGES)/images/index.json -nt $(DEBUG) ]; then \
+	  mkdir -p $(CLUSTER_IMAGES) && strip -o $(CLUSTER_IMAGES)/haptic $(DEBUG) && \
+	  $(MAKE) images BINARY=$(CLUSTER_IMAGES)/haptic OUT=$(CLUSTER_IMAGES); fi
 
 .PHONY: build-tests
 build-tests: toolchain announce-test plugins guests
@@ -30,8 +39,8 @@ test-proxy: $(call programs,test-proxy) build-tests ## Run the other tests with 
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-cluster
-test-cluster: $(call programs,test-cluster) build-tests ## Run the tests in a cluster and those of the charts (needs root)
-	$(if $(SELECTION),,HAPTIC_BIN=$(DEBUG) tests/tools/conformance.sh run $(GATEWAY_SAMPLE))
+test-cluster: $(call programs,test-cluster) build-tests $(if $(NEEDS_IMAGES),cluster-images) ## Run the tests in a cluster and those of the charts (needs root)
+	$(if $(SELECTION),,tests/tools/conformance.sh run $(GATEWAY_SAMPLE))
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-tools
@@ -51,7 +60,7 @@ test-long: ## Run every test, on every HAProxy version and at full length (needs
 	@echo "the seed of this run is HAPTIC_SEED=$(HAPTIC_SEED)"
 	HAPTIC_LONG_TESTS=1 $(MAKE) test test-proxy test-cluster test-tools
 	$(CARGO) test --doc
-	$(MAKE) test-soak test-cluster-tool test-recipes test-applications test-logins test-upgrade test-install test-images
+	$(MAKE) test-soak test-cluster-tool test-recipes test-addons test-applications test-logins test-upgrade test-install test-images
 
 # Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
 .PHONY: test-soak
@@ -61,6 +70,10 @@ test-soak: $(call programs,cluster) build-tests ## Change routes under load for 
 .PHONY: test-recipes
 test-recipes: $(call programs,test-recipes) build-tests ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
 	RECIPES="$(RECIPES)" $(RUN_TESTS) --show-output --layer $@ $(if $(RECIPES),--filter recipes::) $(SELECTION)
+
+.PHONY: test-addons
+test-addons: $(call programs,test-addons) build-tests ## Install haptic with Flux, and enforce its NetworkPolicies with kube-router (needs root)
+	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-applications
 test-applications: test-tools-prerequisites test-images-prerequisites haproxies registry-tools browser build-tests ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
@@ -75,11 +88,11 @@ test-cluster-tool: cluster-prerequisites ## Run the Go tests of the test cluster
 	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
 
 .PHONY: test-upgrade
-test-upgrade: $(call programs,test-upgrade) build-tests ## Upgrade from the previous release under load, and roll back (needs root)
+test-upgrade: $(call programs,test-upgrade) cluster-images ## Upgrade from the previous release under load, and roll back (needs root)
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-images
-test-images: $(call programs,test-images) build-tests ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
+test-images: $(call programs,test-images) build-tests ## Build a release with a test key, verify it, and run it in the cluster and in qemu-user (needs root)
 	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
 	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
 	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
@@ -89,8 +102,8 @@ test-images: $(call programs,test-images) build-tests ## Build a release with a 
 
 HAPROXY_VERSION ?= 3.4
 .PHONY: conformance
-conformance: cluster-prerequisites haproxies cluster-tools helm-tools conformance-tools build-tests ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
-	HAPTIC_BIN=$(DEBUG) HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
+conformance: cluster-prerequisites haproxies cluster-tools helm-tools conformance-tools cluster-images ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
+	HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
 
 .PHONY: test-install
 test-install: $(call programs,test-install) build-tests ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible

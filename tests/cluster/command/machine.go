@@ -8,15 +8,20 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
-	"haptic.rs/cluster/container"
 	"haptic.rs/cluster/supervisor"
 )
 
-// neededPrograms are the programs that kube-proxy runs.
-var neededPrograms = []string{"nft", "conntrack"}
+// neededPrograms are the programs of the system that the nodes run.
+var neededPrograms = []string{"nft", "conntrack", "crun", "ip", "nsenter"}
+
+// installedPrograms are those that tests/tools/install/cluster.sh puts beside haptic-cluster.
+var installedPrograms = []string{
+	"haptic-pod", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "containerd", "ptp",
+}
 
 // checkMachine returns an error that suggests a fix if this machine cannot run a cluster.
 func checkMachine() error {
@@ -30,12 +35,13 @@ func checkMachine() error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("kube-proxy needs %s, not found in PATH: install the packages nftables and conntrack (tests/tools/install/cluster.sh does)", strings.Join(missing, " and "))
+		return fmt.Errorf("the nodes need %s, not found in PATH: run `make cluster-tools` as root", strings.Join(missing, " and "))
 	}
-	err := container.OnOwnThread(func() error {
-		return unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWPID)
-	})
-	if err != nil {
+	probe := exec.Command("true")
+	probe.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWPID,
+	}
+	if err := probe.Run(); err != nil {
 		return fmt.Errorf("cannot create namespaces (%w): run on a machine or in a container that has CAP_SYS_ADMIN", err)
 	}
 	return nil
@@ -45,7 +51,7 @@ func checkPrograms(cfg supervisor.Config) error {
 	if runtime.GOOS != "linux" {
 		return fmt.Errorf("the cluster requires Linux, not %s", runtime.GOOS)
 	}
-	for _, name := range []string{"haptic-pod", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy"} {
+	for _, name := range installedPrograms {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(cfg.Program), name)); err != nil {
 			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run tests/tools/install/cluster.sh (%w)", name, err)
 		}

@@ -23,6 +23,7 @@ import (
 	"haptic.rs/cluster/control"
 	"haptic.rs/cluster/image"
 	"haptic.rs/cluster/network"
+	"haptic.rs/cluster/runtime"
 	"haptic.rs/cluster/supervisor"
 )
 
@@ -37,14 +38,18 @@ const maxSocketPath = 107
 
 // clusterFiles are the entries that a cluster creates in its directory. They are removed before each start.
 var clusterFiles = []string{
-	"Corefile", "audit-policy.yaml", "control.sock", "etcd", "inside.kubeconfig", "kubeconfig", "logs", "pid", "pki", "pods", "run", "volumes",
+	"Corefile", "audit-policy.yaml", "control.sock", "etcd", "inside.kubeconfig", "kubeconfig", "logs", "nodes", "pid", "pki", "pods", "run",
 }
 
 type upFlags struct {
-	dir, images   string
-	nodes         int
-	loadBalancers bool
-	detach        bool
+	dir, images     string
+	nodes           int
+	loadBalancers   bool
+	ipv6            bool
+	kubeletDefaults bool
+	networkPolicies bool
+	memoryLimits    bool
+	detach          bool
 }
 
 // Up starts a cluster and blocks until it stops or, with --detach, until it is ready.
@@ -52,9 +57,13 @@ func Up(args []string) int {
 	var f upFlags
 	flags := flag.NewFlagSet("up", flag.ContinueOnError)
 	flags.StringVar(&f.dir, "dir", "", "cluster directory (required)")
-	flags.StringVar(&f.images, "images", "", "JSON file that maps image names to programs")
+	flags.StringVar(&f.images, "images", "", "JSON file that maps image names to OCI layouts or programs")
 	flags.IntVar(&f.nodes, "nodes", 1, "number of nodes")
-	flags.BoolVar(&f.loadBalancers, "load-balancers", false, "give LoadBalancer Services an address from "+network.LoadBalancerRange)
+	flags.BoolVar(&f.loadBalancers, "load-balancers", false, "give LoadBalancer Services an address")
+	flags.BoolVar(&f.ipv6, "ipv6", false, "use IPv6 only")
+	flags.BoolVar(&f.kubeletDefaults, "kubelet-defaults", false, "update volumes and restart containers as slowly as a default kubelet")
+	flags.BoolVar(&f.networkPolicies, "network-policies", false, "enforce NetworkPolicies with kube-router")
+	flags.BoolVar(&f.memoryLimits, "memory-limits", false, "enforce memory limits in a cgroup of the cluster's own")
 	flags.BoolVar(&f.detach, "detach", false, "leave the cluster running once it is ready")
 	if err := flags.Parse(args); err != nil {
 		return exitCannotRun
@@ -75,6 +84,13 @@ func Up(args []string) int {
 	}
 	if f.detach {
 		return upDetached(cfg, args)
+	}
+
+	if f.memoryLimits {
+		if cfg.Cgroup, err = runtime.CreateCgroup(); err != nil {
+			return cannotRun(fmt.Errorf("create a cgroup: %w", err))
+		}
+		defer runtime.RemoveCgroup(cfg.Cgroup)
 	}
 	return upForeground(cfg)
 }
@@ -102,7 +118,8 @@ func (f upFlags) config() (supervisor.Config, error) {
 	}
 	cfg = supervisor.Config{
 		Dir: dir, Nodes: f.nodes, Program: program, Pod: filepath.Join(filepath.Dir(program), "haptic-pod"),
-		Assets: os.Getenv("KUBEBUILDER_ASSETS"), LoadBalancers: f.loadBalancers,
+		Assets: os.Getenv("KUBEBUILDER_ASSETS"), LoadBalancers: f.loadBalancers, IPv6: f.ipv6,
+		KubeletDefaults: f.kubeletDefaults, NetworkPolicies: f.networkPolicies,
 	}
 	if socket := control.Socket(dir); len(socket) > maxSocketPath {
 		return cfg, fmt.Errorf("socket path %s exceeds the limit of %d characters: choose a shorter --dir", socket, maxSocketPath)

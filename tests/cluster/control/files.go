@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 
 	"k8s.io/client-go/tools/clientcmd"
@@ -43,14 +44,15 @@ rules:
 `
 
 func (p *Plane) writeFiles() error {
-	server := fmt.Sprintf("https://127.0.0.1:%d", APIServerPort)
+	address := p.cfg.Addresses.Node(0)
+	server := "https://" + netip.AddrPortFrom(address, APIServerPort).String()
 	if err := p.WriteKubeconfig(p.Kubeconfig(), server); err != nil {
 		return err
 	}
 	if err := os.WriteFile(p.path("audit-policy.yaml"), []byte(auditPolicy), 0o644); err != nil {
 		return fmt.Errorf("write the audit policy: %w", err)
 	}
-	content := fmt.Sprintf(corefile, network.ClusterDomain, network.Gateway, p.Kubeconfig())
+	content := fmt.Sprintf(corefile, network.ClusterDomain, address, p.Kubeconfig())
 	if err := os.WriteFile(p.path("Corefile"), []byte(content), 0o644); err != nil {
 		return fmt.Errorf("write the Corefile: %w", err)
 	}

@@ -3,8 +3,8 @@ package control
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -40,14 +40,14 @@ func (p *Plane) restart(ctx context.Context, process *Process) error {
 	if startedAt == 0 || time.Since(time.Unix(0, startedAt)) < longOutage {
 		return nil
 	}
-	for _, name := range []string{"kube-controller-manager", "kube-scheduler", "kube-proxy"} {
-		client := p.byName[name]
-		if client.Pid() == 0 {
+	// A kubelet keeps running, because a restart would make its pods unready.
+	for _, client := range p.processes {
+		if client == process || !strings.HasPrefix(client.Name, "kube-") || client.Pid() == 0 {
 			continue
 		}
 		client.Stop(ctx, syscall.SIGKILL)
-		if name == "kube-proxy" {
-			if err := deleteEmptyEndpointChains(ctx); err != nil {
+		if strings.HasPrefix(client.Name, "kube-proxy") {
+			if err := deleteEmptyEndpointChains(client, p.cfg.Addresses.Family()); err != nil {
 				return err
 			}
 		}
@@ -61,13 +61,13 @@ func (p *Plane) restart(ctx context.Context, process *Process) error {
 
 // deleteEmptyEndpointChains deletes the chains that kube-proxy has flushed but not yet deleted. After a restart, version
 // 1.34 would take such a chain for a complete one, and its endpoint would be unreachable when it returns.
-func deleteEmptyEndpointChains(ctx context.Context) error {
-	rules, err := exec.CommandContext(ctx, "nft", "list", "table", "ip", "kube-proxy").Output()
+func deleteEmptyEndpointChains(proxy *Process, family string) error {
+	rules, err := proxy.inside("nft", "list", "table", family, "kube-proxy").Output()
 	if err != nil {
 		return fmt.Errorf("list the rules of kube-proxy: %w", err)
 	}
 	for _, match := range emptyEndpointChain.FindAllStringSubmatch(string(rules), -1) {
-		if output, err := exec.CommandContext(ctx, "nft", "delete", "chain", "ip", "kube-proxy", match[1]).CombinedOutput(); err != nil {
+		if output, err := proxy.inside("nft", "delete", "chain", family, "kube-proxy", match[1]).CombinedOutput(); err != nil {
 			return fmt.Errorf("delete the chain %s: %w: %s", match[1], err, output)
 		}
 	}

@@ -1,5 +1,5 @@
 // Package control runs the control plane. It creates the certificates and runs etcd, the API server, the controller
-// manager, the scheduler, kube-proxy and CoreDNS as processes that can be stopped and restarted individually.
+// manager, the scheduler and CoreDNS as processes that can be stopped and restarted individually.
 package control
 
 import (
@@ -31,7 +31,7 @@ type PKI struct {
 const lifetime = 10 * 365 * 24 * time.Hour
 
 // NewPKI generates all certificates and keys for a cluster with the given nodes.
-func NewPKI(dir string, nodes map[string]string) (*PKI, error) {
+func NewPKI(dir string, ranges network.Addresses, nodes []string) (*PKI, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the certificate directory: %w", err)
 	}
@@ -40,7 +40,7 @@ func NewPKI(dir string, nodes map[string]string) (*PKI, error) {
 		return nil, fmt.Errorf("create the CA: %w", err)
 	}
 	names := []string{"localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + network.ClusterDomain}
-	addresses := []string{"127.0.0.1", "::1", network.Gateway, network.FirstService}
+	addresses := []string{"127.0.0.1", "::1", ranges.Node(0).String(), ranges.APIService().String()}
 	if err := p.issue("apiserver", pkix.Name{CommonName: "kube-apiserver"}, names, addresses); err != nil {
 		return nil, err
 	}
@@ -50,9 +50,9 @@ func NewPKI(dir string, nodes map[string]string) (*PKI, error) {
 			return nil, err
 		}
 	}
-	for node, address := range nodes {
+	for number, node := range nodes {
 		subject := pkix.Name{CommonName: "system:node:" + node, Organization: []string{"system:nodes"}}
-		if err := p.issue(node, subject, []string{node}, []string{address}); err != nil {
+		if err := p.issue(node, subject, []string{node}, []string{ranges.Node(number).String()}); err != nil {
 			return nil, err
 		}
 	}

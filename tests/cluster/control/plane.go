@@ -30,10 +30,9 @@ type Config struct {
 	// Program is the path of this binary, which contains CoreDNS. etcd and the Kubernetes programs are beside it.
 	Program string
 	// Assets is an optional directory with etcd and kube-apiserver binaries that replace the installed ones.
-	Assets string
-	// Node is the node name that kube-proxy uses.
-	Node string
-	PKI  *PKI
+	Assets    string
+	Addresses network.Addresses
+	PKI       *PKI
 	// Log prints one line of progress for the user.
 	Log func(string)
 }
@@ -65,15 +64,18 @@ func New(cfg Config) (*Plane, error) {
 		{"kube-apiserver", p.apiServerFlags()},
 		{"kube-controller-manager", p.controllerManagerFlags()},
 		{"kube-scheduler", p.schedulerFlags()},
-		{"kube-proxy", p.proxyFlags()},
 		{"coredns", []string{"-conf", p.path("Corefile")}},
 	} {
-		command := append(p.binary(component.name), component.args...)
-		process := NewProcess(component.name, command, logs, cfg.Log)
-		p.processes = append(p.processes, process)
-		p.byName[component.name] = process
+		p.Add(component.name, nil, append(p.binary(component.name), component.args...))
 	}
 	return p, nil
+}
+
+// Add adds a component that StartClients starts. The command `enter` runs its arguments in the component's namespaces.
+func (p *Plane) Add(name string, enter, command []string) {
+	process := &Process{Name: name, enter: enter, command: command, logs: p.path("logs"), logLine: p.cfg.Log}
+	p.processes = append(p.processes, process)
+	p.byName[name] = process
 }
 
 // Process finds a component by name. The `kube-` prefix is optional.
@@ -93,19 +95,22 @@ func (p *Plane) Process(name string) (*Process, error) {
 // Kubeconfig returns the path of the kubeconfig for clients inside the cluster network.
 func (p *Plane) Kubeconfig() string { return p.path("inside.kubeconfig") }
 
-// StartServers starts etcd and the API server, and waits until the API server is ready.
+// StartServers starts containerd, etcd and the API server, and waits until the API server is ready.
 func (p *Plane) StartServers(ctx context.Context) error {
-	for _, name := range []string{"etcd", "kube-apiserver"} {
-		if err := p.byName[name].Start(); err != nil {
+	for _, process := range p.processes {
+		if process.Name != "etcd" && process.Name != apiServer && !strings.HasPrefix(process.Name, "containerd") {
+			continue
+		}
+		if err := process.Start(); err != nil {
 			return err
 		}
 	}
 	return p.WaitReady(ctx)
 }
 
-// StartClients starts the components that depend on the API server.
+// StartClients starts the other components.
 func (p *Plane) StartClients() error {
-	for _, process := range p.processes[2:] {
+	for _, process := range p.processes {
 		if err := process.Start(); err != nil {
 			return err
 		}
@@ -170,9 +175,11 @@ func (p *Plane) etcdFlags() []string {
 
 func (p *Plane) apiServerFlags() []string {
 	pki := p.cfg.PKI
+	addresses := p.cfg.Addresses
 	return []string{
-		"--etcd-servers=" + etcdClient, "--bind-address=0.0.0.0", "--advertise-address=" + network.Gateway,
-		fmt.Sprintf("--secure-port=%d", APIServerPort), "--service-cluster-ip-range=" + network.ServiceRange,
+		"--etcd-servers=" + etcdClient, "--bind-address=" + addresses.Everything().Addr().String(),
+		"--advertise-address=" + addresses.Node(0).String(),
+		fmt.Sprintf("--secure-port=%d", APIServerPort), "--service-cluster-ip-range=" + addresses.Services.String(),
 		"--authorization-mode=RBAC", "--allow-privileged=true", "--enable-aggregator-routing=true",
 		"--tls-cert-file=" + pki.Certificate("apiserver"), "--tls-private-key-file=" + pki.Key("apiserver"),
 		"--client-ca-file=" + pki.Certificate("ca"),
@@ -213,15 +220,5 @@ func (p *Plane) schedulerFlags() []string {
 	return []string{
 		"--kubeconfig=" + p.Kubeconfig(), "--leader-elect=false", "--bind-address=127.0.0.1",
 		"--kube-api-qps=200", "--kube-api-burst=400", "--cert-dir=" + p.path("pki"),
-	}
-}
-
-func (p *Plane) proxyFlags() []string {
-	return []string{
-		"--kubeconfig=" + p.Kubeconfig(), "--proxy-mode=nftables", "--hostname-override=" + p.cfg.Node,
-		"--cluster-cidr=" + network.PodRange, "--nodeport-addresses=" + network.PodRange,
-		// These are host-wide kernel parameters, which the cluster must not change.
-		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0",
-		"--iptables-min-sync-period=100ms", "--healthz-bind-address=127.0.0.1:10256", "--metrics-bind-address=127.0.0.1:10249",
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 // Process supervises one component. It restarts the component after an unexpected exit until Stop is called.
 type Process struct {
 	Name    string
+	enter   []string
 	command []string
 	logs    string
 	logLine func(string)
@@ -25,9 +27,10 @@ type Process struct {
 	exited    chan struct{}
 }
 
-// NewProcess prepares a component without starting it.
-func NewProcess(name string, command []string, logs string, logLine func(string)) *Process {
-	return &Process{Name: name, command: command, logs: logs, logLine: logLine}
+// inside returns a command that runs in the namespaces of the component.
+func (p *Process) inside(command ...string) *exec.Cmd {
+	words := slices.Concat(p.enter, command)
+	return exec.Command(words[0], words[1:]...)
 }
 
 // Log returns the path of the component's log file.
@@ -103,7 +106,7 @@ func (p *Process) spawn() error {
 		return fmt.Errorf("open the log of %s: %w", p.Name, err)
 	}
 	defer log.Close()
-	cmd := exec.Command(p.command[0], p.command[1:]...)
+	cmd := p.inside(p.command...)
 	cmd.Stdout, cmd.Stderr = log, log
 	// Terminal signals must reach only the top-level process, which stops the others in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -68,12 +68,12 @@ func start(program, dir string) (*cluster, error) {
 	images := filepath.Join(dir, "images.json")
 	table := fmt.Sprintf(`{
 		"shell": {"entrypoint": ["/bin/sh", "-c"]},
-		"kubectl": {"entrypoint": ["/usr/local/bin/kubectl"], "binds": {"/usr/local/bin/kubectl": %q}, "user": 65532}
+		"kubectl": {"entrypoint": ["/kubectl"], "binds": {"/kubectl": %q}, "user": 65532}
 	}`, filepath.Join(filepath.Dir(program), "kubectl"))
 	if err := os.WriteFile(images, []byte(table), 0o644); err != nil {
 		return nil, err
 	}
-	c := &cluster{dir: dir, program: program, command: exec.Command(program, "up", "--dir", dir, "--images", images, "--nodes", "2", "--load-balancers")}
+	c := &cluster{dir: dir, program: program, command: exec.Command(program, "up", "--dir", dir, "--images", images, "--nodes", "2", "--load-balancers", "--memory-limits")}
 	c.command.Stderr = os.Stderr
 	output, err := c.command.StdoutPipe()
 	if err != nil {

@@ -1,29 +1,31 @@
-// Package image replaces container images with a table that maps each image name to host files and a command.
+// Package image is the registry from which the nodes pull every image. A table maps each name to an image in an OCI
+// layout, or to host files and a command.
 package image
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 )
 
 // Image is one entry of the table.
 type Image struct {
+	// Layout is the directory of an OCI layout, and Reference is the name of the image in it. They exclude the other fields.
+	Layout    string `json:"layout"`
+	Reference string `json:"reference"`
+
 	Entrypoint []string `json:"entrypoint"`
 	Args       []string `json:"args"`
 	// Env holds the image's environment variables, which the pod can override.
 	Env map[string]string `json:"env"`
-	// Podman is the command of a podman whose store has the image. If it is empty, the container sees the host's programs
-	// and libraries instead.
-	Podman []string `json:"podman"`
-	// Binds maps container paths to host files and directories, which are mounted read-only.
+	// Binds maps container paths to host files and directories, which are mounted read-only. The container also sees
+	// the host's programs and libraries.
 	Binds map[string]string `json:"binds"`
-	// Caches is like Binds, but for writable directories that all containers of the image share.
-	Caches map[string]string `json:"caches"`
 	// User and Group apply unless the pod sets its own. Group defaults to the same number as User.
 	User       int    `json:"user"`
 	Group      *int   `json:"group"`
@@ -78,10 +80,14 @@ func parse(content []byte) (map[string]Image, error) {
 }
 
 func check(image Image) error {
+	if image.Layout != "" {
+		_, err := findInLayout(image)
+		return err
+	}
 	if len(image.Entrypoint) == 0 && len(image.Args) == 0 {
 		return errors.New("no entrypoint")
 	}
-	return errors.Join(checkBinds(image.Binds), checkBinds(image.Caches))
+	return checkBinds(image.Binds)
 }
 
 func checkBinds(binds map[string]string) error {
@@ -119,24 +125,4 @@ func (t *Table) Find(name string) (Image, error) {
 		strings.Join(sortedKeys(t.images), ", "))
 }
 
-// Command returns the container's command line. As in Kubernetes, command replaces both the image's entrypoint and its
-// arguments, while args replaces only the arguments.
-func (i Image) Command(command, args []string) []string {
-	switch {
-	case len(command) > 0:
-		return append(append([]string{}, command...), args...)
-	case len(args) > 0:
-		return append(append([]string{}, i.Entrypoint...), args...)
-	default:
-		return append(append([]string{}, i.Entrypoint...), i.Args...)
-	}
-}
-
-func sortedKeys(images map[string]Image) []string {
-	names := make([]string, 0, len(images))
-	for name := range images {
-		names = append(names, name)
-	}
-	sort.Strings(names)
-	return names
-}
+func sortedKeys[V any](entries map[string]V) []string { return slices.Sorted(maps.Keys(entries)) }

@@ -3,7 +3,6 @@ package image
 import (
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 )
@@ -55,20 +54,6 @@ func TestRejectsInvalidTables(t *testing.T) {
 	} {
 		if _, err := load(t, content); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", content, err, want)
-		}
-	}
-}
-
-func TestCommandAndArgsOverrideTheImageAsInKubernetes(t *testing.T) {
-	image := Image{Entrypoint: []string{"/web"}, Args: []string{"serve"}}
-	for _, c := range []struct{ command, args, want []string }{
-		{nil, nil, []string{"/web", "serve"}},
-		{nil, []string{"check"}, []string{"/web", "check"}},
-		{[]string{"/sh"}, nil, []string{"/sh"}},
-		{[]string{"/sh"}, []string{"-c"}, []string{"/sh", "-c"}},
-	} {
-		if got := image.Command(c.command, c.args); !reflect.DeepEqual(got, c.want) {
-			t.Errorf("command %v, args %v: got %v, want %v", c.command, c.args, got, c.want)
 		}
 	}
 }

@@ -1,117 +1,104 @@
-// Package network sets up the cluster network inside the cluster's network namespace. It has one bridge, and each pod
-// has a namespace that is attached to the bridge by a veth pair.
+// Package network connects the nodes. The first node is the cluster's own network namespace, and has a bridge. Each other
+// node has a namespace that is attached to the bridge. CNI plugins attach the pods to their node.
 //
-//	pod's eth0 (10.88.x.y/32) ── veth ── br0 (10.88.0.1) ── kube-proxy's rules ── other pods, Services, this namespace
+//	pod ── node-1 (br0, with the control plane) ── veth ── node-2 (eth0) ── pod
 package network
 
 import (
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
+	"os/exec"
 	"strings"
-
-	"github.com/vishvananda/netlink"
 )
 
-// The cluster's addresses. Every cluster has its own network namespace, so they can all use the same ones.
-const (
-	PodRange       = "10.88.0.0/16"
-	ServiceRange   = "10.96.0.0/16"
-	Gateway        = "10.88.0.1"
-	FirstService   = "10.96.0.1"
-	DNSService     = "10.96.0.10"
-	ClusterDomain  = "cluster.local"
-	bridge         = "br0"
-	lastNodeOctet  = 9
-	firstPodOffset = 10
-)
+const bridge = "br0"
 
-// NodeAddress returns the address of the node with the given zero-based index.
-func NodeAddress(number int) string {
-	return fmt.Sprintf("10.88.0.%d", 1+number)
+// SetUp creates the network of the first node in the current namespace, which must be new.
+func (a Addresses) SetUp(nodes int) error {
+	// Without its own hardware address, the bridge takes the lowest one of its ports, and loses packets when that changes.
+	commands := []string{"link add " + bridge + " address 02:00:0a:57:00:01 type bridge"}
+	commands = append(commands, a.configure(bridge, 0, nodes)...)
+	// Packets only reach the rules of kube-proxy if they have a route.
+	for _, virtual := range []netip.Prefix{a.Services, a.LoadBalancers} {
+		commands = append(commands, fmt.Sprintf("route add %s dev %s src %s", virtual, bridge, a.Node(0)))
+	}
+
+	if err := enableRouting(); err != nil {
+		return err
+	}
+	if err := runIP(commands); err != nil {
+		return err
+	}
+	return a.setUpRetransmits()
 }
 
-// MaxNodes is the number of available node addresses.
-const MaxNodes = lastNodeOctet
+// Attach gives the network namespace of a process a link to the bridge.
+func Attach(number, pid int) error {
+	return runIP([]string{
+		fmt.Sprintf("link add node%d type veth peer name eth0 netns %d", number+1, pid),
+		fmt.Sprintf("link set node%d master %s up", number+1, bridge),
+	})
+}
 
-// SetUp creates the cluster network in the current namespace, which must be new.
-func SetUp(nodes int) error {
+// Join configures the link that Attach has given to the current namespace.
+func (a Addresses) Join(number, nodes int) error {
+	if err := enableRouting(); err != nil {
+		return err
+	}
+	return runIP(append(a.configure("eth0", number, nodes), fmt.Sprintf("route add %s via %s", a.Everything(), a.Node(0))))
+}
+
+// configure returns the commands that give a node its address, and the routes to the pods of the others.
+func (a Addresses) configure(link string, number, nodes int) []string {
+	address := fmt.Sprintf("address add %s/%d dev %s", a.Node(number), a.Nodes.Bits(), link)
+	if a.Is6() {
+		address += " nodad"
+	}
+
+	commands := []string{"link set lo up", address, "link set " + link + " up"}
+	for other := range nodes {
+		if other != number {
+			commands = append(commands, fmt.Sprintf("route add %s via %s", a.PodsOf(other), a.Node(other)))
+		}
+	}
+	return commands
+}
+
+// enableRouting sets kernel parameters of the current network namespace.
+func enableRouting() error {
 	for key, value := range map[string]string{
-		"net/ipv4/ip_forward": "1",
-		// Services only work if pod traffic is routed through this namespace, so do not send ICMP redirects.
-		"net/ipv4/conf/all/send_redirects":     "0",
-		"net/ipv4/conf/default/send_redirects": "0",
-		"net/ipv4/conf/all/rp_filter":          "0",
-		"net/ipv4/conf/default/rp_filter":      "0",
+		"ipv4/ip_forward":                  "1",
+		"ipv4/conf/all/send_redirects":     "0",
+		"ipv4/conf/default/send_redirects": "0",
+		"ipv4/conf/all/rp_filter":          "0",
+		"ipv4/conf/default/rp_filter":      "0",
+		"ipv6/conf/all/forwarding":         "1",
+		"ipv6/conf/default/accept_dad":     "0",
+		// The first node must not translate the packets that its bridge passes between two others.
+		"bridge/bridge-nf-call-iptables":  "0",
+		"bridge/bridge-nf-call-ip6tables": "0",
 	} {
-		if err := setSysctl(key, value); err != nil {
-			return err
+		// A kernel may lack IPv6 or bridge netfilter.
+		if err := os.WriteFile("/proc/sys/net/"+key, []byte(value), 0o644); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("set net/%s to %s: %w", key, value, err)
 		}
-	}
-	// Disable bridge netfilter if it is loaded. It would drop packets that a pod sends to itself through a Service.
-	for _, key := range []string{"net/bridge/bridge-nf-call-iptables", "net/bridge/bridge-nf-call-ip6tables"} {
-		if err := setSysctl(key, "0"); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	if err := up("lo"); err != nil {
-		return err
-	}
-	attributes := netlink.NewLinkAttrs()
-	attributes.Name = bridge
-	// Otherwise the bridge takes the lowest address of its ports. When that changes, pods lose packets to their gateway.
-	attributes.HardwareAddr = net.HardwareAddr{0x02, 0, 10, 88, 0, 1}
-	if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attributes}); err != nil {
-		return fmt.Errorf("add the bridge %s: %w", bridge, err)
-	}
-	link, err := netlink.LinkByName(bridge)
-	if err != nil {
-		return fmt.Errorf("find the bridge %s: %w", bridge, err)
-	}
-	for node := range nodes {
-		address, err := netlink.ParseAddr(NodeAddress(node) + "/16")
-		if err != nil {
-			return fmt.Errorf("parse the address of node %d: %w", node, err)
-		}
-		if err := netlink.AddrAdd(link, address); err != nil {
-			return fmt.Errorf("configure %s with address %s: %w", bridge, address, err)
-		}
-	}
-	if err := up(bridge); err != nil {
-		return err
-	}
-	if err := routeToProxy(link, ServiceRange); err != nil {
-		return err
-	}
-	if err := setUpHairpins(); err != nil {
-		return err
-	}
-	if err := setUpRetransmits(); err != nil {
-		return err
-	}
-	return setUpHostPorts()
-}
-
-func up(name string) error {
-	link, err := netlink.LinkByName(name)
-	if err != nil {
-		return fmt.Errorf("find the interface %s: %w", name, err)
-	}
-	if err := netlink.LinkSetUp(link); err != nil {
-		return fmt.Errorf("set the interface %s up: %w", name, err)
 	}
 	return nil
 }
 
-// setSysctl sets a sysctl in the current network namespace. The key may use slashes or dots.
-func setSysctl(key, value string) error {
-	path := "/proc/sys/" + key
-	if !strings.Contains(key, "/") {
-		path = "/proc/sys/" + strings.ReplaceAll(key, ".", "/")
-	}
-	if err := os.WriteFile(path, []byte(value), 0o644); err != nil {
-		return fmt.Errorf("set %s to %s: %w", key, value, err)
+func runIP(commands []string) error {
+	return feed(strings.Join(commands, "\n")+"\n", "ip", "-batch", "-")
+}
+
+func nft(rules string) error { return feed(rules, "nft", "-f", "-") }
+
+func feed(input, program string, arguments ...string) error {
+	command := exec.Command(program, arguments...)
+	command.Stdin = strings.NewReader(input)
+	if output, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("run %s: %w: %s", program, err, strings.TrimSpace(string(output)))
 	}
 	return nil
 }

@@ -16,12 +16,12 @@ func enterNewCluster(t *testing.T) {
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
 	}
-	if err := SetUp(1); err != nil {
+	if err := IPv4.SetUp(1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestGatewayKeepsItsHardwareAddressWhenAPodJoins(t *testing.T) {
+func TestBridgeKeepsItsHardwareAddressWhenANodeJoins(t *testing.T) {
 	enterNewCluster(t)
 	before, err := netlink.LinkByName(bridge)
 	if err != nil {

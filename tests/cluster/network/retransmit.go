@@ -8,16 +8,16 @@ import "fmt"
 // would be rejected, and a test under load would count a failed request. Its retransmission is translated. A Service
 // without endpoints still refuses the connection, one second later.
 const retransmitTable = `
-table ip haptic-retransmit {
-	set dropped { type ipv4_addr . inet_service . inet_service; flags dynamic; timeout 5s; }
+table %[1]s haptic-retransmit {
+	set dropped { typeof %[1]s daddr . tcp dport . tcp sport; flags dynamic; timeout 5s; }
 	chain output {
 		type filter hook output priority filter - 5;
-		ip daddr . tcp dport . tcp sport @dropped accept
-		ip daddr { %s, %s } tcp flags == syn add @dropped { ip daddr . tcp dport . tcp sport } drop
+		%[1]s daddr . tcp dport . tcp sport @dropped accept
+		%[1]s daddr { %[2]s, %[3]s } tcp flags == syn add @dropped { %[1]s daddr . tcp dport . tcp sport } drop
 	}
 }
 `
 
-func setUpRetransmits() error {
-	return nft(fmt.Sprintf(retransmitTable, ServiceRange, LoadBalancerRange))
+func (a Addresses) setUpRetransmits() error {
+	return nft(fmt.Sprintf(retransmitTable, a.Family(), a.Services, a.LoadBalancers))
 }

@@ -11,7 +11,7 @@ const lossyService = `
 table ip service {
 	chain translate {
 		type nat hook output priority -100;
-		ip daddr 10.96.0.5 numgen inc mod 2 1 dnat to 10.88.0.1
+		ip daddr 10.96.0.5 numgen inc mod 2 1 dnat to 10.87.0.1
 	}
 	chain refuse {
 		type filter hook output priority filter;
@@ -25,7 +25,7 @@ func TestConnectionSurvivesAMissedTranslation(t *testing.T) {
 	if err := nft(lossyService); err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", Gateway+":80")
+	listener, err := net.Listen("tcp", "10.87.0.1:80")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -23,9 +24,9 @@ type Proxy struct {
 }
 
 // New returns a proxy that resolves names through the cluster DNS.
-func New() *Proxy {
+func New(dns netip.Addr) *Proxy {
 	p := &Proxy{resolver: &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, kind, _ string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, kind, net.JoinHostPort(network.DNSService, "53"))
+		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, kind, netip.AddrPortFrom(dns, 53).String())
 	}}}
 	p.forward = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {

@@ -1,7 +1,7 @@
 // Package supervisor is the main process inside the cluster's namespaces. It starts, supervises and stops everything
 // else.
 //
-//	up (host) ──▶ haptic-pod first (init) ──▶ supervisor ──▶ control plane, nodes, proxies
+//	up (host) ──▶ haptic-pod first (init) ──▶ supervisor ──▶ control plane, registry, nodes, proxies
 package supervisor
 
 import (
@@ -14,23 +14,24 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 
-	"haptic.rs/cluster/container"
 	"haptic.rs/cluster/control"
 	"haptic.rs/cluster/image"
 	"haptic.rs/cluster/loadbalancer"
 	"haptic.rs/cluster/network"
 	"haptic.rs/cluster/node"
 	"haptic.rs/cluster/proxy"
+	"haptic.rs/cluster/runtime"
 )
 
 // Config is passed from the host process as JSON.
@@ -44,6 +45,13 @@ type Config struct {
 	Assets  string `json:"assets"`
 	// LoadBalancers enables the address allocator for LoadBalancer Services.
 	LoadBalancers bool `json:"loadBalancers"`
+	IPv6          bool `json:"ipv6"`
+	// KubeletDefaults keeps the kubelet's own intervals for volumes and restarts.
+	KubeletDefaults bool `json:"kubeletDefaults"`
+	// NetworkPolicies runs kube-router on each node.
+	NetworkPolicies bool `json:"networkPolicies"`
+	// Cgroup is the cluster's own cgroup. If it is empty, memory limits are not enforced.
+	Cgroup string `json:"cgroup"`
 }
 
 // Ready is the JSON line that describes how to reach the cluster.
@@ -66,18 +74,20 @@ const (
 const startTimeout = 2 * time.Minute
 
 type cluster struct {
-	cfg     Config
-	started time.Time
-	pki     *control.PKI
-	plane   *control.Plane
-	agent   *node.Agent
-	api     net.Listener
-	proxy   net.Listener
+	cfg       Config
+	started   time.Time
+	addresses network.Addresses
+	plane     *control.Plane
+	api       net.Listener
+	proxy     net.Listener
 }
 
 // Run runs the cluster until it receives a signal or a shutdown command.
 func Run(cfg Config) int {
-	c := &cluster{cfg: cfg, started: time.Now()}
+	c := &cluster{cfg: cfg, started: time.Now(), addresses: network.IPv4}
+	if cfg.IPv6 {
+		c.addresses = network.IPv6
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	err := c.start(ctx, stop)
@@ -108,9 +118,9 @@ func (c *cluster) start(ctx context.Context, stop func()) error {
 	if err != nil {
 		return err
 	}
-	logFile, err := os.Create(filepath.Join(c.cfg.Dir, "logs", "node.log"))
+	logFile, err := os.Create(filepath.Join(c.cfg.Dir, "logs", "supervisor.log"))
 	if err != nil {
-		return fmt.Errorf("create the node log: %w", err)
+		return fmt.Errorf("create the supervisor's log: %w", err)
 	}
 	klog.LogToStderr(false)
 	klog.SetOutput(logFile)
@@ -120,31 +130,18 @@ func (c *cluster) start(ctx context.Context, stop func()) error {
 	if c.proxy, err = inherit(ProxyDescriptor); err != nil {
 		return err
 	}
-	run, err := c.mountRunDir()
-	if err != nil {
+	if err := c.mountRunDir(); err != nil {
 		return err
 	}
-	if err := network.SetUp(c.cfg.Nodes); err != nil {
+	if err := c.prepare(images); err != nil {
 		return err
 	}
-	nodes := map[string]string{}
-	for number := range c.cfg.Nodes {
-		nodes[nodeName(number)] = network.NodeAddress(number)
-	}
-	if c.pki, err = control.NewPKI(filepath.Join(c.cfg.Dir, "pki"), nodes); err != nil {
-		return err
-	}
-	c.plane, err = control.New(control.Config{
-		Dir: c.cfg.Dir, Program: c.cfg.Program, Assets: c.cfg.Assets, Node: nodeName(0), PKI: c.pki, Log: c.log,
-	})
-	if err != nil {
-		return err
-	}
-	c.log("created the network and certificates; starting etcd and kube-apiserver")
+
+	c.log("created the network, certificates and nodes; starting containerd, etcd and kube-apiserver")
 	if err := c.plane.StartServers(startCtx); err != nil {
 		return err
 	}
-	c.log("kube-apiserver is ready; starting controllers, scheduler, proxy, DNS and node")
+	c.log("kube-apiserver is ready; starting the other components")
 	if err := c.plane.StartClients(); err != nil {
 		return err
 	}
@@ -152,32 +149,25 @@ func (c *cluster) start(ctx context.Context, stop func()) error {
 	if err != nil {
 		return err
 	}
-	if err := createDNSService(startCtx, client); err != nil {
+	if err := createDNSService(startCtx, client, c.addresses); err != nil {
 		return err
 	}
 	if c.cfg.LoadBalancers {
-		if err := network.SetUpLoadBalancers(); err != nil {
+		if err := c.addresses.SetUpLoadBalancers(); err != nil {
 			return err
 		}
-		go loadbalancer.Run(ctx, client, netip.MustParsePrefix(network.LoadBalancerRange))
+		go loadbalancer.Run(ctx, client, c.addresses.LoadBalancers)
 	}
-	cfg := node.Config{
-		Client: client, Nodes: nodes, Images: images, Launcher: container.Launcher{Binary: c.cfg.Pod},
-		Dir: c.cfg.Dir, Run: run, HostProc: filepath.Join(run, "proc"), Log: c.log,
-	}
-	c.agent, err = node.Run(ctx, cfg, c.serveNodes(nodes))
-	if err != nil {
-		return err
-	}
+
 	ready, err := c.serveHostListeners()
 	if err != nil {
 		return err
 	}
-	pids := func(namespace, pod string) (any, error) { return c.agent.Processes(namespace, pod) }
+	pids := func(namespace, pod string) (any, error) { return runtime.Processes(c.cfg.Dir, namespace, pod) }
 	if err := c.plane.ServeSocket(ctx, pids, stop); err != nil {
 		return err
 	}
-	c.log("the node is registered; waiting for kube-proxy and DNS")
+	c.log("waiting for the nodes, kube-proxy and DNS")
 	if err := c.awaitServices(startCtx, client); err != nil {
 		return err
 	}
@@ -185,7 +175,44 @@ func (c *cluster) start(ctx context.Context, stop func()) error {
 	return json.NewEncoder(os.Stdout).Encode(ready)
 }
 
-func nodeName(number int) string { return fmt.Sprintf("node-%d", number+1) }
+// prepare creates the network, the certificates, the registry and the nodes' namespaces, but starts no component.
+func (c *cluster) prepare(images *image.Table) error {
+	if err := c.addresses.SetUp(c.cfg.Nodes); err != nil {
+		return err
+	}
+
+	var names []string
+	for number := range c.cfg.Nodes {
+		names = append(names, node.Name(number))
+	}
+	pki, err := control.NewPKI(filepath.Join(c.cfg.Dir, "pki"), c.addresses, names)
+	if err != nil {
+		return err
+	}
+	c.plane, err = control.New(control.Config{
+		Dir: c.cfg.Dir, Program: c.cfg.Program, Assets: c.cfg.Assets, Addresses: c.addresses, PKI: pki, Log: c.log,
+	})
+	if err != nil {
+		return err
+	}
+
+	registry, err := net.Listen("tcp", netip.AddrPortFrom(c.addresses.Node(0), 0).String())
+	if err != nil {
+		return fmt.Errorf("listen for the registry: %w", err)
+	}
+	go func() { c.log("registry: " + images.Serve(registry).Error()) }()
+
+	for number := range c.cfg.Nodes {
+		err := node.Add(c.plane, pki, node.Config{
+			Number: number, Nodes: c.cfg.Nodes, Addresses: c.addresses, Dir: c.cfg.Dir, Program: c.cfg.Program,
+			Registry: registry.Addr().String(), KubeletDefaults: c.cfg.KubeletDefaults, NetworkPolicies: c.cfg.NetworkPolicies,
+		})
+		if err != nil {
+			return fmt.Errorf("prepare %s: %w", node.Name(number), err)
+		}
+	}
+	return nil
+}
 
 // builtIn returns the images that need no other host files.
 func (c *cluster) builtIn() map[string]image.Image {
@@ -194,9 +221,9 @@ func (c *cluster) builtIn() map[string]image.Image {
 			Entrypoint: []string{"/haptic-pod", "demo"}, User: 65532,
 			Binds: map[string]string{"/haptic-pod": c.cfg.Pod},
 		},
-		"coredns": {
-			Entrypoint: []string{"/haptic-cluster", "component", "coredns"},
-			Binds:      map[string]string{"/haptic-cluster": c.cfg.Program},
+		node.PauseImage: {
+			Entrypoint: []string{"/haptic-pod", "pause"}, User: 65535,
+			Binds: map[string]string{"/haptic-pod": c.cfg.Pod},
 		},
 	}
 }
@@ -213,28 +240,35 @@ func inherit(descriptor uintptr) (net.Listener, error) {
 
 // mountRunDir mounts a directory that exists only inside the cluster. Its proc subdirectory keeps showing the host's
 // processes, while /proc is remounted to show the cluster's.
-func (c *cluster) mountRunDir() (string, error) {
+func (c *cluster) mountRunDir() error {
 	run := filepath.Join(c.cfg.Dir, "run")
 	if err := os.MkdirAll(run, 0o755); err != nil {
-		return "", fmt.Errorf("create the run directory: %w", err)
+		return fmt.Errorf("create the run directory: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return "", fmt.Errorf("make the mounts private: %w", err)
+		return fmt.Errorf("make the mounts private: %w", err)
 	}
 	if err := unix.Mount("run", run, "tmpfs", 0, "mode=755"); err != nil {
-		return "", fmt.Errorf("mount the run directory: %w", err)
+		return fmt.Errorf("mount the run directory: %w", err)
 	}
 	outer := filepath.Join(run, "proc")
 	if err := os.Mkdir(outer, 0o755); err != nil {
-		return "", fmt.Errorf("create %s: %w", outer, err)
+		return fmt.Errorf("create %s: %w", outer, err)
 	}
 	if err := unix.Mount("/proc", outer, "", unix.MS_BIND, ""); err != nil {
-		return "", fmt.Errorf("bind the host's /proc: %w", err)
+		return fmt.Errorf("bind the host's /proc: %w", err)
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
-		return "", fmt.Errorf("mount the cluster's /proc: %w", err)
+		return fmt.Errorf("mount the cluster's /proc: %w", err)
 	}
-	return run, nil
+
+	if c.cfg.Cgroup == "" {
+		return nil
+	}
+	if err := os.Mkdir(runtime.CgroupMount(c.cfg.Dir), 0o755); err != nil {
+		return fmt.Errorf("create the mount point of the cgroup: %w", err)
+	}
+	return unix.Mount(c.cfg.Cgroup, runtime.CgroupMount(c.cfg.Dir), "", unix.MS_BIND, "")
 }
 
 func (c *cluster) client() (kubernetes.Interface, error) {
@@ -242,40 +276,9 @@ func (c *cluster) client() (kubernetes.Interface, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the internal kubeconfig: %w", err)
 	}
-	cfg = rest.AddUserAgent(cfg, "haptic-cluster-node")
-	// Hundreds of pods may start at once.
+	// Thousands of Services may need an address at once.
 	cfg.QPS, cfg.Burst = 500, 1000
-	cfg.Dial = dialWithRetry
 	return kubernetes.NewForConfig(cfg)
-}
-
-// dialWithRetry keeps dialing while the API server is down, so that the nodes' watches resume as soon as it is back
-// instead of backing off.
-func dialWithRetry(ctx context.Context, kind, address string) (net.Conn, error) {
-	dialer := &net.Dialer{KeepAlive: 30 * time.Second}
-	for {
-		connection, err := dialer.DialContext(ctx, kind, address)
-		if !errors.Is(err, syscall.ECONNREFUSED) {
-			return connection, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, err
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-func (c *cluster) serveNodes(nodes map[string]string) func(*node.Agent) error {
-	return func(agent *node.Agent) error {
-		for name, address := range nodes {
-			files := node.Certificates{CA: c.pki.Certificate("ca"), Certificate: c.pki.Certificate(name), Key: c.pki.Key(name)}
-			if err := agent.Serve(address, files); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 }
 
 func (c *cluster) serveHostListeners() (Ready, error) {
@@ -288,17 +291,17 @@ func (c *cluster) serveHostListeners() (Ready, error) {
 	}
 	go proxy.Forward(c.api, fmt.Sprintf("127.0.0.1:%d", control.APIServerPort))
 	go func() {
-		if err := proxy.New().Serve(c.proxy); err != nil && !errors.Is(err, net.ErrClosed) {
+		if err := proxy.New(c.addresses.DNSService()).Serve(c.proxy); err != nil && !errors.Is(err, net.ErrClosed) {
 			c.log("proxy: " + err.Error())
 		}
 	}()
 	return ready, nil
 }
 
-// awaitServices waits until the DNS Service resolves names and the `default` namespace has its service account.
+// awaitServices waits until all nodes are ready, the DNS Service resolves names, and the `default` namespace has its service account.
 func (c *cluster) awaitServices(ctx context.Context, client kubernetes.Interface) error {
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, kind, _ string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: time.Second}).DialContext(ctx, kind, network.DNSService+":53")
+		return (&net.Dialer{Timeout: time.Second}).DialContext(ctx, kind, netip.AddrPortFrom(c.addresses.DNSService(), 53).String())
 	}}
 	name := "kubernetes.default.svc." + network.ClusterDomain + "."
 	for {
@@ -309,12 +312,31 @@ func (c *cluster) awaitServices(ctx context.Context, client kubernetes.Interface
 			_, err = client.CoreV1().ServiceAccounts("default").Get(ctx, "default", metav1.GetOptions{})
 		}
 		if err == nil {
+			err = c.checkNodes(ctx, client)
+		}
+		if err == nil {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("services are not reachable (%w); see kube-proxy.log and coredns.log in %s/logs", err, c.cfg.Dir)
+			return fmt.Errorf("the cluster is not ready (%w); see the files in %s/logs", err, c.cfg.Dir)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
+}
+
+func (c *cluster) checkNodes(ctx context.Context, client kubernetes.Interface) error {
+	isReady := func(condition v1.NodeCondition) bool {
+		return condition.Type == v1.NodeReady && condition.Status == v1.ConditionTrue
+	}
+	for number := range c.cfg.Nodes {
+		found, err := client.CoreV1().Nodes().Get(ctx, node.Name(number), metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(found.Status.Conditions, isReady) {
+			return fmt.Errorf("%s is not ready", found.Name)
+		}
+	}
+	return nil
 }

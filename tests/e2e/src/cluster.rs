@@ -56,7 +56,7 @@ use tokio::{
 pub use audit::{AuditedRequest, Permission};
 pub use credentials::Credentials;
 pub use forward::PortForward;
-pub use images::{previous_release, test_images};
+pub use images::{built_images, previous_release, test_images};
 pub use kinds::{
     CLUSTER_ROLE, CLUSTER_ROLE_BINDING, CONFIG_MAP, CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, ENDPOINT_SLICE, EVENT,
     HAPROXY_PLUGIN, HTTP_ROUTE, INGRESS, Kind, LEASE, NAMESPACE, NODE, POD, ROLE, ROLE_BINDING, ROUTE_POLICY, SECRET,
@@ -127,20 +127,11 @@ impl Cluster {
 
     /// Starts a dedicated cluster for a test that would disturb others, and blocks until it is ready. It stops on drop.
     pub fn start() -> Result<Self> {
-        Self::start_with_images(Map::new())
+        Self::start_with(Map::new(), &[])
     }
 
-    /// Like [`Self::start`], with further entries for the image table.
-    pub fn start_with_images(images: Map<String, Value>) -> Result<Self> {
-        Self::start_with_flags(images, "")
-    }
-
-    /// Like [`Self::start_with_images`], and each `LoadBalancer` Service gets an address that the proxy can reach.
-    pub fn start_with_load_balancers(images: Map<String, Value>) -> Result<Self> {
-        Self::start_with_flags(images, "--load-balancers")
-    }
-
-    fn start_with_flags(images: Map<String, Value>, flags: &str) -> Result<Self> {
+    /// Like [`Self::start`], with further entries for the image table and flags for `haptic-cluster up`.
+    pub fn start_with(images: Map<String, Value>, flags: &[&str]) -> Result<Self> {
         let program = tool("haptic-cluster");
         // Pods run as other users and need access to their volumes in this directory.
         let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
@@ -155,7 +146,7 @@ impl Cluster {
         let mut supervisor = Command::new("sh")
             .args(["-c", SUPERVISOR_SCRIPT, "supervisor"])
             .args([&program, directory.path()])
-            .arg(flags)
+            .arg(flags.join(" "))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log)

@@ -7,8 +7,9 @@
 #
 # It then runs `go vet` or the Go tests of tests/cluster, if one of them is named.
 #
-# An existing build of the same sources is reused. etcd comes from Debian, and Kubernetes from conda-forge. Without micromamba, the
-# version in go.mod is built, which takes ten more minutes on two cores. As root, this also installs the programs that kube-proxy needs.
+# An existing build of the same sources is reused. etcd, containerd and the CNI plugins come from Debian, and Kubernetes from
+# conda-forge. Without micromamba, the version in go.mod is built, which takes ten more minutes on two cores. As root, this also
+# installs the system's packages that the nodes need.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
@@ -16,7 +17,12 @@ SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../cluster" && pwd)
 PACKAGED_KUBERNETES=1.34.3
 # conda-forge and Debian 12 have etcd 3.4, with which the API server cannot stream lists.
 ETCD_SUITE=trixie
-KUBERNETES_PROGRAMS=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubectl)
+# Debian 13 has neither containerd 2 nor a plugin for host ports that uses nftables.
+RUNTIME_SUITE=sid
+KUBERNETES_PROGRAMS=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl)
+RUNTIME_FILES=(bin/containerd bin/containerd-shim-runc-v2 lib/cni/ptp lib/cni/host-local lib/cni/loopback lib/cni/portmap)
+# Each pair is a program of the system and its Debian package.
+HELPERS=(nft:nftables conntrack:conntrack crun:crun ip:iproute2)
 # Builds of other sources are kept this long, because other worktrees may use them.
 KEEP_DAYS=2
 
@@ -28,15 +34,14 @@ KEEP_DAYS=2
 say() { printf 'cluster: %s\n' "$*"; }
 fail() { printf 'cluster: error: %s\n' "$*" >&2; exit 1; }
 
-# Installs the programs that kube-proxy runs. Each pair is a program and its Debian package.
 find_helpers() {
   local missing=() pair
-  for pair in nft:nftables conntrack:conntrack; do
+  for pair in "${HELPERS[@]}"; do
     if ! PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null; then missing+=("${pair##*:}"); fi
   done
   if [ ${#missing[@]} = 0 ]; then return; fi
   install_packages "${missing[@]}"
-  for pair in nft:nftables conntrack:conntrack; do
+  for pair in "${HELPERS[@]}"; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null ||
       say "${pair%%:*} is missing, and the cluster cannot start without it: install the package ${pair##*:}"
   done
@@ -46,7 +51,7 @@ find_helpers() {
 digest() {
   (cd "$SOURCE" && {
     "$GO" env GOVERSION GOARCH
-    cat "$ROOT/kubectl.version" "$ROOT/etcd.version"
+    cat "$ROOT"/{kubelet,etcd,containerd}.version
     sed -n '/^build()/,/^}/p' "$SCRIPT"
     find . -type f \( -name '*.go' -o -name go.mod -o -name go.sum \) ! -name '*_test.go' ! -path './cmd/haptic-traffic/*' ! -path './cmd/cert-manager/*' -print0 |
       LC_ALL=C sort -z | xargs -0 sha256sum
@@ -56,7 +61,7 @@ digest() {
 install_kubernetes() {
   local version=$1 stamp=k8s.io/component-base/version
   conda_programs "kubernetes-server=$PACKAGED_KUBERNETES" kube-apiserver kube-controller-manager kube-scheduler &&
-    conda_programs "kubernetes-node=$PACKAGED_KUBERNETES" kube-proxy &&
+    conda_programs "kubernetes-node=$PACKAGED_KUBERNETES" kube-proxy kubelet &&
     conda_programs "kubernetes-client=$PACKAGED_KUBERNETES" kubectl && return
   say "building Kubernetes $version; this takes about ten minutes"
   # Helm and others read the version; without these the server has none.
@@ -65,23 +70,24 @@ install_kubernetes() {
     "${KUBERNETES_PROGRAMS[@]/#/k8s.io/kubernetes/cmd/}" || fail "cannot build Kubernetes"
 }
 
-install_etcd() {
-  local apt=$ROOT/.apt
-  if ! command -v apt-get >/dev/null; then
-    cp "$(command -v etcd)" "$ROOT/bin/etcd" || fail "etcd is missing: install version 3.5.13 or newer"
-    return
-  fi
-  say "downloading etcd from Debian $ETCD_SUITE"
+# install_from_suite SUITE PACKAGES FILE...: installs programs, whose paths below /usr are given, without their packages.
+install_from_suite() {
+  local suite=$1 packages=$2 apt=$ROOT/.apt file
+  shift 2
+  command -v apt-get >/dev/null || fail "the cluster needs apt-get, to download $packages from Debian"
+  say "downloading $packages from Debian $suite"
   [ -s "$KEYRING" ] || install_packages debian-archive-keyring
   ARCH=$(dpkg --print-architecture) MIRROR=$(archive)
-  prepare_apt "$ETCD_SUITE" "$apt"
-  if ! apt-get "${APT[@]}" -qq update </dev/null || ! download "$apt/debs" etcd-server; then
-    fail "cannot download etcd: run this again, or set DEBIAN_MIRROR"
+  prepare_apt "$suite" "$apt"
+  # shellcheck disable=SC2086
+  if ! apt-get "${APT[@]}" -qq update </dev/null || ! download "$apt/debs" $packages; then
+    fail "cannot download $packages: run this again, or set DEBIAN_MIRROR"
   fi
-  dpkg-deb -x "$apt"/debs/*.deb "$apt/tree"
-  mv -f "$apt/tree/usr/bin/etcd" "$ROOT/bin/etcd"
+
+  for file in "$apt"/debs/*.deb; do dpkg-deb -x "$file" "$apt/tree"; done
+  for file in "$@"; do mv -f "$apt/tree/usr/$file" "$ROOT/bin/"; done
   rm -rf "$apt"
-  "$ROOT/bin/etcd" --version >/dev/null || fail "etcd does not run: try $ROOT/bin/etcd --version"
+  "$ROOT/bin/${1##*/}" --version >/dev/null || fail "${1##*/} does not run: try $ROOT/bin/${1##*/} --version"
 }
 
 build() {
@@ -89,7 +95,8 @@ build() {
   cd "$SOURCE"
   "$GO" build -ldflags='-s -w' -o "$into/haptic-pod" ./cmd/haptic-pod
   "$GO" build -ldflags='-s -w' -o "$into/haptic-cluster" .
-  ln "$ROOT/bin/etcd" "${KUBERNETES_PROGRAMS[@]/#/$ROOT/bin/}" "$into"
+  cd "$ROOT/bin"
+  ln etcd "${KUBERNETES_PROGRAMS[@]}" "${RUNTIME_FILES[@]##*/}" "$into"
 }
 
 install() {
@@ -129,10 +136,11 @@ ROOT=$(cd "$ROOT" && pwd)
 find_go
 skip_optimisation
 find_helpers
-kubernetes=$(sed -n 's/^\tk8s.io\/kubernetes \(v[0-9.]*\)$/\1/p' "$SOURCE/go.mod")
+kubernetes=$(sed -n 's/^\tk8s.io\/kubernetes \(v[0-9.]*\).*/\1/p' "$SOURCE/go.mod")
 [ -n "$kubernetes" ] || fail "go.mod names no version of k8s.io/kubernetes"
-once kubectl "$PACKAGED_KUBERNETES $kubernetes" install_kubernetes "$kubernetes"
-once etcd "$ETCD_SUITE" install_etcd
+once kubelet "$PACKAGED_KUBERNETES $kubernetes" install_kubernetes "$kubernetes"
+once etcd "$ETCD_SUITE" install_from_suite "$ETCD_SUITE" etcd-server bin/etcd
+once containerd "$RUNTIME_SUITE" install_from_suite "$RUNTIME_SUITE" "containerd containernetworking-plugins" "${RUNTIME_FILES[@]}"
 install
 cd "$SOURCE"
 case ${2:-} in

@@ -129,3 +129,19 @@ conda_or_go() { conda_programs "$2" "$3:$1" || go_program "$1" "${@:4}"; }
 # packaged_program NAME PACKAGE=VERSION PROGRAM MODULE@VERSION [LDFLAGS]: installs ROOT/bin/NAME from conda-forge, or else
 # builds the Go module.
 packaged_program() { once "$1" "$2 $4" conda_or_go "$@"; }
+
+# go_source MODULE@VERSION: downloads a module, and prints its directory.
+go_source() { (cd / && "$GO" mod download -json "$1") | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p' | grep . || fail "cannot download $1"; }
+
+# go_main OUTPUT MODULE@VERSION PACKAGE: builds a program whose go.mod has replacements, which `go install` rejects. The module
+# `api` below it is a module of its own, and comes from its release.
+go_main() (
+  source=$(go_source "$2")
+  work=$(mktemp -d)
+  trap 'rm -rf "$work"' EXIT
+  say "building ${1##*/} from $2; this takes several minutes"
+  cp -r --no-preserve=mode "$source/." "$work"
+  cd "$work"
+  "$GO" mod edit -dropreplace "${2%@*}/api"
+  "$GO" build -mod=mod -ldflags='-s -w' -o "$1" "$3" 2>&1 </dev/null | { grep -v '^go: downloading' || true; }
+)

@@ -67,6 +67,14 @@ release-tools: registry-tools helm-tools ## Install cosign, Helm and oras for `m
 cert-manager: ## Build cert-manager's controllers from its Go module
 	tests/tools/install/cert-manager.sh $(TOOLS_ROOT)
 
+.PHONY: flux
+flux: ## Build Flux's source, Helm and Kustomize controllers from their Go modules
+	tests/tools/install/flux.sh $(TOOLS_ROOT)
+
+.PHONY: kube-router
+kube-router: ## Build kube-router, which enforces NetworkPolicies in the test cluster
+	tests/tools/install/kube-router.sh $(TOOLS_ROOT)
+
 .PHONY: grpcurl
 grpcurl:
 	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)

@@ -37,7 +37,7 @@ impl Testbed {
             let baseline = test_images(&path.join("haptic"))?.into_iter();
             images.extend(baseline.map(|(name, image)| (format!("{BASELINE_REGISTRY}/{name}"), image)));
         }
-        let env = TestEnv::open_with_images("bench", images).await?;
+        let env = TestEnv::open_with("bench", images, &[]).await?;
         let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());
         install_crds(&helm, &env, &chart("haptic-crds")).await?;
         if form == RouteForm::HttpRoute {

@@ -16,6 +16,7 @@ const usage = `usage:
   haptic-traffic serve --listen ADDR [--cert FILE --key FILE [--client-ca FILE]]
   haptic-traffic grpc|websocket|http3 --address IP:PORT --host NAME [--tls] [--path PATH]
   haptic-traffic http3-relay --address IP:PORT --host NAME [--source IP] < REQUEST
+  haptic-traffic git ADDR DIR
   haptic-traffic faults --address IP`
 
 // The time limit of a client, which leaves it time to exit within 10 s.
@@ -52,6 +53,9 @@ func run(args []string) error {
 	}
 	if args[0] == "serve" {
 		return serve(args[1:])
+	}
+	if args[0] == "git" && len(args) == 3 {
+		return serveGit(args[1], args[2])
 	}
 	if args[0] == "faults" {
 		return checkFaults(args[1:])

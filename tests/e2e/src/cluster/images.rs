@@ -2,12 +2,11 @@
 
 use std::{
     fs,
-    os::unix::fs::chown,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result};
-use haptic_test_support::{scratch_path, tools};
+use haptic_test_support::tools;
 use serde_json::{Map, Value, json};
 
 use crate::{HaproxyBuild, binary, builds, cluster::tool};
@@ -28,12 +27,6 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
         )
     })?;
     let mut images = test_images(&haptic)?;
-    // Compiling the plugins costs more CPU time than the rest of a controller's start, so all clusters share the result.
-    let cache = scratch_path("pod-plugin-cache");
-    fs::create_dir_all(&cache)
-        .and_then(|()| chown(&cache, Some(USER), Some(USER)))
-        .context("create the plugin cache")?;
-    images["haptic"]["caches"] = json!({ "/state/controller/plugin-cache": cache });
     images.extend(further);
     let previous = previous_release().join("haptic");
     if previous.exists() {
@@ -56,7 +49,21 @@ pub fn previous_release() -> PathBuf {
     tools::cache().join("previous-release")
 }
 
-/// Returns the controller and HAProxy images of one haptic binary.
+/// Returns the images that `make cluster-images` has built, under the names of [`test_images`].
+pub fn built_images() -> Map<String, Value> {
+    let layout = tools::cache().join("cluster-images/images");
+    let version = env!("CARGO_PKG_VERSION");
+    let image = |reference: String| json!({ "layout": layout, "reference": reference });
+
+    let mut images = Map::from_iter([("haptic".to_owned(), image(format!("haptic:{version}")))]);
+    for haproxy in VERSIONS {
+        let reference = format!("haptic-haproxy:{version}-{haproxy}");
+        images.insert(format!("haptic-haproxy:{haproxy}"), image(reference));
+    }
+    images
+}
+
+/// Returns the controller and HAProxy images of one haptic binary. They mount it, so that they start at once.
 pub fn test_images(haptic: &Path) -> Result<Map<String, Value>> {
     let mut images = Map::new();
     let mut binds = json!({ "/haptic": haptic });

@@ -71,12 +71,12 @@ impl TestEnv {
 
     /// Like [`Self::open_isolated`], but without the CRDs.
     pub async fn open_isolated_bare(name: &str) -> Result<Self> {
-        Self::open_with_images(name, serde_json::Map::new()).await
+        Self::open_with(name, serde_json::Map::new(), &[]).await
     }
 
-    /// Like [`Self::open_isolated_bare`], with further entries for the image table.
-    pub async fn open_with_images(name: &str, images: serde_json::Map<String, Value>) -> Result<Self> {
-        let cluster = spawn_blocking(|| Cluster::start_with_images(images))
+    /// Like [`Self::open_isolated_bare`], with further entries for the image table and flags for `haptic-cluster up`.
+    pub async fn open_with(name: &str, images: serde_json::Map<String, Value>, flags: &'static [&str]) -> Result<Self> {
+        let cluster = spawn_blocking(|| Cluster::start_with(images, flags))
             .await
             .context("start the test cluster")??;
         Self::open_in(Arc::new(cluster), name).await
@@ -280,7 +280,12 @@ impl TestEnv {
             .directory()
             .join("pods")
             .join(format!("{}_{pod}", self.system()));
-        fs::read_to_string(directory.join(format!("{container}.log"))).unwrap_or_default()
+        let log = fs::read_to_string(directory.join(format!("{container}.log"))).unwrap_or_default();
+
+        // containerd starts each line with its time, its stream and a tag.
+        log.split_inclusive('\n')
+            .filter_map(|line| line.splitn(4, ' ').nth(3))
+            .collect()
     }
 
     /// Opens a tunnel to a port of a pod.

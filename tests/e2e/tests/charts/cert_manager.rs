@@ -33,7 +33,7 @@ pub(crate) fn image() -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-recipes"]
 async fn issues_and_renews_the_certificates_of_the_chart() -> Result<()> {
-    let env = TestEnv::open_with_images("issued", Map::from_iter([("cert-manager".to_owned(), image())])).await?;
+    let env = TestEnv::open_with("issued", Map::from_iter([("cert-manager".to_owned(), image())]), &[]).await?;
     for (directory, name) in [
         ("gateway-conformance", "crds"),
         ("cert-manager", "crds"),

@@ -64,7 +64,7 @@ async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Resu
 
 /// Prepares a release in a cluster of its own, because the test lists all objects. Its controllers have no plugin cache.
 async fn prepare(helm: Helm, name: &str) -> Result<Release> {
-    let env = TestEnv::open_with_images(name, test_images(&binary())?).await?;
+    let env = TestEnv::open_with(name, test_images(&binary())?, &[]).await?;
     Release::prepare_in(env, helm, &chart("haptic-crds")).await
 }
 

@@ -25,13 +25,16 @@ const REGISTRY: &str = "registry.example/team";
 #[ignore = "make test-cluster"]
 fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
     let built = test_images(&fs::canonicalize(binary())?)?;
-    let cluster = Cluster::start_with_load_balancers(Map::from_iter([
-        (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
-        (
-            format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
-            built["haptic-haproxy:3.4"].clone(),
-        ),
-    ]))?;
+    let cluster = Cluster::start_with(
+        Map::from_iter([
+            (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
+            (
+                format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
+                built["haptic-haproxy:3.4"].clone(),
+            ),
+        ]),
+        &["--load-balancers"],
+    )?;
     let directory = tempfile::tempdir()?;
     let home = directory.path();
     fs::create_dir(home.join("bin"))?;

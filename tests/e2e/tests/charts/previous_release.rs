@@ -12,7 +12,8 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl, binary, builds,
     cluster::{
-        DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TEMPLATE_LIBRARY, TestEnv, condition, previous_release,
+        DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TEMPLATE_LIBRARY, TestEnv, built_images, condition,
+        previous_release,
     },
     exclusive, get, ingress, within,
 };
@@ -188,7 +189,7 @@ async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
         "{} is missing: run `make previous-release`",
         previous.display()
     );
-    let env = TestEnv::open_isolated_bare("upgrade").await?;
+    let env = TestEnv::open_with("upgrade", built_images(), &[]).await?;
     let release = Release::prepare_in(env, helm, &previous_chart("haptic-crds")).await?;
 
     let mut values = values.clone();

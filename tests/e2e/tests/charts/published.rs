@@ -75,7 +75,7 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     push_the_images(&built, &copied)?;
     podman.pull(&format!("{copied}/haptic:{VERSION}"), &pins)?;
 
-    let env = TestEnv::open_with_images("published", images).await?;
+    let env = TestEnv::open_with("published", images, &["--memory-limits"]).await?;
     let chart = |name: &str| format!("{}/{name}-{VERSION}.tgz", work.display());
     let mut release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;
     // `haproxy -c` in the controller and HAProxy itself must both find the CAs.

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Guide, binary,
-    cluster::{Cluster, test_images, tool},
+    cluster::{Cluster, built_images, tool},
 };
 use haptic_test_support::tools;
 use serde_json::Map;
@@ -29,10 +29,20 @@ kubectl wait --for condition=Established crd --all
 ```
 "#;
 
-/// The test cluster pulls no images, so [`push_the_images`] covers that section.
 #[test]
 #[ignore = "make test-cluster, long"]
 fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
+    follow_quick_start(&[])
+}
+
+#[test]
+#[ignore = "make test-cluster, long"]
+fn the_quick_start_works_with_ipv6_only() -> Result<()> {
+    follow_quick_start(&["--ipv6"])
+}
+
+/// The test cluster has a registry of its own, so [`push_the_images`] covers that section.
+fn follow_quick_start(flags: &[&str]) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [haptic, home] = ["haptic", "home"].map(|name| directory.path().join(name));
     // Debug information would take long to compress.
@@ -41,14 +51,16 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
         .args([&haptic, &home])
         .env("GZIP_LEVEL", "1"))?;
 
-    let built = test_images(&haptic)?;
-    let cluster = Cluster::start_with_load_balancers(Map::from_iter([
+    let built = built_images();
+    let images = Map::from_iter([
         (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
         (
             format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
             built["haptic-haproxy:3.4"].clone(),
         ),
-    ]))?;
+    ]);
+    let cluster = Cluster::start_with(images, &[&["--load-balancers", "--kubelet-defaults"], flags].concat())?;
+
     fs::create_dir(home.join("bin"))?;
     symlink(tool("kubectl"), home.join("bin/kubectl"))?;
     symlink(tool("helm4"), home.join("bin/helm"))?;

@@ -159,7 +159,7 @@ fn every_recipe_runs_in_a_cluster() -> Result<()> {
         recipes = Recipe::all()?;
     }
     let runner = Runner::open(&[PROGRAMS])?;
-    let cluster = Cluster::start_with_load_balancers(images(&runner.shell)?)?;
+    let cluster = Cluster::start_with(images(&runner.shell)?, &["--load-balancers"])?;
     runner.shell.set("KUBECONFIG", cluster.kubeconfig())?;
     for heading in ["The cluster", QUICK_START] {
         runner

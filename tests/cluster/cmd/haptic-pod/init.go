@@ -1,4 +1,4 @@
-package launch
+package main
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// Init is the init process of a PID namespace. It starts the program, if any, and passes it the given number of
+// runInit is the init process of a PID namespace. It starts the program, if any, and passes it the given number of
 // descriptors after the standard streams. It forwards signals, reaps orphans and exits when the program does.
-func Init(descriptors string, program []string) int {
+func runInit(descriptors string, program []string) int {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGCHLD)
 	child := -1
