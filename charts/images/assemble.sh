@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Assembles the root file system of an image: haptic and the HAProxy builds with their shared libraries, and the public
-# CAs. The image contains nothing else: no shell and no package manager.
+# CAs. It has the records of the Debian packages for vulnerability scanners, but no shell and no package manager.
 #
 # usage: assemble.sh INTO HAPTIC HAPROXIES VERSION...      e.g. assemble.sh /image target/dist/haptic /opt/haproxy 3.4
 #
@@ -19,9 +19,10 @@ fail() { printf 'image: error: %s\n' "$*" >&2; exit 1; }
 
 [ -x "$haptic" ] || fail "$haptic is not executable"
 command -v patchelf >/dev/null || fail "patchelf is missing: install the package patchelf"
-mkdir -p "$into/tmp" "$into/etc/ssl/certs" "$into/usr/lib/ssl"
+mkdir -p "$into/tmp" "$into/etc/ssl/certs" "$into/usr/lib/ssl" "$into/usr/local/bin"
 chmod 1777 "$into/tmp"
 install -m 755 "$haptic" "$into/haptic"
+ln -s /haptic "$into/usr/local/bin/haptic"
 install -D -m 644 -t "$into/usr/share/doc/haptic" "$(dirname "$0")"/../../{LICENSE,host/haptic/packaging/NOTICE}
 printf 'haptic:x:65532:65532::/:/none\n' >"$into/etc/passwd"
 printf 'haptic:x:65532:\n' >"$into/etc/group"
@@ -41,6 +42,7 @@ for version in "$@"; do
   install -D -m 755 -t "$into$home/lib" "$haproxies/$version"/lib/*
   loader=$(basename "$(patchelf --print-interpreter "$into$home/haproxy")")
   patchelf --set-interpreter "$home/lib/$loader" --force-rpath --set-rpath "$home/lib" "$into$home/haproxy"
+  if [ -d "$haproxies/$version/records" ]; then cp -R --no-preserve=mode "$haproxies/$version/records/." "$into"; fi
 done
 
 # haptic gets the C library of the last build. The builder's own may lack security updates, as that of a cross compiler does.

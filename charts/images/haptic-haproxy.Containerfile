@@ -3,8 +3,8 @@
 FROM scratch
 ARG HAPROXY_VERSION
 COPY . /
-# The agent looks up HAProxy in PATH.
-ENV PATH=/opt/haproxy/${HAPROXY_VERSION}
+# The agent looks up HAProxy in PATH, and `kubectl exec` looks up haptic there.
+ENV PATH=/usr/local/bin:/opt/haproxy/${HAPROXY_VERSION}
 USER 65532:65532
 WORKDIR /
 EXPOSE 8080 8443 5555 5557

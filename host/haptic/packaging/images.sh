@@ -4,8 +4,7 @@
 #
 # usage: images.sh HAPTIC HAPROXIES OUT
 #
-# HAPROXIES is an output directory of tests/tools/install/haproxies.sh for the architecture of HAPTIC, with the versions in
-# charts/images/haproxy-versions.
+# HAPROXIES is an output directory of tests/tools/install/haproxies.sh for the architecture of HAPTIC.
 set -euo pipefail
 # shellcheck source=host/haptic/packaging/common.sh
 . "$(dirname "$0")/common.sh"
@@ -15,16 +14,13 @@ definitions=$REPOSITORY/charts/images
 version=$(source_version)
 check_binary "$haptic"
 
-minors=()
-declare -A pinned
-while read -r wanted; do
-  minor=$(cut -d. -f1,2 <<<"$wanted")
-  found=$(run_program "$haproxies/$minor/haproxy" -v | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p') || true
-  [ "$found" = "$wanted" ] ||
-    fail "the images pin HAProxy $wanted, but $haproxies/$minor has ${found:-none}: run make images, which installs the versions in charts/images/haproxy-versions"
-  minors+=("$minor")
-  pinned[$minor]=$wanted
-done < <(grep -v '^#' "$definitions/haproxy-versions")
+minors=(3.0 3.2 3.4)
+declare -A packaged
+for minor in "${minors[@]}"; do
+  [ -d "$haproxies/$minor/records" ] ||
+    fail "$haproxies has no HAProxy $minor with the records of its packages: run make images, which installs it"
+  packaged[$minor]=$(sed -n 's/^haproxy \([^ ]*\) .*/\1/p' "$haproxies/$minor/packages")
+done
 
 need buildah buildah
 timestamp=$(source_date)
@@ -35,8 +31,8 @@ build() {
   local name=$1 tag=$2 minor id options=()
   shift 2
   "$definitions/assemble.sh" "$WORK/root" "$haptic" "$haproxies" "$@"
-  for minor in "$@"; do options+=(--label "rs.haptic.haproxy.$minor=${pinned[$minor]}"); done
-  [ "$name" = haptic ] || options+=(--build-arg "HAPROXY_VERSION=$1")
+  for minor in "$@"; do options+=(--label "rs.haptic.haproxy.$minor=${packaged[$minor]}"); done
+  options+=(--build-arg "HAPROXY_VERSION=${*: -1}")
   id=$(run_buildah build --quiet --isolation chroot --pull-never --format oci --timestamp "$timestamp" \
     --os linux --arch "$(debian_architecture "$(architecture_of "$haptic")")" --identity-label=false \
     --label "org.opencontainers.image.title=$name" \

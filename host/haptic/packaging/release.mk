@@ -55,8 +55,7 @@ install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions, system
 .PHONY: image-haproxies
 image-haproxies: images-prerequisites
 	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross)
-	HAPROXY_ARCH=$(ARCH) HAPROXY_VERSIONS="$$(grep -v '^#' charts/images/haproxy-versions)" \
-	  tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)/$(ARCH)
+	HAPROXY_ARCH=$(ARCH) HAPROXY_NEWEST=1 tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)/$(ARCH)
 
 .PHONY: images
 images: image-haproxies $(PACKAGED_BUILD) ## Build the OCI images in OUT, without a daemon or a base image

@@ -1,7 +1,7 @@
 //! Tests the Containerfiles without a container engine: checks their text, and that the root file system they assemble
 //! runs both programs without any file from the host.
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, os::unix::fs::symlink, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{binary, builds};
@@ -13,6 +13,8 @@ struct Instruction {
     name: String,
     arguments: String,
 }
+
+const PACKAGE_DATABASE: &str = "var/lib/dpkg/status.d";
 
 /// The valid instructions. Any other name is an error.
 const KNOWN: [&str; 11] = [
@@ -127,6 +129,10 @@ fn check(name: &str) -> Result<()> {
         last("ENTRYPOINT") == Some("[\"/haptic\"]"),
         "{name}: the charts expect /haptic as the entrypoint"
     );
+    ensure!(
+        last("ENV").is_some_and(|variable| variable.starts_with("PATH=/usr/local/bin:")),
+        "{name}: the manual expects haptic in PATH"
+    );
     Ok(())
 }
 
@@ -154,6 +160,22 @@ fn run_in_image(image: &Path, arguments: &[&str]) -> Result<String> {
     String::from_utf8(output.stdout).context("decode stdout")
 }
 
+/// Links the builds of `haproxies` into a new directory, and gives each the record of one package.
+fn with_package_records(haproxies: &Path, versions: &[&str]) -> Result<tempfile::TempDir> {
+    let directory = tempfile::tempdir()?;
+    for version in versions {
+        let build = directory.path().join(version);
+        let database = build.join("records").join(PACKAGE_DATABASE);
+        fs::create_dir_all(&database)?;
+        fs::write(database.join(format!("haproxy_{version}")), "Package: haproxy\n")?;
+
+        for name in ["haproxy", "lib"] {
+            symlink(haproxies.join(version).join(name), build.join(name))?;
+        }
+    }
+    Ok(directory)
+}
+
 #[test]
 #[ignore = "make test-cluster"]
 fn image_root_contains_all_runtime_dependencies() -> Result<()> {
@@ -168,8 +190,13 @@ fn image_root_contains_all_runtime_dependencies() -> Result<()> {
         .ancestors()
         .nth(2)
         .context("the HAProxy build is not in a version directory")?;
+    let haproxies = with_package_records(haproxies, &versions)?;
     let mut command = Command::new(root().join("charts/images/assemble.sh"));
-    command.arg(image.path()).arg(binary()).arg(haproxies).args(versions);
+    command
+        .arg(image.path())
+        .arg(binary())
+        .arg(haproxies.path())
+        .args(versions);
     let output = command.output().context("run assemble.sh")?;
     ensure!(
         output.status.success(),
@@ -177,7 +204,12 @@ fn image_root_contains_all_runtime_dependencies() -> Result<()> {
         String::from_utf8_lossy(&output.stderr)
     );
 
-    assert!(run_in_image(image.path(), &["/haptic", "version"])?.starts_with("haptic "));
+    assert!(run_in_image(image.path(), &["/usr/local/bin/haptic", "version"])?.starts_with("haptic "));
+    assert_eq!(
+        fs::read_dir(image.path().join(PACKAGE_DATABASE))?.count(),
+        versions.len()
+    );
+
     let system_ca = "frontend a\n bind 127.0.0.1:80\n default_backend b\n\
                      backend b\n server s 127.0.0.1:443 ssl verify required ca-file @system-ca\n";
     fs::write(image.path().join("tmp/system-ca.cfg"), system_ca)?;

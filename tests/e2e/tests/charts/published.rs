@@ -15,6 +15,7 @@ use haptic_e2e::{
     cluster::{TestEnv, tool},
     exclusive,
 };
+use haptic_test_support::tools;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -63,17 +64,17 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     check_sboms(work)?;
 
     let podman = Podman::in_directory(work);
-    let pins = pinned_haproxies()?;
+    let haproxies = packaged_haproxies()?;
     let mut images = Map::new();
     let controller = format!("{registry}/haptic:{VERSION}");
-    images.insert(controller.clone(), podman.pull(&controller, &pins)?);
-    for pin in &pins {
-        let name = format!("{registry}/haptic-haproxy:{VERSION}-{}", minor(pin));
-        images.insert(name.clone(), podman.pull(&name, std::slice::from_ref(pin))?);
+    images.insert(controller.clone(), podman.pull(&controller, &haproxies)?);
+    for haproxy in &haproxies {
+        let name = format!("{registry}/haptic-haproxy:{VERSION}-{}", minor(haproxy));
+        images.insert(name.clone(), podman.pull(&name, std::slice::from_ref(haproxy))?);
     }
     let copied = storage.image("copied");
     push_the_images(&built, &copied)?;
-    podman.pull(&format!("{copied}/haptic:{VERSION}"), &pins)?;
+    podman.pull(&format!("{copied}/haptic:{VERSION}"), &haproxies)?;
 
     let env = TestEnv::open_with("published", images, &["--memory-limits"]).await?;
     let chart = |name: &str| format!("{}/{name}-{VERSION}.tgz", work.display());
@@ -167,7 +168,7 @@ fn check_sboms(work: &Path) -> Result<()> {
             ["wasmtime", "serde_json_path", "mlua", "proptest"].map(count),
             [1, 1, 1, 0]
         );
-        assert_eq!(count("haproxy"), pinned_haproxies()?.len());
+        assert_eq!(count("haproxy"), packaged_haproxies()?.len());
         let has_public_cas = env::var_os("CA_BUNDLE").is_none_or(|path| path.is_empty());
         assert_eq!(count("ca-certificates"), usize::from(has_public_cas));
         let mut packages = urls
@@ -196,13 +197,18 @@ fn debian_architecture(architecture: &str) -> &'static str {
     if architecture == "aarch64" { "arm64" } else { "amd64" }
 }
 
-fn pinned_haproxies() -> Result<Vec<String>> {
-    let pins = fs::read_to_string(root().join("charts/images/haproxy-versions"))?;
-    Ok(pins
-        .lines()
-        .filter(|line| !line.starts_with('#'))
-        .map(str::to_owned)
-        .collect())
+/// Returns the versions of the HAProxy packages that `make images` has installed.
+fn packaged_haproxies() -> Result<Vec<String>> {
+    let builds = tools::cache().join("image-haproxy").join(env::consts::ARCH);
+    let mut versions = Vec::new();
+    for branch in ["3.0", "3.2", "3.4"] {
+        let packages = fs::read_to_string(builds.join(branch).join("packages"))?;
+        let version = packages
+            .lines()
+            .find_map(|line| line.strip_prefix("haproxy ")?.split(' ').next());
+        versions.push(version.context("a build lists no HAProxy package")?.to_owned());
+    }
+    Ok(versions)
 }
 
 fn minor(version: &str) -> String {
@@ -240,7 +246,7 @@ impl Podman {
     }
 
     /// Pulls an image, checks its platforms and labels, and returns its entry for the cluster's image table.
-    fn pull(&self, name: &str, pins: &[String]) -> Result<Value> {
+    fn pull(&self, name: &str, haproxies: &[String]) -> Result<Value> {
         let index =
             run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
         let index: Value = serde_json::from_str(&index)?;
@@ -257,10 +263,10 @@ impl Podman {
         let config = &inspected[0]["Config"];
         assert_eq!(config["User"], "65532:65532");
         assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
-        for pin in pins {
+        for haproxy in haproxies {
             assert_eq!(
-                config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))],
-                *pin,
+                config["Labels"][format!("rs.haptic.haproxy.{}", minor(haproxy))],
+                *haproxy,
                 "{name}"
             );
         }

@@ -198,7 +198,7 @@ fn a_push_with_a_key_rejects_images_that_are_not_a_signed_release() -> Result<()
 
 #[test]
 #[ignore = "make test-tools"]
-fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
+fn images_reject_an_haproxy_without_package_records() -> Result<()> {
     let directory = tempfile::tempdir()?;
     write_script(
         &directory.path().join("3.0/haproxy"),
@@ -211,10 +211,7 @@ fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
             .arg(directory.path())
             .arg(directory.path().join("out")),
     )?;
-    assert!(
-        error.contains("has 3.0.1-1") && error.contains("haproxy-versions"),
-        "{error}"
-    );
+    assert!(error.contains("no HAProxy 3.0 with the records"), "{error}");
     Ok(())
 }
 
