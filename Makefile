@@ -45,12 +45,13 @@ fmt: toolchain ## Format all code
 	@for side in $(SIDE_WORKSPACES); do (cd $$side && $(CARGO) fmt --all); done
 
 .PHONY: generate
-generate: toolchain ## Regenerate the table of native annotations, crds/, charts/libraries, the generated pages and the values schema
+generate: toolchain ## Regenerate the table of native annotations, the CRDs, the packed libraries, the generated pages and the values schema
 	$(CARGO) run --quiet --bin generate -- charts/library-sources
 	$(MAKE) libraries
 	@# The CRD of RoutePolicy quotes the libraries that the binary embeds.
 	$(MAKE) build-debug
 	$(DEBUG) crds --out crds
+	$(DEBUG) crds --out charts/haptic-crds/definitions
 	$(CARGO) run --quiet --bin generate -- --haptic $(DEBUG)
 
 .PHONY: cluster
@@ -136,9 +137,9 @@ test-site: site-tools ## Test the checks of `make site`
 
 # The binary embeds the packed libraries, so this target uses an existing one.
 .PHONY: libraries
-libraries: ## Pack charts/library-sources into charts/libraries
+libraries: ## Pack charts/library-sources into charts/haptic/libraries
 	@$(DEBUG) version &>/dev/null || $(MAKE) build-debug
-	@tests/tools/pack-libraries.sh $(DEBUG) charts/libraries
+	@tests/tools/pack-libraries.sh $(DEBUG) charts/haptic/libraries
 
 .PHONY: generate-charts
 generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the chart schemas, values reference and expected manifests
@@ -149,9 +150,10 @@ generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the cha
 check-generated: build-debug ## Fail if a file that `make generate` writes is out of date
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
 	  $(DEBUG) crds --out "$$fresh" && \
-	  diff -ru crds "$$fresh" || { echo "error: crds/ is out of date: run make generate and commit the result" >&2; exit 1; }
+	  diff -ru crds "$$fresh" && diff -ru charts/haptic-crds/definitions "$$fresh" || \
+	  { echo "error: the CRDs are out of date: run make generate and commit the result" >&2; exit 1; }
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
 	  tests/tools/pack-libraries.sh $(DEBUG) "$$fresh" && \
-	  diff -ru charts/libraries "$$fresh" || { echo "error: charts/libraries is out of date: run make libraries" >&2; exit 1; }
+	  diff -ru charts/haptic/libraries "$$fresh" || { echo "error: charts/haptic/libraries is out of date: run make libraries" >&2; exit 1; }
 	@$(CARGO) run --quiet --bin generate -- --check --haptic $(DEBUG)
 	@$(RECORD_SOURCES)

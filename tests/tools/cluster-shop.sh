@@ -32,7 +32,7 @@ kubectl -n haptic get secret haptic-credentials haptic-agent >/dev/null 2>&1 ||
 secret shop-tls shop.localhost
 secret api-tls api.shop.localhost
 secret default-tls default.shop.localhost
-kubectl apply --server-side -n haptic -f "$top/charts/libraries"
+kubectl apply --server-side -n haptic -f "$top/charts/haptic/libraries"
 kubectl apply --server-side -f "$shop/common/plugins.yaml" -f "$shop/common/services.yaml" -f "$shop/common/ingresses.yaml"
 kubectl apply --server-side -f "$shop/cluster"
 echo "waiting for the pods; a controller is ready after its first render, and HAProxy after loading that render"

@@ -1,5 +1,9 @@
 {{- /* The CRDs are templates because Helm never upgrades what is in the `crds` directory. */ -}}
-{{- range $path, $_ := .Files.Glob "definitions/*.yaml" }}
+{{- $files := .Files.Glob "definitions/*.yaml" }}
+{{- if not $files }}
+{{- fail "the directory `definitions` has no CRDs; install from a complete copy of the chart" }}
+{{- end }}
+{{- range $path, $_ := $files }}
 {{- $definition := $.Files.Get $path | fromYaml }}
 {{- $labels := dict "app.kubernetes.io/name" "haptic" "app.kubernetes.io/managed-by" $.Release.Service
       "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_.") }}

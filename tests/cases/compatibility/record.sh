@@ -186,7 +186,7 @@ record_plugins() {
 
 export LC_ALL=C
 "$binary" --version | cut -d' ' -f2 >version
-cp -r "$checkout/charts/libraries" libraries
+cp -rL "$checkout/charts/libraries" libraries
 (record_plugins)
 record_state
 record_route_list

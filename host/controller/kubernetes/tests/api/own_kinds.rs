@@ -47,7 +47,7 @@ async fn applied_objects_decode_strictly_with_server_added_fields() -> Result<()
     .await?;
     let shop = "tests/examples/shop/common";
     for part in [
-        "charts/libraries",
+        "charts/haptic/libraries",
         &format!("{shop}/config.yaml"),
         &format!("{shop}/plugins.yaml"),
     ] {
