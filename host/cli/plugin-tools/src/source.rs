@@ -154,6 +154,7 @@ fn fetch_error(
         reason,
         message,
         next_step,
+        ..
     }: &FetchError,
 ) -> anyhow::Error {
     let next_step = match reason {

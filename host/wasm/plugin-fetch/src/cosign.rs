@@ -1,5 +1,5 @@
-//! Verifies key-based cosign signatures, in both formats: simple signing under the tag `sha256-….sig`, and Sigstore
-//! bundles that refer to the image.
+//! Verifies key-based cosign signatures, in both formats: simple signing, under the tag `sha256-….sig` or as a
+//! referrer of the image, and Sigstore bundles, which are referrers.
 //!
 //! A signature is valid if the key signed the digest of the manifest whose layer is the pinned module. Its annotations,
 //! hints and names are not trusted.

@@ -1,6 +1,6 @@
 //! Fetch errors, each with a condition reason, a message and a hint.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
 
 use serde::Serialize;
 use thiserror::Error;
@@ -14,6 +14,8 @@ pub struct FetchError {
     pub message: String,
     /// A hint on how to fix the error.
     pub next_step: Cow<'static, str>,
+    /// The delay that the server set with `Retry-After`.
+    pub retry_after: Option<Duration>,
 }
 
 /// The cause of a [`FetchError`], used as the `reason` of a Kubernetes condition.
@@ -68,6 +70,7 @@ impl FetchError {
             reason,
             message: message.into(),
             next_step: next_step.into(),
+            retry_after: None,
         }
     }
 }

@@ -409,12 +409,15 @@ impl Fetcher {
         let signed = match key {
             None => None,
             Some(key) => {
-                let evidence = gather(&repository, image, raw.digest).await?;
+                let gathered = gather(&repository, image, raw.digest).await;
                 let signed = SignedManifest {
                     manifest: Base64(raw.bytes.to_vec()),
-                    evidence,
+                    evidence: gathered.evidence,
                 };
-                signed.verify(key, image, pin)?;
+                if let Err(rejection) = signed.verify(key, image, pin) {
+                    // The valid signature may be among those that the registry failed to return.
+                    return Err(gathered.error.unwrap_or(rejection));
+                }
                 Some((image.clone(), signed))
             }
         };

@@ -284,7 +284,8 @@ impl Modules {
                 );
             }
             let delay = self.backoff.delay(failures, &error);
-            tokio::time::sleep(delay.min(wanted.refresh().unwrap_or(delay))).await;
+            let delay = delay.min(wanted.refresh().unwrap_or(delay));
+            tokio::time::sleep(delay.max(error.retry_after.unwrap_or_default())).await;
         }
     }
 

@@ -5,33 +5,49 @@
 
 mod manifest;
 pub(crate) mod push;
+mod referrers;
 mod token;
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use haptic_model::Digest;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderValue, StatusCode, header};
 use parking_lot::Mutex;
 use reqwest::Url;
+use serde::Deserialize;
 
 use crate::{
     Credentials, FetchError, ImageReference, Reason,
-    transport::{FetchRequest, HttpResponse, Transport},
+    transport::{Authorizations, FetchRequest, HttpResponse, Transport},
 };
 
-pub(crate) use manifest::{Descriptor, Index, Manifest};
+use manifest::printable;
+pub(crate) use manifest::{Descriptor, Manifest};
 
 /// Maximum manifest size, matching the usual registry limit.
 pub(crate) const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
-const MANIFEST_TYPES: &str = "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json";
+const MAX_ERROR_BYTES: u64 = 16 << 10;
+
+/// Maximum number of servers that may demand authentication for one request.
+const MAX_CHALLENGES: usize = 4;
+
+/// Maximum number of a registry's warnings that one fetch logs.
+const MAX_WARNINGS: usize = 8;
+
+/// Includes Docker's types, because a registry reports a manifest of a type that is not listed as missing or invalid.
+const MANIFEST_TYPES: &str = "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json, \
+    application/vnd.docker.distribution.manifest.v2+json, application/vnd.docker.distribution.manifest.list.v2+json";
 
 /// A client for one repository, with its credentials.
 pub(crate) struct Repository<'a> {
     transport: &'a Transport,
     image: &'a ImageReference,
     credentials: Option<&'a Credentials>,
-    /// The `Authorization` value obtained from the last challenge.
-    authorization: Mutex<Option<HeaderValue>>,
+    /// The results of the last challenge of the registry, and of each server that it redirects to.
+    authorizations: Mutex<Authorizations>,
+    logged_warnings: Mutex<BTreeSet<String>>,
     access: RepositoryAccess,
 }
 
@@ -48,6 +64,19 @@ pub(crate) struct RawManifest {
     pub(crate) digest: Digest,
 }
 
+/// The body of a registry's error response.
+#[derive(Deserialize)]
+struct ErrorBody {
+    errors: Vec<ErrorEntry>,
+}
+
+#[derive(Deserialize)]
+struct ErrorEntry {
+    code: String,
+    #[serde(default)]
+    message: String,
+}
+
 // === impl Repository ===
 
 impl<'a> Repository<'a> {
@@ -61,7 +90,8 @@ impl<'a> Repository<'a> {
             transport,
             image,
             credentials,
-            authorization: Mutex::default(),
+            authorizations: Mutex::default(),
+            logged_warnings: Mutex::default(),
             access,
         }
     }
@@ -74,7 +104,7 @@ impl<'a> Repository<'a> {
             return Ok(None);
         }
         let redacted = response.redacted().to_owned();
-        let bytes = success(response)?.read(MAX_MANIFEST_BYTES).await?;
+        let bytes = registry_success(response).await?.read(MAX_MANIFEST_BYTES).await?;
         let digest = Digest::compute(&bytes);
         if name
             .strip_prefix("sha256:")
@@ -96,7 +126,7 @@ impl<'a> Repository<'a> {
             .send(FetchRequest::get(self.url(&format!("blobs/sha256:{digest}"))?))
             .await?;
         let redacted = response.redacted().to_owned();
-        let bytes = success(response)?.read(limit).await?;
+        let bytes = registry_success(response).await?.read(limit).await?;
         let actual = Digest::compute(&bytes);
         if actual != digest {
             let message = format!("{redacted} returned content with sha256 {actual}");
@@ -109,21 +139,6 @@ impl<'a> Repository<'a> {
         Ok(bytes)
     }
 
-    /// Lists a manifest's referrers. Uses the fallback tag if the registry has no referrers API.
-    pub(crate) async fn referrers(&self, of: Digest) -> Result<Index, FetchError> {
-        let request = FetchRequest::get(self.url(&format!("referrers/sha256:{of}"))?)
-            .header(header::ACCEPT, "application/vnd.oci.image.index.v1+json");
-        let response = self.send(request).await?;
-        let found = if response.status.is_success() {
-            Some(response.read(MAX_MANIFEST_BYTES).await?)
-        } else {
-            self.manifest(&format!("sha256-{of}"))
-                .await?
-                .map(|manifest| manifest.bytes)
-        };
-        Ok(found.and_then(|bytes| Index::parse(&bytes)).unwrap_or_default())
-    }
-
     pub(crate) fn url(&self, path: &str) -> Result<Url, FetchError> {
         let text = format!("{}/v2/{}/{path}", self.image.origin(), self.image.repository());
         text.parse().map_err(|_| {
@@ -132,61 +147,117 @@ impl<'a> Repository<'a> {
         })
     }
 
-    /// Sends a request. On a 401 response, authenticates and retries once.
+    /// Sends a request, and authenticates once at each server that responds with 401.
     pub(crate) async fn send(&self, request: FetchRequest) -> Result<HttpResponse, FetchError> {
-        let cached = self.authorization.lock().clone();
-        let response = self.transport.send(with_authorization(&request, cached)).await?;
-        if response.status != StatusCode::UNAUTHORIZED {
-            return Ok(response);
+        let mut challengers = Vec::new();
+        loop {
+            let authorizations = self.authorizations.lock().clone();
+            let response = self.transport.send_with_retries(&request, &authorizations).await?;
+            self.log_warnings(&response);
+            if response.status != StatusCode::UNAUTHORIZED {
+                return Ok(response);
+            }
+
+            let origin = response.url().origin();
+            let is_registry = origin == self.url("")?.origin();
+            let authorization = if challengers.contains(&origin) || challengers.len() == MAX_CHALLENGES {
+                None
+            } else if is_registry {
+                self.authorize(&response).await?
+            } else {
+                self.authorize_anonymously(&response).await?
+            };
+
+            match authorization {
+                Some(authorization) => self.authorizations.lock().insert(response.url(), authorization),
+                None if is_registry => return Ok(response),
+                None => return Err(self.redirect_needs_credentials(&response)),
+            }
+            challengers.push(origin);
         }
-        let Some(authorization) = self.authorize(&response.headers).await? else {
-            return Ok(response);
-        };
-        *self.authorization.lock() = Some(authorization.clone());
-        self.transport
-            .send(with_authorization(&request, Some(authorization)))
-            .await
     }
 
     /// Builds the `Authorization` value for the registry's challenge. Returns `None` if the scheme is unsupported or
     /// needs missing credentials.
-    async fn authorize(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, FetchError> {
-        let challenges: Vec<&str> = headers
-            .get_all(header::WWW_AUTHENTICATE)
-            .iter()
-            .filter_map(|value| value.to_str().ok())
-            .collect();
-        let basic = challenges
-            .iter()
-            .any(|challenge| challenge.to_ascii_lowercase().starts_with("basic"));
-        match challenges
-            .iter()
-            .find_map(|challenge| token::Challenge::parse(challenge))
-        {
-            Some(bearer) => {
-                let scope = match self.access {
-                    RepositoryAccess::Pull => format!("repository:{}:pull", self.image.repository()),
-                    RepositoryAccess::PullAndPush => format!("repository:{}:pull,push", self.image.repository()),
-                };
-                bearer
-                    .token(self.transport, self.image, self.credentials, &scope)
-                    .await
-                    .map(Some)
+    async fn authorize(&self, response: &HttpResponse) -> Result<Option<HeaderValue>, FetchError> {
+        if let Some(challenge) = bearer_challenge(response) {
+            let scopes = challenge.scopes_with(&self.scope());
+            let token = challenge.token(self.transport, self.image, self.credentials, &scopes);
+            return token.await.map(Some);
+        }
+
+        let mut challenges = response.header_values(header::WWW_AUTHENTICATE);
+        if challenges.any(|challenge| challenge.to_ascii_lowercase().starts_with("basic")) {
+            return Ok(self.credentials.and_then(Credentials::basic));
+        }
+        Ok(None)
+    }
+
+    /// Gets a token for a server that the registry redirects to. Neither it nor its token server gets the credentials.
+    async fn authorize_anonymously(&self, response: &HttpResponse) -> Result<Option<HeaderValue>, FetchError> {
+        let Some(challenge) = bearer_challenge(response) else {
+            return Ok(None);
+        };
+
+        let scopes = challenge.scopes_or(&self.scope());
+        match challenge.token(self.transport, self.image, None, &scopes).await {
+            Err(error) if error.reason == Reason::Unauthorized => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    fn scope(&self) -> String {
+        match self.access {
+            RepositoryAccess::Pull => format!("repository:{}:pull", self.image.repository()),
+            RepositoryAccess::PullAndPush => format!("repository:{}:pull,push", self.image.repository()),
+        }
+    }
+
+    fn redirect_needs_credentials(&self, response: &HttpResponse) -> FetchError {
+        let message = format!(
+            "the registry {} redirects to {}, which denies anonymous access (HTTP 401)",
+            self.image.registry(),
+            response.redacted()
+        );
+        let hint = "name that server in the image reference, and provide credentials for it";
+        FetchError::new(Reason::Unauthorized, message, hint)
+    }
+
+    /// Logs each `Warning` header once. Registries announce deprecations in them.
+    fn log_warnings(&self, response: &HttpResponse) {
+        let mut logged = self.logged_warnings.lock();
+        for value in response.header_values(header::WARNING) {
+            let Some(quoted) = value.strip_prefix("299 - ") else {
+                continue;
+            };
+            let warning = printable(quoted.trim_matches('"'));
+            if logged.len() < MAX_WARNINGS && logged.insert(warning.clone()) {
+                tracing::warn!(image = %self.image, warning, "the registry sent a warning");
             }
-            None if basic => Ok(self.credentials.and_then(Credentials::basic)),
-            None => Ok(None),
         }
     }
 }
 
-fn with_authorization(request: &FetchRequest, authorization: Option<HeaderValue>) -> FetchRequest {
-    FetchRequest {
-        method: request.method.clone(),
-        url: request.url.clone(),
-        headers: request.headers.clone(),
-        authorization,
-        body: request.body.clone(),
+fn bearer_challenge(response: &HttpResponse) -> Option<token::Challenge> {
+    let mut challenges = response.header_values(header::WWW_AUTHENTICATE);
+    challenges.find_map(token::Challenge::parse)
+}
+
+/// Checks the status like [`success`], and adds the registry's own explanation to an error.
+async fn registry_success(response: HttpResponse) -> Result<HttpResponse, FetchError> {
+    if response.status.is_success() {
+        return Ok(response);
     }
+
+    let mut error = response.status_error();
+    let body = response.read(MAX_ERROR_BYTES).await.unwrap_or_default();
+    if let Ok(ErrorBody { errors }) = serde_json::from_slice(&body)
+        && let Some(ErrorEntry { code, message }) = errors.first()
+    {
+        let explanation = printable(&format!("{code} {message}"));
+        error.message = format!("{}: {}", error.message, explanation.trim_end());
+    }
+    Err(error)
 }
 
 pub(crate) fn success(response: HttpResponse) -> Result<HttpResponse, FetchError> {

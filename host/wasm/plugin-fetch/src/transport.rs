@@ -1,14 +1,15 @@
 //! The HTTP transport. It limits connect time, body size and redirects, and sends credentials only to their own origin.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, OnceLock},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
 use haptic_http::client_builder;
-use haptic_util::root_cause;
+use haptic_util::{Backoff, root_cause};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use reqwest::{Certificate, Client, Url};
 use thiserror::Error;
@@ -16,7 +17,15 @@ use thiserror::Error;
 use crate::{FetchError, MAX_MODULE_BYTES, Reason};
 
 /// Maximum number of redirects per request.
-const MAX_REDIRECTS: usize = 5;
+const MAX_REDIRECTS: usize = 10;
+
+/// Maximum number of retries of one request to a registry.
+const MAX_RETRIES: u32 = 2;
+/// The longest delay before such a retry. A longer `Retry-After` fails the fetch, and delays the next one.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), MAX_RETRY_DELAY);
+/// The longest delay that a server can cause.
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// Size and time limits of one fetch.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +53,7 @@ pub enum TransportError {
     Authority(#[source] reqwest::Error),
 }
 
+#[derive(Clone)]
 pub(crate) struct FetchRequest {
     pub(crate) method: Method,
     pub(crate) url: Url,
@@ -52,6 +62,10 @@ pub(crate) struct FetchRequest {
     pub(crate) authorization: Option<HeaderValue>,
     pub(crate) body: Bytes,
 }
+
+/// The `Authorization` value of each origin.
+#[derive(Clone, Default)]
+pub(crate) struct Authorizations(BTreeMap<String, HeaderValue>);
 
 /// A response whose body has not been read yet.
 pub(crate) struct HttpResponse {
@@ -116,33 +130,61 @@ impl Transport {
     }
 
     /// Sends a request and follows redirects. Error statuses are returned as responses.
-    pub(crate) async fn send(&self, mut request: FetchRequest) -> Result<HttpResponse, FetchError> {
+    pub(crate) async fn send(&self, request: FetchRequest) -> Result<HttpResponse, FetchError> {
+        self.follow_redirects(request, &Authorizations::default()).await
+    }
+
+    /// Sends a request like [`Self::send`], and repeats it while the server reports a temporary error.
+    pub(crate) async fn send_with_retries(
+        &self,
+        request: &FetchRequest,
+        authorizations: &Authorizations,
+    ) -> Result<HttpResponse, FetchError> {
+        for retry in 0..MAX_RETRIES {
+            let response = self.follow_redirects(request.clone(), authorizations).await?;
+            let is_temporary = matches!(response.status.as_u16(), 408 | 429 | 500 | 502 | 503 | 504);
+            let delay = RETRY_BACKOFF
+                .delay(retry)
+                .max(response.retry_after().unwrap_or_default());
+            if !is_temporary || delay > MAX_RETRY_DELAY {
+                return Ok(response);
+            }
+
+            drop(response);
+            tokio::time::sleep(delay).await;
+        }
+
+        self.follow_redirects(request.clone(), authorizations).await
+    }
+
+    async fn follow_redirects(
+        &self,
+        mut request: FetchRequest,
+        authorizations: &Authorizations,
+    ) -> Result<HttpResponse, FetchError> {
         let first = request.url.clone();
         for _ in 0..=MAX_REDIRECTS {
-            let redacted: Arc<str> = redact(&request.url).into();
-            let response = self.exchange(&request, &redacted).await?;
-            let status = response.status();
-            let location = response
-                .headers()
-                .get(header::LOCATION)
-                .and_then(|location| location.to_str().ok());
-            let followed = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308)
-                && matches!(request.method, Method::GET | Method::HEAD);
-            let (Some(location), true) = (location, followed) else {
-                let headers = response.headers().clone();
-                return Ok(HttpResponse {
-                    status,
-                    headers,
-                    response,
-                    redacted,
-                });
+            if let Some(authorization) = authorizations.get(&request.url) {
+                request.authorization = Some(authorization.clone());
+            }
+            let response = self.exchange(&request).await?;
+            let Some(location) = response.redirect_location(&request.method) else {
+                return Ok(response);
             };
-            let next = redirected(&request.url, location, &redacted)?;
-            if next.origin() != first.origin() {
+
+            let next = response.resolve(location)?;
+            if next.origin() != request.url.origin() {
+                // The only POST with a body is the form that contains an identity token.
+                if request.method == Method::POST && !request.body.is_empty() {
+                    let message = format!("{} redirects a login to {}", response.redacted, redact(&next));
+                    let hint = "configure the registry with the final URL of its token server";
+                    return Err(FetchError::new(Reason::RedirectRefused, message, hint));
+                }
                 request.authorization = None;
             }
             request.url = next;
         }
+
         let message = format!("{} redirects more than {MAX_REDIRECTS} times", redact(&first));
         Err(FetchError::new(
             Reason::RedirectRefused,
@@ -151,7 +193,7 @@ impl Transport {
         ))
     }
 
-    async fn exchange(&self, request: &FetchRequest, redacted: &str) -> Result<reqwest::Response, FetchError> {
+    async fn exchange(&self, request: &FetchRequest) -> Result<HttpResponse, FetchError> {
         let mut outgoing = self
             .client()?
             .request(request.method.clone(), request.url.clone())
@@ -160,7 +202,18 @@ impl Transport {
         if let Some(authorization) = &request.authorization {
             outgoing = outgoing.header(header::AUTHORIZATION, authorization.clone());
         }
-        outgoing.send().await.map_err(|error| transport_error(error, redacted))
+
+        let redacted: Arc<str> = redact(&request.url).into();
+        let response = outgoing
+            .send()
+            .await
+            .map_err(|error| transport_error(error, &redacted))?;
+        Ok(HttpResponse {
+            status: response.status(),
+            headers: response.headers().clone(),
+            response,
+            redacted,
+        })
     }
 }
 
@@ -197,9 +250,59 @@ impl FetchRequest {
     }
 }
 
+// === impl Authorizations ===
+
+impl Authorizations {
+    pub(crate) fn insert(&mut self, url: &Url, authorization: HeaderValue) {
+        self.0.insert(url.origin().ascii_serialization(), authorization);
+    }
+
+    fn get(&self, url: &Url) -> Option<&HeaderValue> {
+        self.0.get(&url.origin().ascii_serialization())
+    }
+}
+
 // === impl HttpResponse ===
 
 impl HttpResponse {
+    /// Returns the URL that produced the response, after all redirects.
+    pub(crate) fn url(&self) -> &Url {
+        self.response.url()
+    }
+
+    /// Resolves a URL in one of the response's headers. Fails if it has another scheme.
+    pub(crate) fn resolve(&self, location: &str) -> Result<Url, FetchError> {
+        redirected(self.url(), location, &self.redacted)
+    }
+
+    /// Returns the values of a header, without those that are not ASCII.
+    pub(crate) fn header_values(&self, name: HeaderName) -> impl Iterator<Item = &str> {
+        let values = self.headers.get_all(name).into_iter();
+        values.filter_map(|value| value.to_str().ok())
+    }
+
+    /// Returns the target of a redirect that keeps the request's method.
+    fn redirect_location(&self, method: &Method) -> Option<&str> {
+        let is_read = matches!(*method, Method::GET | Method::HEAD);
+        match self.status.as_u16() {
+            301..=303 if is_read => self.header_values(header::LOCATION).next(),
+            307 | 308 => self.header_values(header::LOCATION).next(),
+            _ => None,
+        }
+    }
+
+    /// Parses `Retry-After`, which is a number of seconds or a date.
+    fn retry_after(&self) -> Option<Duration> {
+        let value = self.header_values(header::RETRY_AFTER).next()?;
+        let delay = if let Ok(seconds) = value.parse() {
+            Duration::from_secs(seconds)
+        } else {
+            let date = httpdate::parse_http_date(value).ok()?;
+            date.duration_since(SystemTime::now()).ok()?
+        };
+        Some(delay.min(MAX_RETRY_AFTER))
+    }
+
     /// Returns the redacted URL that produced the response.
     pub(crate) fn redacted(&self) -> &str {
         &self.redacted
@@ -254,11 +357,15 @@ impl HttpResponse {
             }
             _ => {
                 let message = format!("{redacted} returned HTTP {status}");
-                FetchError::new(
-                    Reason::ServerError,
-                    message,
-                    "check the server; the fetch will be retried",
-                )
+                let hint = if self.status == StatusCode::TOO_MANY_REQUESTS {
+                    "wait for the server's rate limit, which may be higher with credentials"
+                } else {
+                    "check the server; the fetch will be retried"
+                };
+                FetchError {
+                    retry_after: self.retry_after(),
+                    ..FetchError::new(Reason::ServerError, message, hint)
+                }
             }
         }
     }

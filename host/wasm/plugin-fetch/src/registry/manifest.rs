@@ -120,7 +120,7 @@ fn not_wasm(image: &ImageReference, detail: &str) -> FetchError {
     FetchError::new(Reason::WrongMediaType, message, next)
 }
 
-fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(200).collect()
 }
 

@@ -13,7 +13,7 @@ use crate::{
     registry::{
         Repository, RepositoryAccess,
         manifest::{Descriptor, MANIFEST_TYPE, Manifest, WASM_CONFIG_TYPE, WASM_LAYER_TYPE},
-        success, with_authorization,
+        registry_success,
     },
     transport::{FetchRequest, HttpResponse, Transport},
 };
@@ -165,7 +165,7 @@ async fn upload(
     let mut request = FetchRequest::new(Method::PUT, repository.url(&format!("manifests/{}", image.tag()))?)
         .header(header::CONTENT_TYPE, MANIFEST_TYPE);
     request.body = manifest;
-    check_push_response(repository.send(request).await?)?;
+    check_push_response(repository.send(request).await?).await?;
     Ok(Pushed {
         image: image.at(digest),
         manifest: digest,
@@ -187,41 +187,30 @@ impl Repository<'_> {
         }
         // The HTTP client omits the length of an empty body, which Google Artifact Registry rejects with status 411.
         let start = FetchRequest::new(Method::POST, self.url("blobs/uploads/")?).header(header::CONTENT_LENGTH, "0");
-        let upload = check_push_response(self.send(start).await?)?;
-        let mut url = self.upload_url(&upload)?;
+        let upload = check_push_response(self.send(start).await?).await?;
+        let mut url = upload_url(&upload)?;
         url.query_pairs_mut().append_pair("digest", &format!("sha256:{digest}"));
         let mut request = FetchRequest::new(Method::PUT, url).header(header::CONTENT_TYPE, "application/octet-stream");
         request
             .headers
             .insert(header::CONTENT_LENGTH, HeaderValue::from(blob.len()));
         request.body = blob;
-        // The upload URL may be on another host, which must not receive the credentials.
-        let same = request.url.origin() == self.url("")?.origin();
-        let response = if same {
-            self.send(request).await?
-        } else {
-            self.transport.send(with_authorization(&request, None)).await?
-        };
-        check_push_response(response).map(|_| ())
-    }
-
-    fn upload_url(&self, response: &HttpResponse) -> Result<Url, FetchError> {
-        let base = self.url("blobs/uploads/")?;
-        let location = response
-            .headers
-            .get(header::LOCATION)
-            .and_then(|location| location.to_str().ok());
-        let url = location.and_then(|location| base.join(location).ok());
-        url.filter(|url| url.scheme() == base.scheme()).ok_or_else(|| {
-            let message = format!("{} returned no valid upload location", response.redacted());
-            FetchError::new(Reason::ServerError, message, "check the registry")
-        })
+        check_push_response(self.send(request).await?).await.map(drop)
     }
 }
 
+fn upload_url(response: &HttpResponse) -> Result<Url, FetchError> {
+    let location = response.header_values(header::LOCATION).next();
+    let url = location.and_then(|location| response.resolve(location).ok());
+    url.ok_or_else(|| {
+        let message = format!("{} returned no valid upload location", response.redacted());
+        FetchError::new(Reason::ServerError, message, "check the registry")
+    })
+}
+
 /// Checks the response to a write, replacing the hints that are meant for pulls.
-fn check_push_response(response: HttpResponse) -> Result<HttpResponse, FetchError> {
-    success(response).map_err(|error| match error.reason {
+async fn check_push_response(response: HttpResponse) -> Result<HttpResponse, FetchError> {
+    registry_success(response).await.map_err(|error| match error.reason {
         Reason::Unauthorized => FetchError {
             next_step: "provide credentials with push access to the repository".into(),
             ..error

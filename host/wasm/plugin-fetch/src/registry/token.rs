@@ -9,16 +9,17 @@ use crate::{
     credentials::sensitive,
     reference::{is_loopback, strip_port},
     registry::success,
-    transport::{FetchRequest, Transport, redact},
+    transport::{Authorizations, FetchRequest, Transport, redact},
 };
 
 const MAX_TOKEN_BYTES: u64 = 64 << 10;
 
-/// A `Bearer realm="…",service="…"` challenge. Its scope is ignored, because the client chooses its own.
-#[derive(Debug, PartialEq, Eq)]
+/// A `Bearer realm="…",service="…",scope="…"` challenge.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Challenge {
     realm: String,
     service: Option<String>,
+    scopes: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -38,6 +39,7 @@ impl Challenge {
         }
         let mut realm = None;
         let mut service = None;
+        let mut scopes = Vec::new();
         while let Some((name, after)) = rest.split_once('=') {
             let name = name.trim_matches([' ', ',']);
             let (value, after) = match after.strip_prefix('"') {
@@ -47,11 +49,32 @@ impl Challenge {
             match name.to_ascii_lowercase().as_str() {
                 "realm" => realm = Some(value.to_owned()),
                 "service" => service = Some(value.to_owned()),
+                "scope" => scopes = value.split_whitespace().map(str::to_owned).collect(),
                 _ => {}
             }
             rest = after;
         }
-        Some(Self { realm: realm?, service })
+        Some(Self {
+            realm: realm?,
+            service,
+            scopes,
+        })
+    }
+
+    /// Returns `own`, and the challenge's scopes for other repositories, such as the target of a redirect.
+    pub(super) fn scopes_with(&self, own: &str) -> Vec<String> {
+        let mut scopes = vec![own.to_owned()];
+        let others = self.scopes.iter().filter(|scope| resource(scope) != resource(own));
+        scopes.extend(others.cloned());
+        scopes
+    }
+
+    /// Returns the challenge's scopes, or `own` if it has none.
+    pub(super) fn scopes_or(&self, own: &str) -> Vec<String> {
+        if self.scopes.is_empty() {
+            return vec![own.to_owned()];
+        }
+        self.scopes.clone()
     }
 
     pub(super) async fn token(
@@ -59,11 +82,13 @@ impl Challenge {
         transport: &Transport,
         image: &ImageReference,
         credentials: Option<&Credentials>,
-        scope: &str,
+        scopes: &[String],
     ) -> Result<HeaderValue, FetchError> {
-        let request = self.request(image, credentials, scope)?;
+        let request = self.request(image, credentials, scopes)?;
         let exchanges_token = request.method == Method::POST;
-        let response = transport.send(request).await?;
+        let response = transport
+            .send_with_retries(&request, &Authorizations::default())
+            .await?;
         // OAuth 2 rejects an expired token with status 400, and a server without OAuth 2 returns 404 or 405.
         if exchanges_token && matches!(response.status.as_u16(), 400 | 401 | 404 | 405) {
             let message = format!(
@@ -80,7 +105,7 @@ impl Challenge {
         let redacted = response.redacted().to_owned();
         let body = success(response)?.read(MAX_TOKEN_BYTES).await?;
         let parsed: Option<TokenResponse> = serde_json::from_slice(&body).ok();
-        let token = parsed.and_then(|response| response.token.or(response.access_token));
+        let token = parsed.and_then(TokenResponse::into_token);
         token
             .and_then(|token| sensitive(&format!("Bearer {token}")))
             .ok_or_else(|| {
@@ -98,13 +123,13 @@ impl Challenge {
         &self,
         image: &ImageReference,
         credentials: Option<&Credentials>,
-        scope: &str,
+        scopes: &[String],
     ) -> Result<FetchRequest, FetchError> {
         let mut url = self.url(image, credentials)?;
         let service = self.service.as_deref().map(|service| ("service", service));
-        let parameters = [("scope", scope)].into_iter().chain(service);
         let Some(token) = credentials.and_then(Credentials::refresh_token) else {
-            url.query_pairs_mut().extend_pairs(parameters);
+            let scopes = scopes.iter().map(|scope| ("scope", scope));
+            url.query_pairs_mut().extend_pairs(scopes).extend_pairs(service);
             return Ok(FetchRequest {
                 authorization: credentials.and_then(Credentials::basic),
                 ..FetchRequest::get(url)
@@ -119,7 +144,8 @@ impl Challenge {
         ];
         form.query_pairs_mut()
             .clear()
-            .extend_pairs(parameters)
+            .append_pair("scope", &scopes.join(" "))
+            .extend_pairs(service)
             .extend_pairs(grant);
         let request =
             FetchRequest::new(Method::POST, url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -162,6 +188,21 @@ impl Challenge {
     }
 }
 
+// === impl TokenResponse ===
+
+impl TokenResponse {
+    /// Returns the token. A server may send both fields, and leave one empty.
+    fn into_token(self) -> Option<String> {
+        let mut tokens = self.token.into_iter().chain(self.access_token);
+        tokens.find(|token| !token.is_empty())
+    }
+}
+
+/// Returns a scope without its actions.
+fn resource(scope: &str) -> &str {
+    scope.rsplit_once(':').map_or(scope, |(resource, _)| resource)
+}
+
 /// Returns whether two hosts are equal, are both loopback, or share their registrable domain according to the public
 /// suffix list. `a.co.uk` and `b.co.uk` have different owners.
 fn same_domain(one: &str, other: &str) -> bool {
@@ -187,10 +228,20 @@ mod tests {
         let expected = Challenge {
             realm: "https://auth.docker.io/token".into(),
             service: Some("registry.docker.io".into()),
+            scopes: vec!["a:b:pull,push".into()],
         };
         assert_eq!(Challenge::parse(text), Some(expected));
         assert_eq!(Challenge::parse(r#"Basic realm="x""#), None);
         assert_eq!(Challenge::parse("Bearer service=x"), None);
+    }
+
+    #[test]
+    fn adds_only_the_scopes_of_other_repositories() {
+        let challenge = Challenge::parse(r#"Bearer realm="r",scope="repository:a:pull repository:b:pull""#).unwrap();
+        assert_eq!(
+            challenge.scopes_with("repository:a:pull,push"),
+            ["repository:a:pull,push", "repository:b:pull"]
+        );
     }
 
     #[test]
@@ -199,7 +250,7 @@ mod tests {
             let credentials = Credentials::new("user", "password");
             Challenge {
                 realm: realm.to_owned(),
-                service: None,
+                ..Challenge::default()
             }
             .url(&image.parse().unwrap(), Some(&credentials))
         };
@@ -227,9 +278,9 @@ mod tests {
         let request = |realm: &str, credentials: Option<&Credentials>| {
             let challenge = Challenge {
                 realm: realm.to_owned(),
-                service: None,
+                ..Challenge::default()
             };
-            challenge.request(&"registry.example/p".parse().unwrap(), credentials, "s")
+            challenge.request(&"registry.example/p".parse().unwrap(), credentials, &["s".to_owned()])
         };
         let anonymous = request("https://auth.test/token", None).unwrap();
         assert_eq!(

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod cloud;
+mod distribution;
 mod fixture;
 mod refresh;
 mod registry;
