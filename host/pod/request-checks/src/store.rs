@@ -5,6 +5,7 @@
 //! differ.
 
 mod connect;
+mod node;
 mod state;
 
 use std::{

@@ -14,6 +14,7 @@ use redis::{
 use tokio::time::timeout;
 use url::Url;
 
+use super::node::{self, Node};
 use crate::{trimmed, trust};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,7 +67,7 @@ pub(super) struct Connection {
 #[derive(Clone)]
 enum Transport {
     Server(MultiplexedConnection),
-    Cluster(ClusterConnection),
+    Cluster(ClusterConnection<Node>),
 }
 
 /// Returns whether the key of a command belongs to another node of a cluster.
@@ -178,23 +179,58 @@ impl Address {
             Err(error) if is_misrouted(&error) => connection.has_slots = true,
             result => return result.map(|()| connection),
         }
+
         // Some managed services have slots, but route the commands themselves.
-        if redis::cmd("CLUSTER").arg("SLOTS").exec_async(&mut server).await.is_ok() {
-            let builder = ClusterClient::builder([self.info.clone()])
-                .connection_timeout(CONNECT_TIMEOUT)
-                .response_timeout(RESPONSE_TIMEOUT)
-                .tcp_settings(self.info.tcp_settings().clone())
-                .retries(2)
-                .min_retry_wait(10)
-                .max_retry_wait(100);
-            let builder = if let Some(tls) = tls {
-                builder.certs(tls.clone())
-            } else {
-                builder
-            };
-            connection.transport = Transport::Cluster(builder.build()?.get_async_connection().await?);
+        let Ok(slots) = redis::cmd("CLUSTER").arg("SLOTS").query_async(&mut server).await else {
+            return connection.probe().await.map(|()| connection);
+        };
+        match self.connect_to_cluster(tls).await {
+            Ok(connection) => Ok(connection),
+            Err(error) => Err(self.find_node_error(&slots, tls).await.unwrap_or(error)),
         }
+    }
+
+    async fn connect_to_cluster(&self, tls: Option<&TlsCertificates>) -> RedisResult<Connection> {
+        let mut builder = ClusterClient::builder([node::cluster_seed(&self.info)])
+            .connection_timeout(CONNECT_TIMEOUT)
+            .response_timeout(RESPONSE_TIMEOUT)
+            .tcp_settings(self.info.tcp_settings().clone())
+            .retries(2)
+            .min_retry_wait(10)
+            .max_retry_wait(100);
+        if let Some(tls) = tls {
+            builder = builder.certs(tls.clone());
+        }
+
+        let mut connection = Connection {
+            transport: Transport::Cluster(builder.build()?.get_async_generic_connection().await?),
+            has_slots: true,
+        };
         connection.probe().await.map(|()| connection)
+    }
+
+    /// Returns the error of the first primary that accepts no connection. The cluster client discards those errors.
+    async fn find_node_error(&self, slots: &Value, tls: Option<&TlsCertificates>) -> Option<RedisError> {
+        for primary in node::primaries(slots) {
+            if let Err(error) = self.open_announced(&primary, tls).await {
+                return Some(error);
+            }
+        }
+        None
+    }
+
+    /// Connects to a server that a Sentinel or a cluster announces.
+    async fn open_announced(
+        &self,
+        (host, port): &(String, u16),
+        tls: Option<&TlsCertificates>,
+    ) -> RedisResult<MultiplexedConnection> {
+        let client = client(node::with_host(&self.info, host, *port), tls)?;
+        let result = node::open(client.get_connection_info(), node::tls_host(&self.info), config()).await;
+        result.map_err(|error| {
+            let detail = format!("{host}, port {port}: {error}");
+            (error.kind(), "cannot connect to an announced server", detail).into()
+        })
     }
 
     /// Returns `None` if the server is no Sentinel.
@@ -219,13 +255,13 @@ impl Address {
                 )));
             };
             let primary = find_primary(&mut server, name).await?;
-            let mut address = self.info.addr().clone();
-            if let ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } = &mut address {
-                (*host, *port) = primary.clone();
-            } else {
-                address = ConnectionAddr::Tcp(primary.0.clone(), primary.1);
+            let mut announced = self.open_announced(&primary, tls).await?;
+            if is_replica(&mut announced).await {
+                let detail = format!("{}, port {}", primary.0, primary.1);
+                return Err((ErrorKind::Client, "the Sentinel names a replica as its primary", detail).into());
             }
-            let transport = Transport::Server(open(self.info.clone().set_addr(address), tls).await?);
+
+            let transport = Transport::Server(announced);
             let mut connection = Connection {
                 transport,
                 has_slots: false,
@@ -282,12 +318,22 @@ impl Address {
 }
 
 async fn open(info: ConnectionInfo, tls: Option<&TlsCertificates>) -> RedisResult<MultiplexedConnection> {
-    let client = if let Some(tls) = tls {
-        Client::build_with_tls(info, tls.clone())?
-    } else {
-        Client::open(info)?
-    };
-    client.get_multiplexed_async_connection_with_config(&config()).await
+    client(info, tls)?
+        .get_multiplexed_async_connection_with_config(&config())
+        .await
+}
+
+fn client(info: ConnectionInfo, tls: Option<&TlsCertificates>) -> RedisResult<Client> {
+    match tls {
+        Some(tls) => Client::build_with_tls(info, tls.clone()),
+        None => Client::open(info),
+    }
+}
+
+/// A replica may be writable, and then passes the probe. Without permission for `ROLE`, only the probe decides.
+async fn is_replica(server: &mut MultiplexedConnection) -> bool {
+    let role = redis::cmd("ROLE").query_async::<Vec<Value>>(server).await;
+    matches!(role.as_deref(), Ok([Value::BulkString(name), ..]) if name == b"slave")
 }
 
 fn config() -> AsyncConnectionConfig {

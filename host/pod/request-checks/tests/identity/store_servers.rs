@@ -5,6 +5,7 @@ use std::{fs, net::TcpListener, path::PathBuf, process::Stdio, time::Duration};
 use haptic_request_api::state::StateOperation;
 use haptic_request_checks::store::{Store, StoreSettings};
 use prometheus_client::registry::Registry;
+use rcgen::{CertificateParams, DnType, KeyPair};
 use redis::{Client, FromRedisValue};
 use tokio::process::{Child, Command};
 
@@ -53,6 +54,80 @@ async fn a_pod_follows_its_sentinels_while_the_old_primary_accepts_writes() {
     eventually(async || old.receives_writes_from(&store).await).await;
 }
 
+#[tokio::test]
+#[ignore = "make test-proxy, core"]
+async fn a_pod_skips_a_sentinel_that_names_a_writable_replica() {
+    let [mut replica, absent, mut sentinel, mut primary] = [(); 4].map(|()| Server::new());
+    let writable = format!("replicaof 127.0.0.1 {}\nreplica-read-only no", absent.port);
+    replica.start(&writable, &[]).await;
+    let monitor = format!("sentinel monitor main 127.0.0.1 {} 1", replica.port);
+    sentinel.start(&monitor, &["--sentinel"]).await;
+    primary.start("", &[]).await;
+
+    let store = store_at(&[&sentinel, &primary]);
+    eventually(async || primary.receives_writes_from(&store).await).await;
+}
+
+#[tokio::test]
+#[ignore = "make test-proxy, core"]
+async fn a_cluster_that_announces_addresses_is_verified_against_the_name_in_the_url() {
+    let mut node = Server::new();
+    let tls_port = free_port();
+    let tls = node.tls_settings(tls_port, "localhost");
+    let cluster = format!(
+        "cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ntls-cluster yes\ncluster-port {}",
+        free_port()
+    );
+    node.start(&format!("{tls}\n{cluster}"), &[]).await;
+    node.run::<()>("CLUSTER ADDSLOTSRANGE 0 16383").await.unwrap();
+
+    let store = store_with_tls(tls_port, &[&node]);
+    eventually(async || node.receives_writes_from(&store).await).await;
+}
+
+#[tokio::test]
+#[ignore = "make test-proxy, core"]
+async fn a_sentinels_primary_needs_the_name_in_the_url_or_its_address() {
+    for (name, is_accepted) in [("localhost", true), ("127.0.0.1", true), ("other.example", false)] {
+        let [mut primary, mut sentinel] = [(); 2].map(|()| Server::new());
+        let primary_port = free_port();
+        primary.start(&primary.tls_settings(primary_port, name), &[]).await;
+        let sentinel_port = free_port();
+        let tls = sentinel.tls_settings(sentinel_port, "localhost");
+        let monitor = format!("{tls}\nsentinel monitor main 127.0.0.1 {primary_port} 1");
+        sentinel.start(&monitor, &["--sentinel"]).await;
+
+        let store = store_with_tls(sentinel_port, &[&sentinel, &primary]);
+        assert_eq!(
+            primary.receives_writes_from(&store).await.is_some(),
+            is_accepted,
+            "{name}"
+        );
+    }
+}
+
+fn free_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+/// Returns a store at `localhost` that trusts the certificates of `servers`.
+fn store_with_tls(port: u16, servers: &[&Server]) -> Store {
+    let read_certificate = |server: &&Server| fs::read_to_string(server.directory.join("server.crt")).unwrap();
+    let directory = servers[0].directory.clone();
+    fs::write(
+        directory.join("ca.crt"),
+        servers.iter().map(read_certificate).collect::<String>(),
+    )
+    .unwrap();
+
+    let settings = StoreSettings {
+        urls: Some(format!("rediss://localhost:{port}")),
+        password: None,
+        tls_directory: Some(directory),
+    };
+    Store::new(&settings, &mut Registry::default()).unwrap()
+}
+
 fn store_at(servers: &[&Server]) -> Store {
     let urls: Vec<_> = servers.iter().map(|server| server.url()).collect();
     Store::new(
@@ -67,7 +142,7 @@ fn store_at(servers: &[&Server]) -> Store {
 
 impl Server {
     fn new() -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = free_port();
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("store-{port}"));
         fs::create_dir_all(&directory).unwrap();
         Self {
@@ -79,6 +154,24 @@ impl Server {
 
     fn url(&self) -> String {
         format!("redis://127.0.0.1:{}", self.port)
+    }
+
+    /// Writes a certificate for `name`, and returns the settings for a TLS port beside the plain one.
+    fn tls_settings(&self, port: u16, name: &str) -> String {
+        let key = KeyPair::generate().unwrap();
+        let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
+        parameters.distinguished_name.push(DnType::CommonName, port.to_string());
+        fs::write(
+            self.directory.join("server.crt"),
+            parameters.self_signed(&key).unwrap().pem(),
+        )
+        .unwrap();
+        fs::write(self.directory.join("server.key"), key.serialize_pem()).unwrap();
+
+        format!(
+            "tls-port {port}\ntls-cert-file server.crt\ntls-key-file server.key\ntls-ca-cert-file server.crt\n\
+             tls-auth-clients no"
+        )
     }
 
     async fn start(&mut self, settings: &str, arguments: &[&str]) {
