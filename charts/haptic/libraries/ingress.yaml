@@ -71,7 +71,7 @@ spec:
     retry_safe_requests: true
     use_app_protocol: true
     external_names:
-      prefer: ipv4
+      prefer: null
       cross_namespace: false
       cluster_domain: cluster.local
       denied_networks:
@@ -116,11 +116,12 @@ spec:
       type: object
       properties:
         prefer:
-          description: The IP family to use for a name that has both.
+          description: The IP family to use for a name that has both. Without it, a pod uses IPv4 unless only IPv6 has a default route.
           type: string
           enum:
           - ipv4
           - ipv6
+          nullable: true
         cross_namespace:
           description: Allows the names of Services and pods in other namespaces. Setting `dns_servers` also allows them.
           type: boolean
@@ -387,7 +388,13 @@ spec:
         {% if external.is_address %}
         http-request set-var(req.address) str({{ external.host }}),ipmask(32)
         {% else %}
+        {# The server `dns_cache` shares its responses only with lookups that prefer the same family. #}
+        {% if external_names.prefer | default(none) %}
         http-request do-resolve(req.address,haptic,{{ external_names.prefer }}) str({{ external.host }})
+        {% else %}
+        default-server resolve-prefer "${HAPTIC_IP_FAMILY-ipv4}"
+        http-request do-resolve(req.address,haptic,"${HAPTIC_IP_FAMILY-ipv4}") str({{ external.host }})
+        {% endif %}
         {% endif %}
         http-request return status 503 default-errorfiles unless { var(req.address) -m found }
         {% if external_names.denied_networks %}

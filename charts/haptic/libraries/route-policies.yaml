@@ -135,7 +135,11 @@ spec:
         http-request disable-l7-retry unless { method GET HEAD OPTIONS }
         http-request set-var(txn.remote) req.fhdr(x-haptic-remote),field(1,|)
         http-request set-var(txn.address) req.fhdr(x-haptic-remote),field(3,|),ipmask(32,128)
+        {% if external_names.prefer | default(none) %}
         http-request do-resolve(txn.address,haptic,{{ external_names.prefer }}) var(txn.remote) unless { var(txn.address) -m found }
+        {% else %}
+        http-request do-resolve(txn.address,haptic,"${HAPTIC_IP_FAMILY-ipv4}") var(txn.remote) unless { var(txn.address) -m found }
+        {% endif %}
         http-request deny deny_status 503 unless { var(txn.address) -m found }
         {% if external_names.denied_networks %}
         http-request deny deny_status 503 if { var(txn.address) -m ip -f {{ file("external-name-denied.list", external_names.denied_networks | join("\n") ~ "\n") }} }

@@ -47,7 +47,7 @@ spec:
     retry_safe_requests: true
     use_app_protocol: true
     external_names:
-      prefer: ipv4
+      prefer: null
       cross_namespace: false
       cluster_domain: cluster.local
       denied_networks: [169.254.0.0/16, "fe80::/10", "fd00:ec2::/32"]
@@ -76,7 +76,11 @@ spec:
       description: ExternalName Services, and the URLs in options.
       type: object
       properties:
-        prefer: {description: The IP family to use for a name that has both., type: string, enum: [ipv4, ipv6]}
+        prefer:
+          description: The IP family to use for a name that has both. Without it, a pod uses IPv4 unless only IPv6 has a default route.
+          type: string
+          enum: [ipv4, ipv6]
+          nullable: true
         cross_namespace:
           description: Allows the names of Services and pods in other namespaces. Setting `dns_servers` also allows them.
           type: boolean

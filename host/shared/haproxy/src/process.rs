@@ -12,6 +12,7 @@
 //! directories do not interfere, even after a reload.
 
 mod bind;
+mod family;
 mod hosts;
 mod master;
 mod pipes;
@@ -34,6 +35,7 @@ use tokio::io::{Interest, unix::AsyncFd};
 
 use crate::config_check::PodContents;
 pub use bind::{BindError, failed_binds, test_bind};
+pub use family::IpFamily;
 pub use master::{Master, Processes, ReloadError};
 pub use pipes::{OutputPipes, PIPE_BYTES};
 pub use ports::listening_addresses;
@@ -181,7 +183,7 @@ impl Launch {
         let config = String::from_utf8_lossy(&config);
         let script = self.run_dir.join("agent.lua");
         let previous = std::fs::read_to_string(self.agent_config()).unwrap_or_default();
-        let hosts = hosts::assignments(&config, &previous).await;
+        let hosts = hosts::assignments(&config, &previous, settings.preferred_family).await;
         let base = self.config.with_file_name("");
         let guards = PodContents::from_directory(&base).condition_guards(&config);
         for (path, text) in [

@@ -11,7 +11,9 @@ use std::{
 use haptic_haproxy::{
     engine,
     engine_probe::InstalledEngine,
-    process::{DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, Running},
+    process::{
+        DRAINING_VARIABLE, IpFamily, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, Running,
+    },
 };
 use haptic_util::ErrorChain;
 use tokio::net::TcpSocket;
@@ -76,6 +78,7 @@ impl AgentTask {
             ipv6: TcpSocket::new_v6()
                 .and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into()))
                 .is_ok(),
+            preferred_family: IpFamily::from_routes(),
             has_resolv_conf: std::fs::File::open("/etc/resolv.conf").is_ok(),
             draining: self.health.is_draining(),
             can_switch_user: rustix::thread::capabilities(None)

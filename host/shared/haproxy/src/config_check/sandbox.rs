@@ -34,7 +34,7 @@ use crate::{
         watch::{self, ConfigCheckExit},
     },
     engine,
-    process::ProcessSettings,
+    process::{IpFamily, ProcessSettings},
 };
 
 /// The names of files in the root directory.
@@ -97,6 +97,7 @@ impl<'a> Sandbox<'a> {
         let settings = ProcessSettings {
             access_log: true,
             ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
+            preferred_family: IpFamily::V4,
             has_resolv_conf: true,
             draining: false,
             can_switch_user: false,

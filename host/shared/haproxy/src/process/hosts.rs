@@ -11,14 +11,16 @@ use haptic_model::host_names;
 use tokio::{net::lookup_host, task::JoinSet, time::timeout};
 use tracing::warn;
 
+use crate::process::IpFamily;
+
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the lines of `agent.cfg` that set the addresses for `config`. `previous` is that file's current content.
-pub(super) async fn assignments(config: &str, previous: &str) -> String {
+pub(super) async fn assignments(config: &str, previous: &str, preferred: IpFamily) -> String {
     let hosts: BTreeSet<String> = host_names::referenced(config).map(str::to_owned).collect();
     let lookups: JoinSet<_> = hosts
         .into_iter()
-        .map(|host| async { (resolve(&host).await, host) })
+        .map(|host| async move { (resolve(&host, preferred).await, host) })
         .collect();
     lines(
         &lookups
@@ -31,9 +33,11 @@ pub(super) async fn assignments(config: &str, previous: &str) -> String {
     )
 }
 
-async fn resolve(host: &str) -> Option<IpAddr> {
+async fn resolve(host: &str, preferred: IpFamily) -> Option<IpAddr> {
     let addresses = timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await.ok()?.ok()?;
-    addresses.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6)
+    addresses
+        .map(|address| address.ip())
+        .min_by_key(|address| !preferred.contains(*address))
 }
 
 fn lines(resolved: &BTreeMap<String, Option<IpAddr>>, previous: &str) -> String {

@@ -7,7 +7,10 @@ use std::{
 
 use haptic_model::syntax;
 
-use crate::{engine, process::ports};
+use crate::{
+    engine,
+    process::{IpFamily, ports},
+};
 
 /// The process variable that exists while the pod drains.
 pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
@@ -47,6 +50,8 @@ pub struct ProcessSettings {
     pub access_log: bool,
     /// Whether the kernel can bind `[::]`.
     pub ipv6: bool,
+    /// The family to use for a name that has both.
+    pub preferred_family: IpFamily,
     /// Whether `/etc/resolv.conf` can be opened. Otherwise HAProxy rejects `parse-resolv-conf`.
     pub has_resolv_conf: bool,
     pub draining: bool,
@@ -102,6 +107,7 @@ impl ProcessSettings {
                 "unsetenv HAPTIC_IPV6"
             }
             .to_owned(),
+            format!("setenv HAPTIC_IP_FAMILY {}", self.preferred_family.keyword()),
             assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
             assign(USER_SWITCH_VARIABLE, self.can_switch_user.then(|| "1".to_owned())),
             assign(

@@ -2,6 +2,7 @@
 
 use std::{
     net::{IpAddr, Ipv6Addr, SocketAddr},
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -17,6 +18,9 @@ use tokio::{net::UdpSocket, task::JoinSet, time::interval};
 use super::reconfigure;
 
 const PORT: u16 = 9003;
+const IPV6_PORT: u16 = 9106;
+/// The variable that marks a test's process in its own network namespace.
+const IN_NAMESPACE: &str = "HAPTIC_TEST_IN_NAMESPACE";
 
 fn external(name: &str, target: &str, port: u16) -> Result<String> {
     let service = json!({
@@ -134,6 +138,75 @@ on_haproxy!(resolved_names:
     #[ignore = "make test-proxy"]
     names_resolve_across_reloads_on_3_4 = "3.4",
 );
+
+/// Runs itself again in a network namespace in which only IPv6 has a route.
+#[test]
+#[ignore = "make test-proxy"]
+fn a_pod_without_an_ipv4_route_prefers_ipv6() -> Result<()> {
+    if std::env::var_os(IN_NAMESPACE).is_some() {
+        return tokio::runtime::Runtime::new()?.block_on(without_ipv4_route());
+    }
+
+    let script = r#"ip link set lo up && ip link add pod up type veth peer name node && ip link set node up &&
+        ip -6 route add default dev pod && exec "$@""#;
+    let mut command = Command::new("unshare");
+    if !rustix::process::geteuid().is_root() {
+        command.arg("--map-root-user");
+    }
+    command
+        .args(["--net", "sh", "-c", script, "sh"])
+        .arg(std::env::current_exe()?);
+    command
+        .args(["--ignored", "a_pod_without_an_ipv4_route_prefers_ipv6"])
+        .env(IN_NAMESPACE, "1");
+
+    let output = command.output()?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        stdout.contains("ok. 1 passed"),
+        "{stdout}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
+}
+
+async fn without_ipv4_route() -> Result<()> {
+    const REQUESTS: usize = 20;
+
+    let shop = Shop::open_with_admin().await?;
+    let name_server = SocketAddr::new(shop.http().ip(), 5353);
+    let queries = Arc::new(AtomicUsize::new(0));
+    let ipv6 = IpAddr::V6(Ipv6Addr::LOCALHOST);
+    // Nothing listens on the IPv4 address.
+    let records = vec![("dual", shop.address(99).parse()?), ("dual", ipv6)];
+    let mut tasks = JoinSet::new();
+    tasks.spawn(serve_dns(UdpSocket::bind(name_server).await?, records, queries.clone()));
+    let _backend = Echo::start("six", SocketAddr::new(ipv6, IPV6_PORT)).await?;
+
+    let auth_url = format!("http://dual.example:{IPV6_PORT}/");
+    let guarded = ingress(
+        "guarded",
+        "guarded.test",
+        "/",
+        &[("haptic.rs/auth-url", &auth_url)],
+        "web",
+    );
+    shop.apply("external", &[external("dual", "dual.example.", IPV6_PORT)?, guarded])?;
+    let external_names = json!({ "allowed_networks": ["127.0.0.0/8", "::1"] });
+    shop.configure(&json!({ "dns_servers": [name_server], "external_names": external_names }))?;
+    let _haptic = Haptic::serve(&shop, &haptic_e2e::builds(&["3.4"])[0]).await?;
+
+    assert_eq!(shop.curl("guarded.test", "/").send().await?.status, 200);
+    let before = queries.load(Ordering::Relaxed);
+    for _ in 0..REQUESTS {
+        assert_eq!(shop.curl("dual.test", "/").send().await?.served_by(), Some("six"));
+    }
+    assert!(
+        queries.load(Ordering::Relaxed) - before < REQUESTS / 2,
+        "the address is cached"
+    );
+    Ok(())
+}
 
 async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
