@@ -76,8 +76,8 @@ pub(crate) struct AgentOptions {
     /// 10 s for in-flight API requests
     #[arg(long, value_name = "S", default_value_t = 30)]
     drain: u64,
-    /// Seconds between SIGTERM and the drain, during which the pod reports not ready but still accepts connections and
-    /// configuration changes
+    /// Seconds between SIGTERM and the drain, during which the health path for load balancers fails, but the pod stays
+    /// ready and accepts connections and configuration changes
     #[arg(long, value_name = "S", default_value_t = 0)]
     shutdown_delay: u64,
     /// Memory limit of the container, from which HAProxy's default maxconn and the budget for old workers are derived;
@@ -160,7 +160,7 @@ impl AgentOptions {
         if self.shutdown_delay > 0 {
             tracing::info!(
                 delay = self.shutdown_delay,
-                "shutting down: reporting not ready before the drain"
+                "shutting down: waiting for load balancers to remove the pod"
             );
         }
         let (marked, ()) = tokio::join!(agent.start_draining(), sleep(Duration::from_secs(self.shutdown_delay)));

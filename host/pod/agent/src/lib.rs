@@ -350,8 +350,11 @@ impl Agent {
         request_host::check_totals(&self.metrics.request_host_text())
     }
 
-    /// Fails readiness from now on, and sets `proc.haptic_draining` in the current and all later workers. HAProxy keeps
-    /// accepting connections, and applies continue.
+    /// Sets `proc.haptic_draining` in the current and all later workers, which fails the health path for load balancers.
+    /// HAProxy keeps accepting connections, and applies continue.
+    ///
+    /// The pod stays ready. With `externalTrafficPolicy: Local`, kube-proxy sends a node's connections to a terminating
+    /// pod only while it is ready, and drops them otherwise.
     pub async fn start_draining(&self) -> Result<(), AgentError> {
         self.health.set_draining();
         self.call(|reply| AgentRequest::MarkDraining { reply }).await
@@ -366,7 +369,7 @@ impl Agent {
     pub fn readiness(&self) -> Readiness {
         let serving = *self.serving.borrow();
         match (serving.worker, serving.running_plan) {
-            _ if self.health.is_draining() => Readiness::Draining,
+            _ if self.health.has_stopped_listening() => Readiness::Draining,
             (Some(_), _) if self.health.is_unresponsive() => Readiness::Unresponsive,
             (Some(_), Some(_)) if self.keys.wait.delays_readiness() => Readiness::FetchingKeys,
             (Some(_), Some(_)) if self.is_out_of_date() => Readiness::OutOfDate,

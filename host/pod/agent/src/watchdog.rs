@@ -36,6 +36,7 @@ const KILL_AFTER: u32 = 10;
 pub(crate) struct WorkerHealth {
     unresponsive: AtomicBool,
     draining: AtomicBool,
+    stopped_listening: AtomicBool,
     /// Notified when the expected worker is gone, or another one responds.
     pub(crate) replaced: Notify,
 }
@@ -63,6 +64,14 @@ impl WorkerHealth {
 
     pub(crate) fn set_draining(&self) {
         self.draining.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_stopped_listening(&self) -> bool {
+        self.stopped_listening.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_stopped_listening(&self) {
+        self.stopped_listening.store(true, Ordering::Relaxed);
     }
 
     /// Returns the previous value.

@@ -78,9 +78,11 @@ fn frontends_before_hops(config: &str) -> BTreeSet<String> {
 // === impl Agent ===
 
 impl Agent {
-    /// Makes HAProxy stop listening, and waits at most `limit` for its connections to close. Applies continue, but none
-    /// reloads or starts HAProxy. Call it after [`Self::start_draining`] and before [`Self::stop_haproxy`].
+    /// Fails readiness, makes HAProxy stop listening, and waits at most `limit` for its connections to close. Applies
+    /// continue, but none reloads or starts HAProxy. Call it after [`Self::start_draining`] and before
+    /// [`Self::stop_haproxy`].
     pub async fn drain_connections(&self, limit: Duration) -> Result<(), AgentError> {
+        self.health.set_stopped_listening();
         if let Some(drain) = self.call(|reply| AgentRequest::StopListening { reply }).await? {
             let deadline = Instant::now() + limit;
             let _ = timeout(limit.saturating_sub(SOFT_STOP_TIME), drain.wait_for_clients()).await;

@@ -38,7 +38,7 @@ pub enum Readiness {
     OutOfDate,
     /// The worker is stopped or hung.
     Unresponsive,
-    /// The pod is shutting down.
+    /// The pod is shutting down, and accepts no more connections.
     Draining,
 }
 
