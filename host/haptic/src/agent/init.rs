@@ -67,6 +67,8 @@ pub(crate) fn run_as_child() -> anyhow::Result<ExitCode> {
 struct Signals {
     terminate: Stream,
     interrupt: Stream,
+    /// SIGUSR1, the stop signal of images that are built on the official HAProxy image.
+    soft_stop: Stream,
     child: Stream,
 }
 
@@ -82,6 +84,7 @@ impl Signals {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
+            soft_stop: signal(SignalKind::user_defined1())?,
             child: signal(SignalKind::child())?,
         })
     }
@@ -90,6 +93,7 @@ impl Signals {
         tokio::select! {
             _ = self.terminate.recv() => Received::Forward(Signal::TERM),
             _ = self.interrupt.recv() => Received::Forward(Signal::INT),
+            _ = self.soft_stop.recv() => Received::Forward(Signal::TERM),
             _ = self.child.recv() => Received::ChildExited,
         }
     }

@@ -152,7 +152,8 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     );
     drop(kept);
 
-    signal(first, Signal::TERM)?;
+    // The stop signal of the official HAProxy image. PID 1 ignores a signal that it does not handle.
+    signal(first, Signal::USR1)?;
     let status = pod.wait_for_exit().await;
     ensure!(
         status.code() == Some(0),

@@ -109,7 +109,7 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
         health(&pod).await.ok().filter(|status| *status == 503)
     })
     .await;
-    assert_eq!(pod.probe("/readyz").await?.status, 503);
+    assert_eq!(pod.probe("/readyz").await?.status, 200, "kube-proxy must keep the pod");
     assert_eq!(pod.client().state(false).await?.reloads, 0, "draining needs no reload");
     pod.reload(&config(&pod, "two")).await?;
     pod.wait_for_metric("haptic_agent_old_workers", &[], 0).await;
@@ -118,6 +118,7 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
         "applies and traffic must continue"
     );
     assert_eq!(health(&pod).await?, 503, "a new worker must drain too");
+    assert_eq!(pod.probe("/readyz").await?.status, 200);
 
     // An agent that adopts the draining worker is not shutting down.
     pod.kill_agent().await?;
@@ -126,7 +127,8 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
         health(&pod).await.ok().filter(|status| *status == 200)
     })
     .await;
-    signal(pod.pid(), Signal::TERM)?;
+    // The stop signal of the official HAProxy image.
+    signal(pod.pid(), Signal::USR1)?;
     assert_eq!(pod.wait_for_exit().await.code(), Some(0));
     ensure!(health(&pod).await.is_err(), "HAProxy must stop after the delay");
     Ok(())
