@@ -295,7 +295,7 @@ spec:
           additionalProperties:
             type: string
         external_traffic_policy:
-          description: The `externalTrafficPolicy` of the Services.
+          description: The `externalTrafficPolicy` of the Services. If empty, a new load balancer gets `Local`, and an existing one keeps its policy.
           type: string
           enum:
           - ''

@@ -138,7 +138,10 @@ spec:
           description: Annotations that override those of `spec.infrastructure`.
           type: object
           additionalProperties: {type: string}
-        external_traffic_policy: {description: The `externalTrafficPolicy` of the Services., type: string, enum: ["", Cluster, Local]}
+        external_traffic_policy:
+          description: The `externalTrafficPolicy` of the Services. If empty, a new load balancer gets `Local`, and an existing one keeps its policy.
+          type: string
+          enum: ["", Cluster, Local]
         ip_family_policy:
           description: The `ipFamilyPolicy` of the Services.
           type: string

@@ -109,8 +109,8 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
             spec["loadBalancerIP"] = address.into();
         }
     }
-    if !services.external_traffic_policy.is_empty() && services.kind != "ClusterIP" {
-        spec["externalTrafficPolicy"] = services.external_traffic_policy.into();
+    if let Some(policy) = services.traffic_policy(&existing) {
+        spec["externalTrafficPolicy"] = policy.into();
     }
     let Infrastructure {
         mut labels,

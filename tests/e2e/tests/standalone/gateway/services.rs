@@ -82,7 +82,7 @@ async fn services_get_the_network_settings_except_for_immutable_fields() -> Resu
     let port = |name, protocol| json!({ "name": name, "protocol": protocol, "port": 443, "targetPort": target });
     let expected = json!({
         "type": "LoadBalancer", "selector": {}, "ports": [port("port-443", "TCP"), port("quic-443", "UDP")],
-        "ipFamilyPolicy": "PreferDualStack", "loadBalancerIP": "192.0.2.1",
+        "ipFamilyPolicy": "PreferDualStack", "loadBalancerIP": "192.0.2.1", "externalTrafficPolicy": "Local",
         "loadBalancerClass": "example.com/old", "loadBalancerSourceRanges": ["10.0.0.0/8"],
     });
     assert_eq!(own["spec"], expected);

@@ -42,6 +42,24 @@ impl Services {
         }
     }
 
+    /// Returns the `externalTrafficPolicy`, which is `Local` by default for a load balancer, to keep the client's address.
+    ///
+    /// An existing load balancer keeps its policy. After a change to `Local`, nodes without a pod drop its connections
+    /// until it has a new health check.
+    pub(super) fn traffic_policy<'a>(&'a self, existing: &'a Value) -> Option<&'a str> {
+        if !self.external_traffic_policy.is_empty() && self.kind != "ClusterIP" {
+            return Some(&self.external_traffic_policy);
+        }
+        if self.kind != "LoadBalancer" {
+            return None;
+        }
+
+        if existing["type"] == "LoadBalancer" {
+            return existing["externalTrafficPolicy"].as_str();
+        }
+        Some("Local")
+    }
+
     /// Sets `loadBalancerClass` and `loadBalancerSourceRanges`.
     pub(super) fn set_load_balancer(&self, translation: &mut Translation, spec: &mut Value, existing: &Value) {
         let mut class = self.load_balancer_class.as_str();
@@ -73,4 +91,36 @@ fn report_kept(translation: &mut Translation, subject: &str, setting: &str) {
     );
     let hint = "delete the Service to get a new one, which can have another address";
     translation.warn(&Finding::warning(Reason::ServiceKept, message, hint));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_load_balancer_defaults_to_local_traffic() {
+        let balancer = |policy: &str| json!({ "type": "LoadBalancer", "externalTrafficPolicy": policy });
+        for (kind, setting, existing, expected) in [
+            ("LoadBalancer", "", Value::Null, Some("Local")),
+            ("LoadBalancer", "", json!({ "type": "ClusterIP" }), Some("Local")),
+            ("LoadBalancer", "", balancer("Local"), Some("Local")),
+            ("LoadBalancer", "", balancer("Cluster"), Some("Cluster")),
+            ("LoadBalancer", "Local", balancer("Cluster"), Some("Local")),
+            ("LoadBalancer", "Cluster", Value::Null, Some("Cluster")),
+            ("NodePort", "", balancer("Local"), None),
+            ("NodePort", "Local", Value::Null, Some("Local")),
+            ("ClusterIP", "Local", Value::Null, None),
+        ] {
+            let services = Services {
+                kind: kind.to_owned(),
+                external_traffic_policy: setting.to_owned(),
+                ..Services::default()
+            };
+            assert_eq!(
+                services.traffic_policy(&existing),
+                expected,
+                "{kind} {setting} {existing}"
+            );
+        }
+    }
 }
