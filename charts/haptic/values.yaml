@@ -206,7 +206,7 @@ haproxy:
   serviceAccount:
     labels: {}
     annotations: {}
-  preStopSeconds: 3
+  preStopSeconds: 15
   drainSeconds: 30
   logFormat: json
   resources:
@@ -298,11 +298,12 @@ networkPolicies:
   enabled: false
   monitoringFrom: []
   controller:
-    egressPorts: [443, 6443]
+    egressPorts: [443, 6443, 8443, 16443]
     extraIngress: []
     extraEgress: []
   haproxy:
     from: []
+    listGatewayPorts: false
     extraIngress: []
 
 tests:

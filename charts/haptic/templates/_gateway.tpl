@@ -47,7 +47,7 @@ gateway_services:
   selector: {{ include "haptic.selector" (list . "haproxy") | fromYaml | toJson }}
   annotations: {{ $service.annotations | default dict | toJson }}
   labels: {{ $service.labels | default dict | toJson }}
-  external_traffic_policy: {{ $service.externalTrafficPolicy | default "" | quote }}
+  external_traffic_policy: {{ $service.externalTrafficPolicy | default (include "haptic.inheritedTrafficPolicy" .) | quote }}
   aliases: {{ $service.aliases }}
   {{- $optional := dict "ip_family_policy" $service.ipFamilyPolicy "ip_families" $service.ipFamilies
         "load_balancer_class" $service.loadBalancerClass "source_ranges" $service.loadBalancerSourceRanges

@@ -84,6 +84,15 @@ securityContext:
     type: RuntimeDefault
 {{- end -}}
 
+{{- /*
+(list . WORKLOAD): the mode of mounted Secrets, whose files belong to root and to the pod's fsGroup. It is 0440, or 0444
+if the pod may have no such group. In both cases, only the containers that mount the volume can read it.
+*/ -}}
+{{- define "haptic.secretMode" -}}
+{{- $pod := include "haptic.securityWith" (list (first .) "haptic.podSecurity" (last .).podSecurityContext) | fromYaml -}}
+{{- kindIs "invalid" $pod.securityContext.fsGroup | ternary 292 288 -}}
+{{- end -}}
+
 {{- define "haptic.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false

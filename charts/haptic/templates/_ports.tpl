@@ -151,6 +151,35 @@ server-side apply, Helm merges ports by number alone, which would for example tu
 {{- end -}}
 {{- end -}}
 
+{{- /*
+(list . NAME SERVICE): the externalTrafficPolicy of a load balancer whose values have none. `Local` keeps the client's
+address. An existing load balancer keeps its policy: after a change to `Local`, nodes without a pod drop its connections
+until it has a new health check.
+*/ -}}
+{{- define "haptic.defaultTrafficPolicy" -}}
+{{- $live := (lookup "v1" "Service" (first .).Release.Namespace (index . 1)).spec | default dict -}}
+{{- if eq ($live.type | default "") "LoadBalancer" -}}
+{{- $live.externalTrafficPolicy -}}
+{{- else if include "haptic.needsClusterTraffic" (last .).annotations -}}
+Cluster
+{{- else -}}
+Local
+{{- end -}}
+{{- end -}}
+
+{{- /*
+Renders "true" for the annotations of an AWS load balancer that sends the PROXY header to nodes. It also sends it in
+health checks, which kube-proxy's port for `Local` rejects.
+*/ -}}
+{{- define "haptic.needsClusterTraffic" -}}
+{{- $all := . | default dict -}}
+{{- $aws := "service.beta.kubernetes.io/aws-load-balancer" -}}
+{{- $sendsHeader := or (get $all (printf "%s-proxy-protocol" $aws))
+      (contains "proxy_protocol_v2.enabled=true" (get $all (printf "%s-target-group-attributes" $aws))) -}}
+{{- $targetsPods := or (eq (get $all (printf "%s-nlb-target-type" $aws)) "ip") (eq (get $all (printf "%s-type" $aws)) "nlb-ip") -}}
+{{- if and $sendsHeader (not $targetsPods) -}}true{{- end -}}
+{{- end -}}
+
 {{- /* (list . NAME SERVICE PORTS): a Service for the HAProxy pods. */ -}}
 {{- define "haptic.haproxyService" -}}
 {{- $root := index . 0 -}}
@@ -169,6 +198,9 @@ spec:
   {{- /* The API server rejects this field for a Service that has no external address. */}}
   {{- if and (eq ($service.type | default "ClusterIP") "ClusterIP") (not $spec.externalIPs) }}
   {{- $spec = omit $spec "externalTrafficPolicy" }}
+  {{- else if and (eq ($service.type | default "") "LoadBalancer") (not $spec.externalTrafficPolicy) }}
+  {{- $policy := include "haptic.defaultTrafficPolicy" (list $root (index . 1) $service) }}
+  {{- $spec = set (deepCopy $spec) "externalTrafficPolicy" $policy }}
   {{- end }}
   {{- with $spec }}
   {{- toYaml . | nindent 2 }}

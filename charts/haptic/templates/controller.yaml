@@ -119,8 +119,7 @@ spec:
             # The controller creates the Secret again if it was deleted.
             optional: true
             {{- end }}
-            # 0440: readable only by the pod's group.
-            defaultMode: 288
+            defaultMode: {{ include "haptic.secretMode" (list . $controller) }}
         {{- end }}
         {{- with $controller.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -6,6 +6,7 @@
 {{- $ports := include "haptic.trafficPorts" . | fromYamlArray }}
 {{- include "haptic.checkPortMerge" (list . $ports) }}
 {{- $loopback := include "haptic.metricsLoopback" (list . $haproxy) }}
+{{- $secretMode := include "haptic.secretMode" (list . $haproxy) }}
 {{- $limits := ($haproxy.resources).limits | default dict }}
 # HAProxy and its agent share one container. The agent is HAProxy's parent process: it restores the last applied
 # configuration, starts HAProxy, and applies updates from the controller.
@@ -180,8 +181,7 @@ spec:
         - name: tls
           secret:
             secretName: {{ $secrets.agent }}
-            # 0440: readable only by the pod's group.
-            defaultMode: 288
+            defaultMode: {{ $secretMode }}
         # The controller sets this annotation on a pod that misses changes.
         - name: haptic-pod
           downwardAPI:
@@ -190,7 +190,7 @@ spec:
                 fieldRef: {fieldPath: "metadata.annotations['haptic.rs/out-of-date']"}
         {{- with $store.tlsSecret }}
         - name: haptic-store-tls
-          secret: {secretName: {{ quote . }}, defaultMode: 288}
+          secret: {secretName: {{ quote . }}, defaultMode: {{ $secretMode }}}
         {{- end }}
         {{- with $haproxy.extraVolumes }}
         {{- toYaml . | nindent 8 }}

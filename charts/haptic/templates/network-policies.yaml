@@ -4,6 +4,9 @@
 {{- $monitoring := $policies.monitoringFrom }}
 {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $fullname) }}
 {{- $haproxy := lookup "apps/v1" .Values.haproxy.kind .Release.Namespace (printf "%s-haproxy" $fullname) }}
+{{- /* During an upgrade, the old pods can still be on the host network. */}}
+{{- $controllerOnHost := or .Values.controller.hostNetwork (dig "spec" "template" "spec" "hostNetwork" false $controller) }}
+{{- $haproxyOnHost := or .Values.haproxy.hostNetwork (dig "spec" "template" "spec" "hostNetwork" false $haproxy) }}
 # These policies take effect only if the cluster's network plugin enforces them. All ports are numbers, because
 # OVN-Kubernetes treats a named port as any port.
 apiVersion: networking.k8s.io/v1
@@ -57,11 +60,14 @@ spec:
     {{- $port := regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" }}
     - ports: [{port: {{ $port | default (ternary 443 80 (hasPrefix "https:" .)) }}, protocol: TCP}]
     {{- end }}
+    # The agents. No selector matches a pod on the host network.
     - ports: [{port: 5555, protocol: TCP}]
+      {{- if not $haproxyOnHost }}
       to:
         - podSelector:
             matchLabels:
               {{- include "haptic.selector" (list . "haproxy") | nindent 14 }}
+      {{- end }}
     {{- with $policies.controller.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -92,8 +98,14 @@ spec:
         {{- with $ports }}
         {{- include "haptic.policyPorts" (list $haproxy .) | trim | nindent 8 }}
         {{- end }}
-        {{- range $range.protocols }}
-        - {port: {{ $range.first }}, endPort: {{ $range.last }}, protocol: {{ . }}}
+        {{- range $protocol := $range.protocols }}
+        {{- if $policies.haproxy.listGatewayPorts }}
+        {{- range untilStep (int $range.first) (int (add1 $range.last)) 1 }}
+        - {port: {{ . }}, protocol: {{ $protocol }}}
+        {{- end }}
+        {{- else }}
+        - {port: {{ $range.first }}, endPort: {{ $range.last }}, protocol: {{ $protocol }}}
+        {{- end }}
         {{- end }}
       {{- with $policies.haproxy.from }}
       from:
@@ -108,11 +120,14 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+    # The agent's API, which requires a controller's certificate. No selector matches a pod on the host network.
     - ports: [{port: 5555, protocol: TCP}]
+      {{- if not $controllerOnHost }}
       from:
         - podSelector:
             matchLabels:
               {{- include "haptic.selector" (list . "controller") | nindent 14 }}
+      {{- end }}
     # Kubelet probes. Prometheus also scrapes the agent's metrics on this port.
     - ports: [{port: 5557, protocol: TCP}]
     {{- if .Values.metrics.haproxy.enabled }}

@@ -20,6 +20,7 @@ mod invalid_values;
 mod jail;
 mod lost_node;
 mod own_configuration;
+mod platforms;
 mod ports;
 mod previous_release;
 mod publication;

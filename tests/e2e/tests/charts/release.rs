@@ -73,7 +73,9 @@ impl Release {
             .until_all((POD, env.shop(), ""), "four ready backends", backends)
             .await?;
         let values = json!({
-            "haproxy": { "image": { "tag": "3.4" }, "service": { "type": "ClusterIP" }, "drainSeconds": 10 },
+            "haproxy": {
+                "image": { "tag": "3.4" }, "service": { "type": "ClusterIP" }, "preStopSeconds": 3, "drainSeconds": 10,
+            },
             "ingressClass": { "name": env.ingress_class(), "controller": format!("haptic.rs/{}", env.system()) },
         });
         Ok(Self { env, helm, values })

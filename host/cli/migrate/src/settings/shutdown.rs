@@ -8,7 +8,7 @@ const WORKER_SHUTDOWN_SECONDS: u64 = 240;
 /// The grace period in the chart of ingress-nginx.
 const GRACE_PERIOD_SECONDS: u64 = 300;
 /// The defaults of haptic's chart.
-const PRE_STOP_SECONDS: u64 = 3;
+const PRE_STOP_SECONDS: u64 = 15;
 const DRAIN_SECONDS: u64 = 30;
 
 /// A value under `haproxy` in the chart.
@@ -76,6 +76,7 @@ mod tests {
             ),
             ("0", "", Some(900), vec![("drainSeconds", 900)]),
             ("", "", Some(30), vec![]),
+            ("", "10", Some(30), vec![]),
         ] {
             let mut controller = NginxInstallation::default();
             controller.config_map = Some("edge/settings".to_owned());

@@ -370,7 +370,7 @@ spec:
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 50
+      terminationGracePeriodSeconds: 62
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532
@@ -413,7 +413,7 @@ spec:
         - --tls-key=/tls/tls.key
         - --client-ca=/tls/ca.crt
         - --probe-listen=[::]:5557
-        - --shutdown-delay=3
+        - --shutdown-delay=15
         - --drain=30
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
@@ -1093,6 +1093,7 @@ spec:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
+  externalTrafficPolicy: Local
   ports:
   - name: http
     port: 80
