@@ -336,7 +336,9 @@ impl ReviewError {
             | Self::Withheld => (RequestResult::Error, StatusCode::INTERNAL_SERVER_ERROR),
         };
         tracing::warn!(%status, "admission: {self}");
-        (result, (status, format!("haptic: {self}\n")).into_response())
+
+        let body = super::review::avoid_forced_recreation(&format!("haptic: {self}\n"));
+        (result, (status, body).into_response())
     }
 }
 

@@ -163,11 +163,7 @@ impl AdmissionResponse {
         if causes.len() > MAX_CAUSES {
             message.push_str(&format!("; and {} more", causes.len() - MAX_CAUSES));
         }
-        let status = Some(Status {
-            code: 422,
-            reason: "Invalid",
-            message,
-        });
+        let status = Some(Status::denial(&message));
         Self::new(Response {
             uid,
             allowed: false,
@@ -179,11 +175,7 @@ impl AdmissionResponse {
     pub(super) fn denied_without_causes(uid: String) -> Self {
         let message = "haptic denies this change, and its log has the reason; the webhook has no token yet, so wait for \
                        the controllers' rollout, or run `haptic doctor --cluster`";
-        let status = Some(Status {
-            code: 422,
-            reason: "Invalid",
-            message: message.to_owned(),
-        });
+        let status = Some(Status::denial(message));
         Self::new(Response {
             uid,
             allowed: false,
@@ -199,6 +191,32 @@ impl AdmissionResponse {
             response,
         }
     }
+}
+
+// === impl Status ===
+
+impl Status {
+    /// Builds the status of a denial. Flux and `kubectl apply --force` take 409 and 422 for a change of an immutable
+    /// field, and delete the stored object. A 403 would look like a missing permission.
+    fn denial(message: &str) -> Self {
+        Self {
+            code: 400,
+            reason: "BadRequest",
+            message: avoid_forced_recreation(message),
+        }
+    }
+}
+
+/// Keeps an error from matching the phrases by which Flux recognizes an immutable field, whatever its status is.
+///
+/// Messages quote users' text. A no-break space looks the same, and is no whitespace in Go's regular expressions.
+pub(super) fn avoid_forced_recreation(message: &str) -> String {
+    let mut text = message.to_owned();
+    for space in [' ', '\t', '\n', '\x0c', '\r'] {
+        text = text.replace(&format!("is{space}immutable"), "is\u{a0}immutable");
+        text = text.replace(&format!("immutable{space}field"), "immutable\u{a0}field");
+    }
+    text
 }
 
 // === impl Operation ===

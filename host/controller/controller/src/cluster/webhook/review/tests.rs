@@ -26,7 +26,7 @@ fn denial_names_the_object_template_line_and_next_step() {
         response,
         json!({
             "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
-            "response": { "uid": "u-1", "allowed": false, "status": { "code": 422, "reason": "Invalid", "message":
+            "response": { "uid": "u-1", "allowed": false, "status": { "code": 400, "reason": "BadRequest", "message":
                 "this change would break the HAProxy configuration: Ingress shop/web: snippet ingress:7: 1: wrong \
                  word (next step: correct Ingress shop/web)" } },
         })
@@ -62,6 +62,22 @@ fn causes_and_warnings_are_bounded_in_number_and_length() {
     );
     let eleven = to_json(&AdmissionResponse::allowed(String::new(), &many[..MAX_WARNINGS]));
     assert_eq!(eleven["response"]["warnings"].as_array().unwrap().len(), MAX_WARNINGS);
+}
+
+#[test]
+fn no_denial_looks_like_a_change_of_an_immutable_field() {
+    let quoted = [finding(1, "`this\timmutable  field is immutable` is not a duration")];
+
+    for response in [
+        AdmissionResponse::denied(String::new(), &quoted),
+        AdmissionResponse::denied_without_causes(String::new()),
+    ] {
+        let status = response.response.status.unwrap();
+        assert_eq!(status.code, 400);
+        assert_eq!(status.reason, "BadRequest");
+        assert!(!status.message.contains("is immutable"), "{}", status.message);
+        assert!(!status.message.contains("immutable field"), "{}", status.message);
+    }
 }
 
 #[test]
