@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use crate::{
     bus::{EventBus, Subscription},
-    events::{Correlation, Event, EventKind, GateVerdict, Render, Trigger},
+    events::{Cause, Correlation, Event, EventKind, GateVerdict, Render, Trigger},
     pod::{PodOutcome, PodReport},
 };
 
@@ -205,12 +205,22 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,
             findings = findings.len(), failed, "{line}"
         );
+    } else if is_irrelevant_change(&render.trigger, reports) {
+        tracing::debug!(target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms, "{line}");
     } else {
         tracing::info!(
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,
             units_rendered = render.output.timing.units_rendered, findings = findings.len(), "{line}"
         );
     }
+}
+
+/// Returns whether only objects changed, and no pod did. Most objects of a watched kind are not haptic's.
+fn is_irrelevant_change(trigger: &Trigger, reports: &[PodReport]) -> bool {
+    let only_objects = trigger.causes.iter().all(|cause| matches!(cause, Cause::Resource(_)));
+    let no_pod_changed = reports.iter().all(|report| report.mode == Some(Mode::Noop));
+
+    only_objects && no_pod_changed && !reports.is_empty()
 }
 
 /// Formats the summary line, such as `reconciled: EndpointSlice shop/web changed → runtime (2 ops) in 6.1 ms (render

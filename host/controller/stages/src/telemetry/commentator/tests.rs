@@ -7,7 +7,7 @@ use haptic_model::{Mode, Reason, ReasonCode, Verdict};
 use crate::{
     events::{Cause, Trigger},
     pod::{PodOutcome, PodReport},
-    telemetry::commentator::line,
+    telemetry::commentator::{is_irrelevant_change, line},
     testing::{change, pod_report, test_render},
 };
 
@@ -47,6 +47,20 @@ async fn summary_includes_reload_reason_and_pod_error() {
         text.contains("→ failed") && text.ends_with("pod local: connection refused"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn only_a_change_of_objects_that_changes_no_pod_is_irrelevant() {
+    let now = tokio::time::Instant::now();
+    let object = Trigger::new(Cause::Resource(change("services", "other")), now);
+    let leadership = Trigger::new(Cause::Leadership { epoch: 1 }, now);
+    let render = test_render(1, "a", object.clone());
+    let noop = [report(&render, Mode::Noop, 0)];
+    let mixed = [report(&render, Mode::Noop, 0), report(&render, Mode::Runtime, 1)];
+
+    assert!(is_irrelevant_change(&object, &noop));
+    assert!(!is_irrelevant_change(&object, &mixed));
+    assert!(!is_irrelevant_change(&leadership, &noop));
 }
 
 fn report(render: &crate::events::Render, mode: Mode, ops_run: usize) -> PodReport {
