@@ -30,7 +30,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use crate::{Agent, serve::log_limiter::LogRateLimiter};
 
@@ -95,7 +95,7 @@ impl Agent {
     }
 
     /// Serves the API over mTLS until `shutdown`, then finishes in-flight requests. Reloads `certificates` when their
-    /// files change.
+    /// files change, and closes the connections of clients that the new files do not trust.
     pub async fn serve_tls(
         &self,
         listener: TcpListener,
@@ -109,6 +109,7 @@ impl Agent {
             let service = service.clone();
             let pending = handshakes.admit();
             let log_limiter = log_limiter.clone();
+            let trust = certificates.client_trust();
             let acceptor = TlsAcceptor::from(certificates.current());
             async move {
                 let Some(pending) = pending else { return };
@@ -121,8 +122,14 @@ impl Agent {
                     () = service.shutdown.cancelled() => None,
                 };
                 drop(pending);
-                if let Some(stream) = authenticated {
-                    service.run(stream).await;
+                let Some(stream) = authenticated else { return };
+
+                // A graceful close would let a revoked client keep a request open, and complete it later.
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+                tokio::select! {
+                    biased;
+                    () = trust.revoked(&chain) => info!(%peer, "closed a connection whose certificate is no longer trusted"),
+                    () = service.run(stream) => {}
                 }
             }
         };

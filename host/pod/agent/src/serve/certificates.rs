@@ -14,9 +14,9 @@ use notify::{
     Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _,
     event::{AccessKind, AccessMode},
 };
-use rustls::ServerConfig;
+use rustls::{ServerConfig, pki_types::CertificateDer};
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     time::{MissedTickBehavior, interval},
 };
 use tokio_util::sync::CancellationToken;
@@ -40,7 +40,14 @@ pub struct TlsFiles {
 #[derive(Debug)]
 pub struct ServerCertificates {
     files: TlsFiles,
-    reloader: CertificateReloader,
+    reloader: Arc<CertificateReloader>,
+    reloads: watch::Sender<()>,
+}
+
+/// A view of the client CAs, with which an open connection notices that its client is no longer trusted.
+pub(super) struct ClientTrust {
+    reloader: Arc<CertificateReloader>,
+    reloads: watch::Receiver<()>,
 }
 
 /// The outcome of reloading the TLS files.
@@ -64,7 +71,11 @@ impl ServerCertificates {
         if let Reload::Failed { error, .. } = reloader.reload() {
             return Err(error);
         }
-        let loaded = Self { files, reloader };
+        let loaded = Self {
+            files,
+            reloader: Arc::new(reloader),
+            reloads: watch::Sender::new(()),
+        };
         let file = loaded.files.certificate.display();
         let not_after = loaded.not_after();
         info!(%file, %not_after, %client_name, "loaded the server certificate");
@@ -114,6 +125,14 @@ impl ServerCertificates {
         self.reloader.config().expect("`load` has loaded a certificate")
     }
 
+    /// Returns a view that notices all later reloads. Call it before [`Self::current`].
+    pub(super) fn client_trust(&self) -> ClientTrust {
+        ClientTrust {
+            reloader: self.reloader.clone(),
+            reloads: self.reloads.subscribe(),
+        }
+    }
+
     /// Reloads the files whenever they change, until `shutdown`.
     pub(super) async fn reload_on_change(&self, shutdown: &CancellationToken) {
         let (changed, mut changes) = mpsc::channel(1);
@@ -137,6 +156,7 @@ impl ServerCertificates {
             Reload::Unchanged => RefreshOutcome::Unchanged,
             Reload::Loaded(not_after) => {
                 info!(file = %self.files.certificate.display(), %not_after, "reloaded the server certificate");
+                self.reloads.send_replace(());
                 RefreshOutcome::Reloaded
             }
             Reload::Failed { error, repeated } => {
@@ -160,6 +180,20 @@ impl ServerCertificates {
             None => {}
         }
         outcome
+    }
+}
+
+// === impl ClientTrust ===
+
+impl ClientTrust {
+    /// Waits for a reload after which a client with this certificate chain is rejected.
+    pub(super) async fn revoked(mut self, chain: &[CertificateDer<'_>]) {
+        while self.reloads.changed().await.is_ok() {
+            if !self.reloader.accepts_client(chain) {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
     }
 }
 

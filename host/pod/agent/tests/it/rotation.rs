@@ -185,6 +185,41 @@ async fn existing_connection_survives_certificate_rotation() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
+async fn existing_connection_is_closed_only_when_its_ca_is_removed() {
+    let old = Authority::new("old CA").unwrap();
+    let new = Authority::new("new CA").unwrap();
+    let mut service = Service::with_ca(&old).await;
+    let stolen = old.issue(&Subject::controller()).unwrap();
+    let controller = new.issue(&Subject::controller()).unwrap();
+
+    let both = format!("{}{}", old.pem(), new.pem());
+    let agent = new.issue(&Subject::agent()).unwrap();
+    service.volume.update(&agent, &both).unwrap();
+    until_presented(&service, &agent, new.pem(), &controller).await;
+
+    let client = |presents| RawClient {
+        trusts: new.pem(),
+        presents: Some(presents),
+        version: &TLS13,
+    };
+    let mut revoked = service.raw(client(&stolen)).await.unwrap();
+    let mut trusted = service.raw(client(&controller)).await.unwrap();
+    assert!(http_get(&mut revoked, "/healthz").await.unwrap().contains("200"));
+
+    let agent = new.issue(&Subject::agent()).unwrap();
+    service.volume.update(&agent, new.pem()).unwrap();
+    until_presented(&service, &agent, new.pem(), &controller).await;
+
+    until("the revoked client gets no response", async || {
+        http_get(&mut revoked, "/healthz").await.unwrap_or_default().is_empty()
+    })
+    .await;
+    assert!(http_get(&mut trusted, "/healthz").await.unwrap().contains("200"));
+    service.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn keeps_the_old_certificate_until_the_new_pair_is_complete() {
     let ca = Authority::new("test CA").unwrap();
     let mut service = Service::with_ca(&ca).await;

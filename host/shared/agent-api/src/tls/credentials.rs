@@ -7,7 +7,7 @@ use rustls::{
     ClientConfig, ServerConfig,
     client::Resumption,
     crypto::{CryptoProvider, ring},
-    server::NoServerSessionStorage,
+    server::{NoServerSessionStorage, danger::ClientCertVerifier},
     version::TLS13,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime, pem::PemObject as _};
@@ -160,16 +160,20 @@ impl Credentials {
     /// Fails if the certificate is not an agent certificate, or the key does not match it.
     pub fn server_config(&self, controller: &PeerName) -> Result<Arc<ServerConfig>, CredentialsError> {
         self.check_own_role(Role::Agent, controller)?;
-        let provider = provider();
-        let algorithms = provider.signature_verification_algorithms;
-        let verifier = PeerVerifier::new(&self.roots, Role::Controller, controller, algorithms);
-        let config = ServerConfig::builder_with_provider(provider)
+        let verifier = self.client_verifier(controller);
+        let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .expect("ring supports TLS 1.3")
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.chain.clone(), self.key.clone_key())
             .map_err(|source| CredentialsError::Pair { source })?;
         Ok(without_resumption(config))
+    }
+
+    /// Returns the verifier that accepts only clients with the identity `controller`.
+    pub(super) fn client_verifier(&self, controller: &PeerName) -> Arc<dyn ClientCertVerifier> {
+        let algorithms = provider().signature_verification_algorithms;
+        PeerVerifier::new(&self.roots, Role::Controller, controller, algorithms)
     }
 
     /// Builds the controller's TLS configuration: TLS 1.3 and HTTP/1.1, accepting only servers with the identity

@@ -9,7 +9,8 @@ use std::{
 
 use haptic_model::{Digest, Framer};
 use parking_lot::Mutex;
-use rustls::ServerConfig;
+use rustls::{ServerConfig, server::danger::ClientCertVerifier};
+use rustls_pki_types::{CertificateDer, UnixTime};
 use thiserror::Error;
 
 use crate::tls::{Credentials, CredentialsError, CredentialsPart, NotAfter, PeerName, ServerPair};
@@ -81,9 +82,17 @@ pub enum TlsFilesError {
 
 #[derive(Debug, Default)]
 struct ReloaderState {
-    current: Option<(Arc<ServerConfig>, NotAfter)>,
+    current: Option<LoadedFiles>,
     last_read: Option<LastRead>,
     reported_expiry: Option<Expiry>,
+}
+
+#[derive(Debug)]
+struct LoadedFiles {
+    config: Arc<ServerConfig>,
+    not_after: NotAfter,
+    /// `None` without client authentication.
+    client_verifier: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -128,12 +137,28 @@ impl CertificateReloader {
 
     /// Returns the current configuration, or `None` until a reload has succeeded.
     pub fn config(&self) -> Option<Arc<ServerConfig>> {
-        self.state.lock().current.as_ref().map(|(config, _)| config.clone())
+        self.state.lock().current.as_ref().map(|loaded| loaded.config.clone())
     }
 
     /// Returns the expiry time of the current certificate.
     pub fn not_after(&self) -> Option<NotAfter> {
-        self.state.lock().current.as_ref().map(|(_, not_after)| *not_after)
+        self.state.lock().current.as_ref().map(|loaded| loaded.not_after)
+    }
+
+    /// Returns whether a new handshake would accept a client with this certificate chain.
+    pub fn accepts_client(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let state = self.state.lock();
+        let Some(loaded) = &state.current else { return false };
+        let Some(verifier) = &loaded.client_verifier else {
+            return true;
+        };
+        let Some((leaf, intermediates)) = chain.split_first() else {
+            return false;
+        };
+
+        verifier
+            .verify_client_cert(leaf, intermediates, UnixTime::now())
+            .is_ok()
     }
 
     /// Reads the files, and uses them if they have changed and are valid. Blocks.
@@ -158,10 +183,11 @@ impl CertificateReloader {
             return Reload::Unchanged;
         }
         match self.parse(&contents) {
-            Ok((config, not_after)) => {
+            Ok(loaded) => {
+                let not_after = loaded.not_after;
                 let last_read = Some(LastRead::Valid(digest));
                 *state = ReloaderState {
-                    current: Some((config, not_after)),
+                    current: Some(loaded),
                     last_read,
                     reported_expiry: None,
                 };
@@ -177,7 +203,7 @@ impl CertificateReloader {
     /// Returns each stage of the current certificate's expiry once. `now` is in seconds since the Unix epoch.
     pub fn unreported_expiry(&self, now: u64) -> Option<(Expiry, NotAfter)> {
         let mut state = self.state.lock();
-        let not_after = state.current.as_ref()?.1;
+        let not_after = state.current.as_ref()?.not_after;
         let expiry = match not_after.as_secs().saturating_sub(now) {
             0 => Expiry::Expired,
             left if left < EXPIRY_WARNING.as_secs() => Expiry::Soon,
@@ -202,13 +228,21 @@ impl CertificateReloader {
         Ok([certificate, key, ca])
     }
 
-    fn parse(&self, [certificate, key, ca]: &[Vec<u8>; 3]) -> Result<(Arc<ServerConfig>, NotAfter), CredentialsError> {
+    fn parse(&self, [certificate, key, ca]: &[Vec<u8>; 3]) -> Result<LoadedFiles, CredentialsError> {
         if let Some((_, client_name)) = &self.client_auth {
             let credentials = Credentials::from_pem(certificate, key, ca)?;
-            Ok((credentials.server_config(client_name)?, credentials.not_after()))
+            Ok(LoadedFiles {
+                config: credentials.server_config(client_name)?,
+                not_after: credentials.not_after(),
+                client_verifier: Some(credentials.client_verifier(client_name)),
+            })
         } else {
             let pair = ServerPair::from_pem(certificate, key)?;
-            Ok((pair.server_config()?, pair.not_after()))
+            Ok(LoadedFiles {
+                config: pair.server_config()?,
+                not_after: pair.not_after(),
+                client_verifier: None,
+            })
         }
     }
 

@@ -126,8 +126,10 @@ async fn rotates_the_ca_without_a_restart() -> Result<()> {
         AgentClient::tls(pod.api(), identity.clone()).state(false).await.ok()
     })
     .await;
-    // Existing connections stay open, and new ones are verified against the new CA.
-    outdated.state(false).await?;
+    eventually("the connection with the old certificate to close", async || {
+        outdated.state(false).await.err()
+    })
+    .await;
     let trusts_new = |pair: haptic_e2e::Issued| -> Result<_> {
         let ca = new.pem().as_bytes();
         let credentials = Credentials::from_pem(pair.certificate.as_bytes(), pair.key.as_bytes(), ca)?;
