@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use crate::{
-    CertificateMetrics, CertificateRole, CertificateSettings, Keys,
+    CertificateMetrics, CertificateRole, CertificateSettings, Keys, delivery,
     metrics::Renewal,
     plan::{Decision, Observation, ObservedSecret, ObservedWebhookConfig, Policy, Step, WriteKind, WriteSummary},
     secret::Secret,
@@ -45,11 +45,15 @@ pub struct CertificateIssuer {
     /// When this replica last issued each certificate.
     issued: BTreeMap<CertificateRole, Instant>,
     reported: BTreeSet<Finding>,
+    /// The Secrets with a new certificate that their pods are waiting for.
+    undelivered: BTreeSet<String>,
 }
 
 /// The outcome of one write.
 enum WriteOutcome {
     Done,
+    /// Another client wrote first.
+    Conflict,
     /// The write was rate-limited until this Unix time.
     RetryAt(u64),
 }
@@ -110,6 +114,7 @@ impl CertificateIssuer {
             source,
             issued,
             reported,
+            undelivered: BTreeSet::new(),
         })
     }
 
@@ -122,7 +127,10 @@ impl CertificateIssuer {
         let mut config_state = self.config_state.subscribe();
         loop {
             let has_owner = config_state.borrow().owner.is_some();
-            let delay = match self.pass().await {
+            let outcome = self.pass().await;
+            self.deliver().await;
+
+            let delay = match outcome {
                 Ok(until) => {
                     failures.reset();
                     let now = self.clock.now().0;
@@ -173,6 +181,7 @@ impl CertificateIssuer {
                 until,
                 findings,
                 expiries,
+                is_urgent,
                 ..
             } = decision;
             for (role, end) in expiries {
@@ -182,32 +191,36 @@ impl CertificateIssuer {
                 self.report(findings);
                 return Ok(until);
             };
+
+            let awaited_secret = match &step {
+                Step::Write { role, .. } if is_urgent => Some(self.settings.names.secret(*role).to_owned()),
+                _ => None,
+            };
             match self.write(step, findings, now).await? {
-                WriteOutcome::Done => {}
+                WriteOutcome::Done => self.undelivered.extend(awaited_secret),
+                WriteOutcome::Conflict => {}
                 WriteOutcome::RetryAt(at) => return Ok(Some(at)),
             }
         }
         Ok(None)
     }
 
-    async fn observe(&self) -> Result<Observation, ApiError> {
-        let secrets = self.secrets();
-        let mut found = BTreeMap::new();
-        for role in self.settings.names.roles() {
-            let name = self.settings.names.secret(role);
-            let seen = match get(&secrets, name).await {
-                Ok(Some(object)) => ObservedSecret::Found(Secret::new(object)),
-                Ok(None) => match self.create_empty(name).await {
-                    Some(object) => ObservedSecret::Found(Secret::new(object)),
-                    None => ObservedSecret::Missing,
-                },
-                Err(error) if is_unreadable(&error) => {
-                    ObservedSecret::Unreadable(Box::new(self.access_finding(role, "", &error)))
-                }
-                Err(error) => return Err(error),
-            };
-            found.insert(role, seen);
+    /// Makes the kubelets mount the awaited certificates now. If that fails, they do so at their next sync.
+    async fn deliver(&mut self) {
+        let secrets = std::mem::take(&mut self.undelivered);
+        if secrets.is_empty() {
+            return;
         }
+
+        let namespace = &self.settings.namespace;
+        let annotated = delivery::annotate_pods(&self.api, namespace, &secrets, self.clock.timestamp()).await;
+        if let Err(error) = annotated {
+            let error = ErrorChain(&error);
+            tracing::warn!(target: TARGET, %error, "cannot annotate the pods, so their certificate can take two minutes to arrive");
+        }
+    }
+
+    async fn observe(&self) -> Result<Observation, ApiError> {
         let configuration = match self.settings.names.configuration() {
             None => None,
             Some(name) => Some(match get(&self.configurations(), name).await {
@@ -224,6 +237,25 @@ impl CertificateIssuer {
                 Err(error) => return Err(error),
             }),
         };
+
+        let secrets = self.secrets();
+        let mut found = BTreeMap::new();
+        for role in Observation::read_order(&self.settings.names) {
+            let name = self.settings.names.secret(role);
+            let seen = match get(&secrets, name).await {
+                Ok(Some(object)) => ObservedSecret::Found(Secret::new(object)),
+                Ok(None) => match self.create_empty(name).await {
+                    Some(object) => ObservedSecret::Found(Secret::new(object)),
+                    None => ObservedSecret::Missing,
+                },
+                Err(error) if is_unreadable(&error) => {
+                    ObservedSecret::Unreadable(Box::new(self.access_finding(role, "", &error)))
+                }
+                Err(error) => return Err(error),
+            };
+            found.insert(role, seen);
+        }
+
         Ok(Observation {
             secrets: found,
             configuration,
@@ -287,7 +319,7 @@ impl CertificateIssuer {
                 if issues {
                     self.metrics.renewal(role, Renewal::Overtaken);
                 }
-                Ok(WriteOutcome::Done)
+                Ok(WriteOutcome::Conflict)
             }
             Err(error) => {
                 if issues {

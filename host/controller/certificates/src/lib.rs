@@ -12,19 +12,22 @@
 //!
 //! During CA rotation, the new CA is trusted everywhere before it signs anything, and the previous CA stays trusted
 //! until every certificate it signed has expired. The rotation state is stored in the CA Secret, so any replica can
-//! continue it.
+//! continue it. A revocation skips these steps, and replaces the CA and all certificates at once.
 
 mod ca;
 mod certificate;
+mod delivery;
 mod issue;
 mod issuer;
 mod leaf;
 mod metrics;
 mod plan;
+mod revocation;
 mod secret;
 
 use std::{sync::Arc, time::Duration};
 
+pub use delivery::{ISSUED_ANNOTATION, remaining_delivery_time};
 pub use issue::Keys;
 pub use issuer::CertificateIssuer;
 pub use metrics::CertificateMetrics;

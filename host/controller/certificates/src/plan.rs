@@ -31,11 +31,12 @@ use k8s_openapi::{
 use serde::Serialize;
 
 use crate::{
-    CertificateRole, CertificateSettings,
+    CertificateNames, CertificateRole, CertificateSettings,
     ca::{Authority, BrokenAuthority, bundle},
     certificate::Certificate,
     issue::{IssueError, Keys},
     leaf::{Identity, Leaf},
+    revocation,
     secret::{CA, CA_KEY, CERTIFICATE, Entries, KEY, PREVIOUS_KEY, PREVIOUS_UNTIL, SIGNS_FROM, Secret, Timestamps},
 };
 
@@ -47,7 +48,7 @@ pub(crate) enum ObservedSecret {
     Found(Secret),
 }
 
-/// A snapshot of all managed objects.
+/// A snapshot of all managed objects, read in the order of [`Observation::read_order`].
 pub(crate) struct Observation {
     pub(crate) secrets: BTreeMap<CertificateRole, ObservedSecret>,
     /// The ValidatingWebhookConfiguration, if its `caBundle` is managed.
@@ -78,6 +79,8 @@ pub(crate) struct Decision {
     pub(crate) findings: Vec<Finding>,
     /// Expiry times of the existing certificates.
     pub(crate) expiries: BTreeMap<CertificateRole, u64>,
+    /// The step replaces a certificate that peers do not accept, so pods are waiting for it.
+    pub(crate) is_urgent: bool,
     /// An object was unreadable, so it is unknown whether every peer trusts a new CA.
     incomplete: bool,
 }
@@ -128,6 +131,19 @@ struct ManagedLeaf<'a> {
     identity: Identity,
     secret: &'a Secret,
     leaf: Leaf,
+}
+
+// === impl Observation ===
+
+impl Observation {
+    /// Returns the order in which the Secrets must be read, after the webhook configuration.
+    ///
+    /// The CA comes last. A replica that combined a revoked CA with objects from after the revocation would write that
+    /// CA back into them, and no resource version would prevent it.
+    pub(crate) fn read_order(names: &CertificateNames) -> impl Iterator<Item = CertificateRole> + use<> {
+        let leaves = names.roles().filter(|role| *role != CertificateRole::Authority);
+        leaves.chain([CertificateRole::Authority])
+    }
 }
 
 // === impl Decision ===
@@ -209,6 +225,7 @@ impl Policy<'_> {
             Authority::read(secret)
         };
         let (reason, before, previous_key) = match &read {
+            _ if revocation::is_requested(secret) => ("all earlier CAs are revoked", Vec::new(), None),
             Err(broken) => {
                 // Keep trusting a lost CA if another Secret's trust bundle still has it.
                 let known = seen
@@ -222,6 +239,15 @@ impl Policy<'_> {
                 let mut before = broken.remaining.clone();
                 before.extend(known.flatten());
                 (broken.reason, before, None)
+            }
+            Ok(authority) if revocation::has_obsolete_record(secret) => {
+                let summary = WriteSummary {
+                    kind: WriteKind::Updated,
+                    reason: "the request for a revocation was removed",
+                    not_after: authority.newest().not_after,
+                };
+                decision.step = Some(write_authority(secret, &[], &[], summary));
+                return Ok(None);
             }
             Ok(authority) => {
                 decision
@@ -261,16 +287,8 @@ impl Policy<'_> {
             reason,
             not_after: issued.certificate.not_after,
         };
-        let taken = std::mem::take(decision);
         let timestamps = [(SIGNS_FROM, None), (PREVIOUS_UNTIL, None)];
-        *decision = write(
-            CertificateRole::Authority,
-            secret,
-            &entries,
-            &timestamps,
-            summary,
-            taken,
-        );
+        decision.step = Some(write_authority(secret, &entries, &timestamps, summary));
         Ok(None)
     }
 
@@ -289,13 +307,17 @@ impl Policy<'_> {
             Leaf::read(secret, identity)
         };
         let reason = match read {
-            Err(reason) => reason,
+            Err(reason) => {
+                decision.is_urgent = true;
+                reason
+            }
             Ok(leaf) => {
                 let certificate = &leaf.certificate;
                 let usage = identity.usage;
                 decision.expiries.insert(identity.role, certificate.not_after);
                 let due = certificate.renewal_time(self.jitter_fraction);
                 if !authority.has_signed(certificate, usage) {
+                    decision.is_urgent = true;
                     "not signed by a trusted CA"
                 } else if self.is_settled(authority, now) && !certificate.is_signed_by(authority.newest(), usage) {
                     "reissued under the new CA"
@@ -542,6 +564,15 @@ fn write(
         summary,
     });
     decision
+}
+
+/// Plans a write of the CA's Secret that also updates the record of revocations.
+fn write_authority(secret: &Secret, entries: Entries<'_>, timestamps: Timestamps<'_>, summary: WriteSummary) -> Step {
+    let role = CertificateRole::Authority;
+    let mut object = secret.with(role, entries, timestamps);
+    revocation::update_record(secret, &mut object);
+
+    Step::Write { role, object, summary }
 }
 
 /// Size limit of the bundle: the signing CA, its predecessor, and two left over from lost keys.

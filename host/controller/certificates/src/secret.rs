@@ -89,7 +89,7 @@ impl Secret {
         object
     }
 
-    fn annotation(&self, name: &str) -> Option<&str> {
+    pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         self.0.metadata.annotations.as_ref()?.get(name).map(String::as_str)
     }
 }

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod contents;
+mod revocations;
 mod timeline;
 mod trust;
 mod world;

@@ -23,7 +23,7 @@ const GADGETS: &str = "gadgets.asked.example.com";
 const LEASE_NAME: &str = "haptic-leader";
 
 /// Permissions that this test does not exercise: the verb, the resource, and why the permission is still needed.
-const EXEMPTIONS: [(&str, &str, &str); 15] = [
+const EXEMPTIONS: [(&str, &str, &str); 14] = [
     (
         "delete",
         "secrets",
@@ -38,11 +38,6 @@ const EXEMPTIONS: [(&str, &str, &str); 15] = [
         "patch",
         "haproxytemplatelibraries/status",
         "only for a library of the user, which `verdicts` tests",
-    ),
-    (
-        "patch",
-        "pods/status",
-        "only for a pod that misses changes, which `lost_node` tests",
     ),
     (
         "update",

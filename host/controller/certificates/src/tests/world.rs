@@ -157,6 +157,18 @@ impl World {
         secret["data"][name] = STANDARD.encode(content).into();
     }
 
+    /// Sets or removes an annotation of the CA's Secret, as another client would.
+    pub(super) fn annotate_authority(&mut self, name: &str, value: Option<&str>) {
+        self.version += 1;
+        let metadata = &mut self.secrets.get_mut(&CertificateRole::Authority).unwrap()["metadata"];
+        metadata["resourceVersion"] = self.version.to_string().into();
+
+        metadata["annotations"][name] = value.into();
+        if value.is_none() {
+            metadata["annotations"].as_object_mut().unwrap().remove(name);
+        }
+    }
+
     /// Returns the number of trusted CAs.
     pub(super) fn authorities(&self) -> usize {
         self.entry(CertificateRole::Authority, "ca.crt")
