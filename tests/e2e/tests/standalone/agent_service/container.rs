@@ -83,7 +83,8 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     pod.run(container(&pod)?)?;
     pod.wait_until_alive().await;
     let _echo = Echo::start("web-1", pod.backend()).await?;
-    ensure!(pod.apply(&pod.config(pod.backend())).await?.ok, "the apply failed");
+    let applied = pod.apply(&pod.config(pod.backend())).await?;
+    ensure!(applied.ok, "the apply failed: {applied:?}");
     ensure!(
         get(pod.traffic(), "shop", "/").await?.served_by() == Some("web-1"),
         "the request did not reach the backend"
