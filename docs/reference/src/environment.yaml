@@ -17,7 +17,7 @@
   meaning: "`dumb` disables colour and progress."
 - name: KUBECONFIG
   commands: "`doctor --cluster`"
-  meaning: "The kubeconfig; of a list, the first that exists. Default: `~/.kube/config`."
+  meaning: "The kubeconfig, or a list of files to merge. Default: `~/.kube/config`."
 - name: POD_NAMESPACE
   commands: "`run --config`"
   meaning: The default of `--namespace`.

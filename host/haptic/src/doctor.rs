@@ -89,12 +89,12 @@ impl DoctorOptions {
         let mut report = Report::default();
         let progress = output::progress("checking");
         if self.cluster || self.kubeconfig.is_some() {
-            let path = self
-                .kubeconfig
-                .or_else(default_kubeconfig)
-                .context("found no kubeconfig; use --kubeconfig")?;
-            let access = ClusterAccess::Kubeconfig {
-                path,
+            let paths = match self.kubeconfig {
+                Some(path) => vec![path],
+                None => default_kubeconfigs().context("found no kubeconfig; use --kubeconfig")?,
+            };
+            let access = ClusterAccess::KubeconfigList {
+                paths,
                 context: self.context,
             };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -118,12 +118,14 @@ impl DoctorOptions {
     }
 }
 
-/// Returns the first existing file in `KUBECONFIG`, or else `~/.kube/config`.
-fn default_kubeconfig() -> Option<PathBuf> {
-    match env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty()) {
-        Some(paths) => env::split_paths(&paths).find(|path| path.is_file()),
-        None => env::home_dir().map(|home| home.join(".kube/config")),
-    }
+/// Returns the existing files in `KUBECONFIG`, or `~/.kube/config` if it is not set.
+fn default_kubeconfigs() -> Option<Vec<PathBuf>> {
+    let Some(list) = env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) else {
+        return Some(vec![env::home_dir()?.join(".kube/config")]);
+    };
+
+    let paths: Vec<_> = env::split_paths(&list).filter(|path| path.exists()).collect();
+    (!paths.is_empty()).then_some(paths)
 }
 
 // === impl Report ===

@@ -152,7 +152,7 @@ impl MigrationInput {
         controller_namespace: Option<&str>,
     ) -> anyhow::Result<Self> {
         let client = connect(access, timeout).await.context("connecting to the API server")?;
-        let api = Api::new(client, Limits::default());
+        let api = Api::new(client, Limits::for_command());
         let mut input = Self::default();
         for resource in &RESOURCES {
             let mut listed = resource.list(&api, "").await;
@@ -176,7 +176,7 @@ impl MigrationInput {
     pub(crate) async fn list_configuration(&mut self, access: &ClusterAccess, timeout: Duration) -> anyhow::Result<()> {
         let api = Api::new(
             connect(access, timeout).await.context("connecting to the API server")?,
-            Limits::default(),
+            Limits::for_command(),
         );
         let mut objects = self.objects.clone();
         for resource in &CONFIGURATION {
@@ -195,7 +195,7 @@ impl MigrationInput {
 
     pub(crate) async fn list_custom(&mut self, access: &ClusterAccess, timeout: Duration) -> anyhow::Result<()> {
         let client = connect(access, timeout).await.context("connecting to the API server")?;
-        self.custom = CustomResources::list(&Api::new(client, Limits::default())).await;
+        self.custom = CustomResources::list(&Api::new(client, Limits::for_command())).await;
         Ok(())
     }
 

@@ -1,10 +1,13 @@
 //! Builds a Kubernetes client from explicit settings, and for a kubeconfig from the proxy variables.
 
+mod kubeconfig;
 mod proxy;
+mod token_file;
 
 use std::{io, path::PathBuf, time::Duration};
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
+use http::{HeaderValue, header};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::{
     client::legacy::{self, connect::HttpConnector},
@@ -12,13 +15,13 @@ use hyper_util::{
 };
 use kube::{
     Client, Config,
-    client::ConfigExt as _,
-    config::{AuthInfo, KubeConfigOptions, Kubeconfig, KubeconfigError},
+    client::{Body, ConfigExt as _},
+    config::{AuthInfo, KubeconfigError},
 };
 use thiserror::Error;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _, service_fn};
 
-use crate::client::proxy::Proxy;
+use crate::client::{proxy::Proxy, token_file::TokenFile};
 
 /// The address of the API server and the credentials to use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +30,11 @@ pub enum ClusterAccess {
     InCluster(InCluster),
     /// A kubeconfig file. If `context` is `None`, the current context is used.
     Kubeconfig { path: PathBuf, context: Option<String> },
+    /// The files of a `KUBECONFIG` list. The first definition of a name wins, and missing files are skipped.
+    KubeconfigList {
+        paths: Vec<PathBuf>,
+        context: Option<String>,
+    },
     /// Plain HTTP without credentials, for example to a local proxy that adds them.
     Plain { url: String },
 }
@@ -57,6 +65,12 @@ pub enum ConnectError {
         #[source]
         source: KubeconfigError,
     },
+    #[error("failed to read the token file `{path}`")]
+    TokenFile {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
     #[error("`{url}` is not a valid API server URL; use http:// or https:// with a host and a port")]
     Url {
         url: String,
@@ -72,59 +86,30 @@ pub enum ConnectError {
 
 /// Creates a client without sending a request. `connect_timeout` covers both the TCP connect and the TLS handshake.
 pub async fn connect(access: &ClusterAccess, connect_timeout: Duration) -> Result<Client, ConnectError> {
-    let mut proxy = None;
-    let mut config = match access {
-        ClusterAccess::InCluster(pod) => pod.config().await?,
+    let (mut config, proxy) = match access {
+        ClusterAccess::InCluster(pod) => (pod.config().await?, None),
         ClusterAccess::Kubeconfig { path, context } => {
-            let failed = |source| ConnectError::Kubeconfig {
-                path: path.clone(),
-                source,
-            };
-            let kubeconfig = Kubeconfig::read_from(path).map_err(failed)?;
-            let options = KubeConfigOptions {
-                context: context.clone(),
-                ..KubeConfigOptions::default()
-            };
-            let proxy_url = proxy_url(&kubeconfig, context.as_deref());
-            let config = Config::from_custom_kubeconfig(kubeconfig, &options)
-                .await
-                .map_err(failed)?;
-            // kube's own choice, `config.proxy_url`, does not compare `NO_PROXY` with the server.
-            proxy = Proxy::select(&config.cluster_url, proxy_url, |name| std::env::var(name).ok())?;
-            config
+            kubeconfig::load(std::slice::from_ref(path), context.as_deref()).await?
         }
-        ClusterAccess::Plain { url } => Config::new(uri(url)?),
+        ClusterAccess::KubeconfigList { paths, context } => kubeconfig::load(paths, context.as_deref()).await?,
+        ClusterAccess::Plain { url } => (Config::new(uri(url)?), None),
     };
+    let token_file = TokenFile::take_from(&mut config.auth_info)?;
+
+    config
+        .headers
+        .push((header::USER_AGENT, HeaderValue::from_static(USER_AGENT)));
     config.connect_timeout = Some(connect_timeout);
     config.write_timeout = Some(connect_timeout);
     // Responses and idle watches have their own timeouts.
     config.read_timeout = None;
     // kube's retries would hide errors from the callers that must handle them.
     config.default_retry = false;
-    client(config, proxy).map_err(ConnectError::Client)
-}
-
-/// Returns the `proxy-url` of the context's cluster.
-fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<String> {
-    let name = context.or(kubeconfig.current_context.as_deref())?;
-    let context = kubeconfig
-        .contexts
-        .iter()
-        .find(|context| context.name == name)?
-        .context
-        .as_ref()?;
-    kubeconfig
-        .clusters
-        .iter()
-        .find(|cluster| cluster.name == context.cluster)?
-        .cluster
-        .as_ref()?
-        .proxy_url
-        .clone()
+    client(config, proxy, token_file).map_err(ConnectError::Client)
 }
 
 /// Builds the same client as kube does, but with TCP keepalive. Without it, a dead peer would look like an idle server.
-fn client(config: Config, proxy: Option<Proxy>) -> Result<Client, kube::Error> {
+fn client(config: Config, proxy: Option<Proxy>, token_file: Option<TokenFile>) -> Result<Client, kube::Error> {
     let tcp = service_fn(move |server: http::Uri| match &proxy {
         Some(proxy) => proxy.connect(keepalive_connector(), server),
         None => keepalive_connector().oneshot(server).err_into().boxed(),
@@ -137,6 +122,14 @@ fn client(config: Config, proxy: Option<Proxy>) -> Result<Client, kube::Error> {
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
+        .map_request(move |mut request: http::Request<Body>| {
+            if let Some(file) = &token_file {
+                request
+                    .headers_mut()
+                    .insert(header::AUTHORIZATION, file.authorization());
+            }
+            request
+        })
         .map_err(|error: legacy::Error| {
             // Use kube's log target, so that one filter covers this message and kube's own.
             tracing::error!(target: "kube_client", error = &error as &dyn std::error::Error, "request failed");
@@ -204,6 +197,8 @@ fn uri(url: &str) -> Result<http::Uri, ConnectError> {
     })
 }
 
+/// Identifies haptic in audit logs. Some proxies reject requests without it.
+const USER_AGENT: &str = concat!("haptic/", env!("CARGO_PKG_VERSION"));
 /// The idle time before the first keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);

@@ -120,9 +120,10 @@ impl ApiError {
 
     /// Returns true if the server would reject the same request again.
     pub fn is_permanent_rejection(&self) -> bool {
-        matches!(self, Self::Rejected(ErrorResponse { code: 400..=499, .. }))
-            && !self.is_conflict()
-            && !self.is_throttled()
+        let Self::Rejected(response) = self else { return false };
+
+        // A timeout, a conflict and throttling depend on the moment.
+        matches!(response.code, 400..=499) && !matches!(response.code, 408 | 409 | 429)
     }
 
     /// Returns true if retrying cannot help, so that an operator must change the configuration or the cluster.
@@ -182,15 +183,14 @@ impl RetryHints for ApiError {
 impl ErrorResponse {
     /// Parses an error response. `retry_after` is the value of the `Retry-After` header.
     pub(crate) fn from_http(code: u16, retry_after: Option<&str>, body: &[u8]) -> Self {
-        let status: Status = serde_json::from_slice(body).unwrap_or_else(|_| {
+        let mut status: Status = serde_json::from_slice(body).unwrap_or_default();
+        if status.message.is_none() && status.reason.is_none() {
             // The body is not a Status, so it probably comes from a proxy. Its first line is enough.
             let text = String::from_utf8_lossy(body);
-            let line = text.lines().next().unwrap_or_default().chars().take(200).collect();
-            Status {
-                message: Some(line),
-                ..Status::default()
-            }
-        });
+            let line = text.lines().next().unwrap_or_default();
+            status.message = Some(line.chars().take(200).collect());
+        }
+
         let mut response = Self::from(status);
         response.code = code;
         // The header may also be a date, which only proxies send. The normal backoff applies in that case.
@@ -260,6 +260,14 @@ mod tests {
         );
         let date = ErrorResponse::from_http(503, Some("Wed, 21 Oct 2026 07:28:00 GMT"), b"<html>\nno upstream");
         assert_eq!((date.to_string().as_str(), date.retry_after), ("503: <html>", None));
+    }
+
+    #[test]
+    fn errors_of_a_proxy_keep_their_text_and_its_timeout_is_transient() {
+        let response = ErrorResponse::from_http(408, None, br#"{"error":"too slow"}"#);
+
+        assert!(response.message.contains("too slow"), "{response}");
+        assert!(!ApiError::Rejected(response).is_permanent_rejection());
     }
 
     #[test]

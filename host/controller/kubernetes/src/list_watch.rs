@@ -4,8 +4,8 @@
 //! last seen resource version. Only an expired version or an unreadable response forces a relist. Failures are retried
 //! with backoff, and the last good objects are kept meanwhile.
 //!
-//! An API server that was restored from a backup blocks until it reaches the requested version. After a timeout, the
-//! loop therefore checks the server's current version.
+//! An API server that was restored from a backup blocks until it reaches the requested version. After a timeout or a
+//! quiet period, the loop therefore checks the server's current version.
 //!
 //! `kube-runtime` is not used, because it does not limit the size of a response, detect an etcd restore, or follow a
 //! change of the served versions.
@@ -141,7 +141,14 @@ impl ListWatch {
             return self.list().await;
         }
         let started = Instant::now();
-        self.watch(open).await?;
+        match self.watch(open).await {
+            // Without bookmarks, the version of a quiet resource expires in normal operation.
+            Err(Stop::Error(error)) if error.is_gone() => {
+                tracing::debug!(resource = %self.sink.resource(), %error, "the watch has expired; relisting");
+                self.listed = false;
+            }
+            ended => ended?,
+        }
         // The server normally closes a watch at its timeout. Back off if it closes early, to avoid a busy loop.
         if started.elapsed() < self.api.limits().watch / 2 {
             sleep(self.backoff.next_delay(None)).await;
@@ -317,10 +324,13 @@ impl ListWatch {
             }
         };
         loop {
-            let next = timeout(limits.idle, lines.next())
-                .await
-                .map_err(|_| ApiError::TimedOut(limits.idle))??;
-            let Some(line) = next else { return Ok(()) };
+            let Ok(next) = timeout(limits.idle, lines.next()).await else {
+                // A server need not send bookmarks. The restore check shows whether it still responds.
+                tracing::debug!(resource = %self.sink.resource(), "the watch is quiet; reopening it");
+                self.suspect_restore = true;
+                return Ok(());
+            };
+            let Some(line) = next? else { return Ok(()) };
             let mut events = Vec::new();
             let mut read = self.read(&line, &mut events);
             // Batch the events that have already arrived into one update.

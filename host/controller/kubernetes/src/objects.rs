@@ -115,9 +115,18 @@ impl Objects {
             ListContent::Metadata => "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
         };
         let mut objects = Vec::new();
-        self.visit_pages(labels, "", accept, |object| objects.push(object))
-            .await?;
-        Ok(objects)
+        let mut listed = self
+            .visit_pages(labels, "", accept, |object| objects.push(object))
+            .await;
+
+        // The continue token expires when etcd is compacted.
+        if listed.as_ref().is_err_and(ApiError::is_gone) {
+            objects.clear();
+            listed = self
+                .visit_pages(labels, "", accept, |object| objects.push(object))
+                .await;
+        }
+        listed.map(|()| objects)
     }
 
     /// Visits the whole objects that match a label selector and a field selector, holding only one page in memory.

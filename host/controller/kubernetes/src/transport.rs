@@ -5,10 +5,11 @@ use std::{sync::Arc, time::Duration};
 use bytes::{Buf as _, Bytes, BytesMut};
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::BodyExt as _;
+use hyper_util::client::legacy;
 use kube::{Client, client::Body};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
-    time::timeout,
+    time::{Instant, sleep, timeout},
 };
 
 use crate::{ApiError, ErrorResponse};
@@ -31,8 +32,7 @@ pub struct Limits {
     pub streaming_list: Duration,
     /// The server-side timeout of a watch. Default: 290 s.
     pub watch: Duration,
-    /// How long a watch may receive nothing before it counts as dead. Servers send a bookmark about once a minute.
-    /// Default: 150 s.
+    /// How long a watch may receive nothing before it is reopened. Default: 150 s.
     pub idle: Duration,
     /// The maximum number of objects per list page. Default: 500.
     pub page: usize,
@@ -40,6 +40,9 @@ pub struct Limits {
     pub bytes: usize,
     /// The maximum number of concurrent lists. Each response is briefly in memory twice. Default: 4.
     pub lists: usize,
+    /// How often a non-watch request is repeated within its timeout, after a response with `Retry-After` or a broken
+    /// GET. Default: 0, because the controller's callers have their own backoff.
+    pub retries: u32,
 }
 
 /// The lines of a streaming response.
@@ -63,6 +66,17 @@ impl Default for Limits {
             page: 500,
             bytes: 128 << 20,
             lists: 4,
+            retries: 0,
+        }
+    }
+}
+
+impl Limits {
+    /// Returns the limits for a command that would fail at the first error. It retries as kubectl does.
+    pub fn for_command() -> Self {
+        Self {
+            retries: 10,
+            ..Self::default()
         }
     }
 }
@@ -84,7 +98,7 @@ impl Api {
 
     /// Sends a GET request and returns the complete body.
     pub(crate) async fn get(&self, uri: &str, accept: &str) -> Result<Bytes, ApiError> {
-        let request = Request::get(uri).header(header::ACCEPT, accept).body(Body::empty());
+        let request = Request::get(uri).header(header::ACCEPT, accept).body(Bytes::new());
         self.fetch(request.expect("paths and queries are escaped")).await
     }
 
@@ -106,7 +120,7 @@ impl Api {
             .uri(uri)
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, content_type)
-            .body(Body::from(body));
+            .body(Bytes::from(body));
         self.fetch(request.expect("paths and queries are escaped")).await
     }
 
@@ -129,9 +143,25 @@ impl Api {
         self.lists.acquire().await.expect("the semaphore is never closed")
     }
 
-    async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
+    async fn fetch(&self, request: Request<Bytes>) -> Result<Bytes, ApiError> {
+        let deadline = Instant::now() + self.limits.request;
+        for _ in 0..self.limits.retries {
+            let error = match self.fetch_once(request.clone()).await {
+                Ok(body) => return Ok(body),
+                Err(error) => error,
+            };
+
+            match retry_delay(request.method(), &error) {
+                Some(delay) if Instant::now() + delay < deadline => sleep(delay).await,
+                _ => return Err(error),
+            }
+        }
+        self.fetch_once(request).await
+    }
+
+    async fn fetch_once(&self, request: Request<Bytes>) -> Result<Bytes, ApiError> {
         self.with_timeout(async {
-            let response = self.send_checked(request).await?;
+            let response = self.send_checked(request.map(Body::from)).await?;
             collect(response.into_body(), self.limits.bytes).await
         })
         .await
@@ -208,6 +238,29 @@ impl Lines {
     }
 }
 
+/// Returns the delay after which a failed request may be repeated.
+fn retry_delay(method: &Method, error: &ApiError) -> Option<Duration> {
+    match error {
+        ApiError::Rejected(ErrorResponse {
+            code: 429 | 500..,
+            retry_after,
+            ..
+        }) => *retry_after,
+        // A write may have taken effect before its connection broke.
+        ApiError::Unreachable(cause) if method == Method::GET && is_broken_connection(cause) => Some(RECONNECT_DELAY),
+        _ => None,
+    }
+}
+
+/// Returns whether the connection was open before the error. A wrong address or CA is reported at once.
+fn is_broken_connection(error: &kube::Error) -> bool {
+    match error {
+        kube::Error::HyperError(_) => true,
+        kube::Error::Service(cause) => !cause.downcast_ref().is_some_and(legacy::Error::is_connect),
+        _ => false,
+    }
+}
+
 async fn collect(mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let mut collected = BytesMut::new();
     while let Some(frame) = body.frame().await {
@@ -229,3 +282,4 @@ fn code(status: StatusCode) -> u16 {
 pub(crate) const JSON: &str = "application/json";
 
 const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);

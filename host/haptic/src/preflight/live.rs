@@ -68,7 +68,7 @@ impl ClusterReader {
         let client = connect(&access, self.timeout)
             .await
             .context("connecting to the API server")?;
-        let api = Api::new(client, Limits::default());
+        let api = Api::new(client, Limits::for_command());
         let installation = Installation::from_cluster(&api, upgrade).await;
 
         // Read full objects, even for resources with `store: on-demand`.

@@ -149,6 +149,63 @@ async fn idle_watch_is_reopened() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "make test-cluster"]
+async fn quiet_or_expired_watch_is_no_error() -> Result<()> {
+    let mut fixture = fixture(Limits {
+        idle: Duration::from_millis(300),
+        ..Limits::default()
+    })
+    .await?;
+
+    // An error lasts until the next watch or list succeeds, so it would still be set while that request hangs.
+    fixture
+        .proxy
+        .rule(|request_line| is_watch(request_line).then_some(Fault::Silence));
+    fixture.proxy.clear_recorded();
+    fixture.requests(is_watch, 1).await?;
+    let state = fixture.watched.state("configmaps", |_| true).await?;
+    assert!(!has_error(&state), "{state:?}");
+
+    fixture.proxy.heal();
+    fixture.env.delete_config_map("a").await?;
+    assert_eq!(fixture.watched.summary().await?, ["Removed a"]);
+    fixture.proxy.rule(|request_line| {
+        if is_watch(request_line) {
+            return Some(Fault::Event(GONE.to_owned()));
+        }
+        is_list(request_line).then_some(Fault::Silence)
+    });
+    fixture.requests(is_list, 1).await?;
+    let state = fixture.watched.state("configmaps", |_| true).await?;
+    assert!(!has_error(&state), "{state:?}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "make test-cluster"]
+async fn command_completes_a_list_despite_throttling_a_broken_connection_and_an_expired_page() -> Result<()> {
+    let fixture = fixture(Limits::default()).await?;
+    let limits = Limits {
+        page: 1,
+        ..Limits::for_command()
+    };
+    let api = fixture.proxy.api(limits).await?;
+    let objects = Objects::in_namespace(&api, "v1", "configmaps", &fixture.env.namespace);
+    let complete = objects.list("", ListContent::Whole).await?;
+
+    let mut faults = vec![
+        Fault::Status(StatusCode::GONE, None),
+        Fault::Broken,
+        Fault::Status(StatusCode::TOO_MANY_REQUESTS, Some(1)),
+    ];
+    fixture
+        .proxy
+        .rule(move |request_line| request_line.contains("continue=").then(|| faults.pop()).flatten());
+    assert_eq!(objects.list("", ListContent::Whole).await?, complete);
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "make test-cluster"]
 async fn keeps_objects_during_outage_and_catches_up() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture.proxy.rule(|_| Some(Fault::Broken));
