@@ -273,7 +273,10 @@ impl Overview {
         // A rejected pod may still serve an older configuration.
         let cluster = iteration.as_ref().and_then(|iteration| iteration.cluster.as_ref());
         if let Some(pod) = cluster.and_then(|cluster| cluster.fleet.rejected().borrow().first().cloned()) {
-            return FleetTraffic::unknown(format!("pod {} is rejected; see the section Pods", pod.name));
+            return FleetTraffic::unknown(format!(
+                "pod {} receives no configuration; see the section Pods",
+                pod.name
+            ));
         }
         let connect = self.0.connect.read().clone();
         let pods = self.0.record.lock().discovered_pods();

@@ -25,6 +25,15 @@ pub struct RejectedPod {
     pub name: Arc<str>,
     /// The reason, and how to fix it.
     pub reason: Arc<str>,
+    pub kind: RejectionKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RejectionKind {
+    /// The pod must be replaced.
+    Incompatible,
+    /// The kubelet has yet to deliver the pod's certificate, which is no failure.
+    AwaitsCertificate,
 }
 
 /// One round of probes to every pod.

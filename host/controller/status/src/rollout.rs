@@ -14,7 +14,10 @@ use haptic_stages::{
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::{fleet::RejectedPod, pod::PodStatus};
+use crate::{
+    fleet::{RejectedPod, RejectionKind},
+    pod::PodStatus,
+};
 
 /// The discovered pods and their latest reports.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +78,7 @@ pub(crate) enum OutOfSyncReason {
     Failed(String),
     /// The pod receives no configuration.
     Rejected(Arc<str>),
+    AwaitsCertificate,
 }
 
 /// A pod that keeps failing.
@@ -144,7 +148,10 @@ impl Rollout {
     pub(crate) fn plan_state(&self, plan: PlanId) -> RolloutState {
         let rejected = self.rejected().map(|pod| OutOfSyncPod {
             pod: pod.name.clone(),
-            reason: OutOfSyncReason::Rejected(pod.reason.clone()),
+            reason: match pod.kind {
+                RejectionKind::Incompatible => OutOfSyncReason::Rejected(pod.reason.clone()),
+                RejectionKind::AwaitsCertificate => OutOfSyncReason::AwaitsCertificate,
+            },
         });
         let behind = self.all().filter_map(|(name, record)| {
             Some(OutOfSyncPod {
@@ -314,6 +321,13 @@ impl PodRecord {
 /// Builds the status of a rejected pod, which still runs its previous configuration.
 fn entry_of_rejected(pod: &RejectedPod, before: Option<&PodDeploymentStatus>) -> PodDeploymentStatus {
     let before = before.cloned().unwrap_or_default();
+    if pod.kind == RejectionKind::AwaitsCertificate {
+        return PodDeploymentStatus {
+            pod_name: pod.name.to_string(),
+            ..before
+        };
+    }
+
     let same = before.last_error.as_deref() == Some(&*pod.reason);
     PodDeploymentStatus {
         pod_name: pod.name.to_string(),

@@ -8,8 +8,10 @@ mod webhook;
 
 use std::time::Duration;
 
-use haptic_api::GROUP;
+use haptic_api::{ConfigReason, GROUP};
+use haptic_certificates::{ISSUED_ANNOTATION, remaining_delivery_time};
 use haptic_kubernetes::{Api, ApiError, ClusterAccess, Limits, ListContent, Objects, connect};
+use haptic_pipeline::clock::WallClock;
 use haptic_util::{
     ErrorChain,
     json::{items, text},
@@ -22,6 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const API_VERSION: &str = "haptic.rs/v1alpha1";
 /// The oldest minor version of Kubernetes that the charts support.
 const OLDEST_KUBERNETES: u32 = 31;
+const RUN_AGAIN: &str = "run this command again in a moment";
 
 /// A configuration and the pods that belong to it.
 struct Installation<'a> {
@@ -104,7 +107,7 @@ async fn open(access: &ClusterAccess, report: &mut Report) -> Option<Api> {
     } else {
         report.ok("API server", message);
     }
-    Some(Api::new(client, Limits::default()))
+    Some(Api::new(client, Limits::for_command()))
 }
 
 /// Reports a check that could not finish. It fails, because its result is unknown.
@@ -121,6 +124,17 @@ fn report_unreadable(report: &mut Report, topic: &'static str, checked: Result<(
 
 fn object_name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
+}
+
+/// Returns whether a running pod has a certificate so new that the kubelet may not have delivered it.
+fn awaits_certificate(pod: &Value) -> bool {
+    let issued = text(&pod["metadata"]["annotations"][ISSUED_ANNOTATION]);
+    let is_recent = remaining_delivery_time(issued, WallClock::system().timestamp()).is_some();
+
+    let containers = items(&pod["status"]["containerStatuses"]);
+    let is_running = |container: &Value| container["state"]["running"].is_object();
+
+    is_recent && !containers.is_empty() && containers.iter().all(is_running)
 }
 
 /// Returns whether a pod has all these labels. An empty selector selects nothing.
@@ -199,8 +213,12 @@ impl<'a> Installation<'a> {
             }
             if kind == "Reconciling" {
                 if status == "True" {
-                    report.warn("configuration", message, "run this command again in a moment");
+                    report.warn("configuration", message, RUN_AGAIN);
                 }
+                continue;
+            }
+            if reason == ConfigReason::Deploying.to_string() {
+                report.warn("configuration", message, RUN_AGAIN);
                 continue;
             }
             let (good, bad) = if kind == "Degraded" {

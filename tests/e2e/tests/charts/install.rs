@@ -1,5 +1,6 @@
 //! The lifecycle of a release: install, test, upgrade under load, roll back and uninstall.
 
+mod certificates;
 mod rejected;
 
 use std::time::Duration;

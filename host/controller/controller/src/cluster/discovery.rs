@@ -27,7 +27,7 @@ use haptic_stages::{
     agent::Connect,
     bus::{EventBus, Subscription},
     events::{Event, EventKind},
-    pod::{Endpoint, Pod},
+    pod::{Endpoint, Pod, PodOutcome},
 };
 use haptic_status::fleet::{Fleet, RejectedPod};
 use haptic_store::WatchedResource;
@@ -232,8 +232,16 @@ impl Discovery {
     }
 
     fn probe_after(&self, event: &Event) {
+        let Event::DeploymentCompleted { reports, .. } = event else {
+            return self.registry.probe_all();
+        };
+
+        // The controller can load a new CA after its last probe of a pod that still has the old one.
+        let has_failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
+        let may_await_certificate = has_failed && self.registry.expects_certificate();
+
         // The first apply starts HAProxy, after which its version is available.
-        if !matches!(event, Event::DeploymentCompleted { .. }) || self.registry.lacks_version() {
+        if may_await_certificate || self.registry.lacks_version() {
             self.registry.probe_all();
         }
     }

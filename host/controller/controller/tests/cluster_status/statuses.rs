@@ -10,7 +10,7 @@ use haptic_stages::pod::PodOutcome;
 use haptic_status::{
     applier::{Reporter, report_config_state},
     config_state::{ActiveGeneration, ConfigState, RejectedGeneration},
-    fleet::RejectedPod,
+    fleet::{RejectedPod, RejectionKind},
 };
 use http::Method;
 use serde_json::{Value, json};
@@ -133,6 +133,7 @@ async fn reports_a_rejected_candidate_and_a_lagging_pod_until_they_are_resolved(
 async fn reports_a_rejected_pod_with_its_reason_until_it_is_deleted() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let old = RejectedPod {
+        kind: RejectionKind::Incompatible,
         name: "old".into(),
         reason: "its agent is from another release".into(),
     };

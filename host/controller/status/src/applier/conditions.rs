@@ -241,7 +241,7 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
     }
     let unconfirmed: Vec<_> = out_of_sync
         .iter()
-        .filter(|out_of_sync| out_of_sync.reason == OutOfSyncReason::NoReport)
+        .filter(|out_of_sync| out_of_sync.reason != OutOfSyncReason::Scheduled)
         .collect();
     draft(False, Reason::Deploying, describe_pods(&unconfirmed))
 }
@@ -328,6 +328,10 @@ fn describe_pods(out_of_sync: &[&OutOfSyncPod]) -> String {
                 out_of_sync.pod
             )
         }
+        OutOfSyncReason::AwaitsCertificate => format!(
+            "pod {} is waiting for the kubelet to deliver its certificate",
+            out_of_sync.pod
+        ),
         OutOfSyncReason::Failed(error) => format!("pod {} does not run the latest render: {error}", out_of_sync.pod),
         OutOfSyncReason::Rejected(reason) => format!("pod {} receives no configuration: {reason}", out_of_sync.pod),
     };

@@ -65,6 +65,7 @@ fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
     assert!(
         rollout.reject(
             [RejectedPod {
+                kind: RejectionKind::Incompatible,
                 name: "b".into(),
                 reason: reason.into()
             }]

@@ -3,7 +3,7 @@
 use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use super::{Installation, object_name};
+use super::{Installation, RUN_AGAIN, awaits_certificate, object_name};
 use crate::doctor::Report;
 
 pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
@@ -50,6 +50,11 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
         .iter()
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
     {
+        if awaits_certificate(pod) {
+            let message = format!("{namespace}/{name} is not ready yet, and its certificate has only just been issued");
+            return report.warn("pods", message, RUN_AGAIN);
+        }
+
         let waiting = containers.iter().map(|container| &container["state"]["waiting"]);
         let mut causes = waiting.chain(conditions.iter().filter(|condition| condition["status"] == "False"));
         let cause = causes.find(|cause| cause["reason"].is_string()).unwrap_or(&Value::Null);
@@ -80,5 +85,34 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
             container["restartCount"]
         );
         report.warn("pods", message, next_step);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use haptic_certificates::ISSUED_ANNOTATION;
+    use haptic_pipeline::clock::{Timestamp, WallClock};
+    use serde_json::json;
+
+    use super::*;
+    use crate::doctor::Status;
+
+    #[test]
+    fn only_a_running_pod_with_a_new_certificate_may_be_unready() {
+        let now = WallClock::system().timestamp();
+        for (issued, state, expected) in [
+            (now, "running", Status::Warning),
+            (now, "waiting", Status::Failed),
+            (Timestamp(now.0 - 600), "running", Status::Failed),
+        ] {
+            let pod = json!({
+                "metadata": { "annotations": { ISSUED_ANNOTATION: issued.to_string() } },
+                "status": { "containerStatuses": [{ "state": { state: {} } }] },
+            });
+
+            let mut report = Report::default();
+            check_pod(&pod, "edge", &mut report);
+            assert_eq!(report.count(expected), 1, "{pod}");
+        }
     }
 }

@@ -4,7 +4,7 @@ use haptic_kubernetes::{ApiError, ListContent, Objects};
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use super::{Installation, has_labels, object_name};
+use super::{Installation, RUN_AGAIN, awaits_certificate, has_labels, object_name};
 use crate::doctor::Report;
 
 const NETWORKING: &str = "networking.k8s.io/v1";
@@ -98,7 +98,13 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
             // The API server quotes the URL that it has called.
             let tokens = webhooks.iter().filter_map(|webhook| token(webhook));
             let message = tokens.fold(response.message, |message, token| message.replace(token, "TOKEN"));
-            report.fail("webhook", message, next_step);
+
+            if installation.controllers.iter().any(|pod| awaits_certificate(pod)) {
+                let message = format!("its certificate has only just been issued: {message}");
+                report.warn("webhook", message, RUN_AGAIN);
+            } else {
+                report.fail("webhook", message, next_step);
+            }
         }
         Err(error) => return Err(error),
         Ok(_) => {

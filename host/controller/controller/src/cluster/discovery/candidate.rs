@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use haptic_certificates::ISSUED_ANNOTATION;
 use haptic_store::RawObject;
 use k8s_openapi::api::core::v1::{self as core, ContainerStatus, Pod};
 use serde::Deserialize as _;
@@ -18,6 +19,8 @@ pub(super) struct Candidate {
     /// The pod's container instances. Changes with every container restart.
     pub(super) containers: Vec<Container>,
     pub(super) lifecycle: Lifecycle,
+    /// The value of [`ISSUED_ANNOTATION`].
+    pub(super) certificate_issued: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,11 +62,14 @@ impl Candidate {
         } else {
             Lifecycle::Active
         };
+        let annotations = pod.metadata.annotations.as_ref();
+        let certificate_issued = annotations.and_then(|annotations| annotations.get(ISSUED_ANNOTATION).cloned());
         Some(Self {
             name,
             identity,
             containers,
             lifecycle,
+            certificate_issued,
         })
     }
 }

@@ -140,6 +140,11 @@ impl ProbeError {
     pub(super) fn is_unreachable(&self) -> bool {
         matches!(self, Self::Failed(error) if matches!(error.source.downcast_ref(), Some(ClientError::Connect { .. })))
     }
+
+    /// Returns whether one side rejected the other's certificate.
+    pub(super) fn is_failed_handshake(&self) -> bool {
+        matches!(self, Self::Failed(error) if matches!(error.source.downcast_ref(), Some(ClientError::Handshake { .. })))
+    }
 }
 
 // === impl AgentInfo ===

@@ -6,13 +6,15 @@ use std::{
     time::Duration,
 };
 
+use haptic_certificates::remaining_delivery_time;
 use haptic_kubernetes::Update;
 use haptic_model::MinorVersion;
+use haptic_pipeline::clock::WallClock;
 use haptic_stages::{
     agent::Connect,
     pod::{Endpoint, Pod},
 };
-use haptic_status::fleet::RejectedPod;
+use haptic_status::fleet::{RejectedPod, RejectionKind};
 use haptic_store::{RawChange, RawObject};
 use tokio::{
     sync::{mpsc, watch},
@@ -52,12 +54,19 @@ struct PodEntry {
     /// The newest round in which a probe succeeded or failed.
     round: u64,
     state: PodState,
+    /// Until when the kubelet may still be delivering a new certificate.
+    certificate_due: Option<Instant>,
 }
 
 enum PodState {
     Pending {
         time_out: Instant,
         error: Option<ProbeError>,
+    },
+    /// The agent cannot be reached, and its certificate has only just been issued.
+    AwaitsCertificate {
+        time_out: Instant,
+        error: ProbeError,
     },
     TimedOut,
     Admitted {
@@ -141,7 +150,9 @@ impl PodRegistry {
             }
             Err(probe_error) => {
                 tracing::debug!(pod = %result.pod, error = %probe_error, "failed to probe the pod's agent");
-                if let PodState::Pending { error, .. } = &mut entry.state {
+                if entry.await_certificate(&probe_error) {
+                    self.settled(&result.pod);
+                } else if let PodState::Pending { error, .. } = &mut entry.state {
                     *error = Some(probe_error);
                 }
             }
@@ -157,7 +168,7 @@ impl PodRegistry {
     /// Returns when the next pending pod times out.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let deadlines = self.pods.values().filter_map(|entry| match &entry.state {
-            PodState::Pending { time_out, .. } => Some(*time_out),
+            PodState::Pending { time_out, .. } | PodState::AwaitsCertificate { time_out, .. } => Some(*time_out),
             _ => None,
         });
         deadlines.min()
@@ -185,6 +196,12 @@ impl PodRegistry {
             PodState::Rejected(reason) => Some(RejectedPod {
                 name: entry.candidate.name.clone(),
                 reason: reason.to_string().into(),
+                kind: RejectionKind::Incompatible,
+            }),
+            PodState::AwaitsCertificate { .. } => Some(RejectedPod {
+                name: entry.candidate.name.clone(),
+                reason: "it is waiting for the kubelet to deliver its certificate".into(),
+                kind: RejectionKind::AwaitsCertificate,
             }),
             _ => None,
         });
@@ -233,6 +250,11 @@ impl PodRegistry {
             .any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
     }
 
+    /// Returns whether a pod's certificate may be about to change.
+    pub(super) fn expects_certificate(&self) -> bool {
+        self.pods.values().any(|entry| entry.certificate_deadline().is_some())
+    }
+
     /// Reaps finished probe tasks and updates the gauges. A probe only finishes when it is aborted.
     pub(super) fn reap(&mut self) -> Result<(), JoinError> {
         while let Some(ended) = self.probes.try_join_next() {
@@ -246,9 +268,12 @@ impl PodRegistry {
         self.metrics
             .admitted
             .set(count(|state| matches!(state, PodState::Admitted { .. })) as u64);
-        self.metrics
-            .silent
-            .set(count(|state| matches!(state, PodState::Pending { .. } | PodState::TimedOut)) as u64);
+        self.metrics.silent.set(count(|state| {
+            matches!(
+                state,
+                PodState::Pending { .. } | PodState::AwaitsCertificate { .. } | PodState::TimedOut
+            )
+        }) as u64);
         self.metrics
             .rejected_pods
             .set(count(|state| matches!(state, PodState::Rejected(_))) as u64);
@@ -268,7 +293,8 @@ impl PodRegistry {
             }
             entry.task.abort();
             if entry.candidate.identity == candidate.identity {
-                // A container restarted, or the pod was deleted. Keep the known state until the next probe result.
+                // A container restarted, a certificate was issued, or the pod was deleted. Keep the known state until
+                // the next probe result.
                 round = entry.round;
                 state = Some(std::mem::replace(&mut entry.state, PodState::TimedOut));
             }
@@ -278,6 +304,7 @@ impl PodRegistry {
             error: None,
         };
         let state = state.unwrap_or_else(pending);
+        let certificate_due = certificate_due(&candidate);
         let (probe, task) = self.spawn_probe(&candidate);
         self.pods.insert(
             candidate.name.clone(),
@@ -287,6 +314,7 @@ impl PodRegistry {
                 task,
                 round,
                 state,
+                certificate_due,
             },
         );
     }
@@ -321,11 +349,39 @@ impl PodRegistry {
     }
 }
 
+fn certificate_due(candidate: &Candidate) -> Option<Instant> {
+    let issued = candidate.certificate_issued.as_deref()?;
+    let remaining = remaining_delivery_time(issued, WallClock::system().timestamp())?;
+    Some(Instant::now() + remaining)
+}
+
 // === impl PodEntry ===
 
 impl PodEntry {
     fn is_pending(&self) -> bool {
         matches!(self.state, PodState::Pending { .. })
+    }
+
+    fn certificate_deadline(&self) -> Option<Instant> {
+        self.certificate_due.filter(|due| *due > Instant::now())
+    }
+
+    /// Marks the pod as waiting if a certificate on its way explains the error, and returns whether it did.
+    fn await_certificate(&mut self, error: &ProbeError) -> bool {
+        let Some(time_out) = self.certificate_deadline() else {
+            return false;
+        };
+        match self.state {
+            PodState::Rejected(_) | PodState::Stopped => return false,
+            // An agent that is only slow still takes changes.
+            PodState::Admitted { .. } if !error.is_failed_handshake() => return false,
+            PodState::AwaitsCertificate { .. } => {}
+            _ => tracing::info!(pod = %self.candidate.name, "waiting for the kubelet to deliver the pod's certificate"),
+        }
+
+        let error = error.clone();
+        self.state = PodState::AwaitsCertificate { time_out, error };
+        true
     }
 
     fn stop(&mut self) {
@@ -366,17 +422,17 @@ impl PodEntry {
         }
     }
 
-    /// Marks the pod as timed out if its deadline has passed, and returns whether it did.
+    /// Changes the state if its deadline has passed, and returns whether it did.
     fn time_out(&mut self, now: Instant) -> bool {
-        let PodState::Pending { time_out, error } = &self.state else {
-            return false;
+        let reason = match &self.state {
+            PodState::Pending { time_out, error } if *time_out <= now => error.clone().unwrap_or(ProbeError::TimedOut),
+            PodState::AwaitsCertificate { time_out, error } if *time_out <= now => error.clone(),
+            _ => return false,
         };
-        if *time_out > now {
-            return false;
+        if self.await_certificate(&reason) {
+            return true;
         }
-        let reason = error
-            .as_ref()
-            .map_or_else(|| ProbeError::TimedOut.to_string(), ToString::to_string);
+
         tracing::warn!(
             pod = %self.candidate.name, agent = %self.candidate.identity.agent, error = %reason,
             "the pod's agent has not responded for {RESPONSE_TIMEOUT:?} and counts as failed until a retry succeeds; check \
@@ -390,7 +446,10 @@ impl PodEntry {
         let haproxy = match &self.state {
             PodState::Admitted { haproxy } => *haproxy,
             PodState::TimedOut => None,
-            PodState::Pending { .. } | PodState::Rejected(_) | PodState::Stopped => return None,
+            PodState::Pending { .. }
+            | PodState::AwaitsCertificate { .. }
+            | PodState::Rejected(_)
+            | PodState::Stopped => return None,
         };
         let Candidate { name, identity, .. } = &self.candidate;
         Some(Pod {

@@ -4,13 +4,14 @@ use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
 use haptic_agent_api::{API_VERSION, HaproxyState, RequestEngine, features};
 use haptic_kubernetes::{Effect, Jitter};
-use haptic_pipeline::testing::raw;
+use haptic_pipeline::{clock::WallClock, testing::raw};
 use haptic_stages::{
     agent::{Agent, StateQuery},
     events::Correlation,
     pod::Endpoint,
     testing::{FakeAgent, ResponseMode, next, render},
 };
+use haptic_status::fleet::RejectionKind;
 use haptic_store::{RawChange, RawKey, RawObject};
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
@@ -373,6 +374,33 @@ async fn unresponsive_pod_delays_no_other_and_is_published_after_the_timeout() {
 
     world.agent(2).set_response_mode(ResponseMode::Normal);
     assert_eq!(world.discovered().await, [known("a"), known("b")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_with_a_new_certificate_waits_for_two_minutes_before_it_fails() {
+    let mut world = World::start().await;
+    let issued = WallClock::system().timestamp().to_string();
+    let mut pods = [pod("a", 1), pod("b", 2)];
+    for pod in &mut pods {
+        pod["metadata"]["annotations"][haptic_certificates::ISSUED_ANNOTATION] = issued.clone().into();
+    }
+    world.agent(1).set_response_mode(ResponseMode::Hang);
+    world.agent(2).set_response_mode(ResponseMode::RefuseConnection);
+
+    let before = Instant::now();
+    world.list(&pods).await;
+    assert_eq!(world.discovered().await, []);
+    let waiting = world.fleet.rejected().borrow().clone();
+    assert_eq!(waiting.len(), 2);
+    assert!(waiting.iter().all(|pod| pod.kind == RejectionKind::AwaitsCertificate));
+
+    world.agent(1).set_response_mode(ResponseMode::Normal);
+    assert_eq!(world.discovered().await, [known("a")]);
+
+    tokio::time::sleep_until(before + Duration::from_secs(110)).await;
+    assert!(world.events.try_next().is_none());
+    assert_eq!(world.discovered().await, [known("a"), unknown("b")]);
+    assert!(world.fleet.rejected().borrow().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

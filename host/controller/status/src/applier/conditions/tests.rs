@@ -13,7 +13,7 @@ use haptic_stages::{
 use super::*;
 use crate::{
     config_state::{ActiveGeneration, RejectedGeneration},
-    fleet::RejectedPod,
+    fleet::{RejectedPod, RejectionKind},
 };
 
 fn status_and_reason(draft: &ConditionDraft) -> (ConditionStatus, &str) {
@@ -206,6 +206,7 @@ async fn rejected_pod_is_reported_regardless_of_the_other_pods() {
     let reason = "its agent uses API version 0; run the same release of agent and controller";
     inputs.reject(
         [RejectedPod {
+            kind: RejectionKind::Incompatible,
             name: "old".into(),
             reason: reason.into(),
         }]
@@ -242,4 +243,29 @@ fn documentation_lists_exactly_the_condition_reasons() {
     assert_eq!(table_rows("| Reason | Condition | Meaning | Action |"), known);
     let known: BTreeSet<String> = haptic_api::OutputReason::ALL.iter().map(ToString::to_string).collect();
     assert_eq!(table_rows("| HAProxyCfg reason | Condition | Meaning |"), known);
+}
+
+#[test]
+fn pod_that_waits_for_its_certificate_is_no_failure() {
+    let mut inputs = StatusInputs::default();
+    let correlation = Correlation(1);
+    let waiting = RejectedPod {
+        name: "new".into(),
+        reason: "it is waiting".into(),
+        kind: RejectionKind::AwaitsCertificate,
+    };
+
+    let render = render(1, "a");
+    inputs.apply_event(Event::TemplateRendered { correlation, render }, Timestamp(0));
+    inputs.reject([waiting].into());
+    let pods = [].into();
+    inputs.apply_event(Event::HAProxyPodsDiscovered { correlation, pods }, Timestamp(0));
+
+    let draft = deployed(&inputs, None);
+    assert_eq!(status_and_reason(&draft), (False, "Deploying"));
+    assert!(draft.message.contains("pod new"), "{}", draft.message);
+    assert_eq!(degraded(&inputs, None).status, False);
+
+    let entries = inputs.rollout.entries(&[].into());
+    assert_eq!(entries[0].last_error, None);
 }

@@ -10,6 +10,7 @@ use haptic_stages::{
 };
 
 use super::*;
+use crate::fleet::RejectionKind;
 
 fn completed(render: &Arc<Render>, pods: &[(&str, PodOutcome)]) -> Event {
     let report = |(name, outcome): &(&str, PodOutcome)| pod_report(name, render.plan(), *outcome);
@@ -66,6 +67,7 @@ async fn no_render_settles_while_a_pod_is_rejected() {
     let mut inputs = StatusInputs::default();
     inputs.reject(
         [RejectedPod {
+            kind: RejectionKind::Incompatible,
             name: "old".into(),
             reason: "its agent is old".into(),
         }]
