@@ -1,6 +1,7 @@
 //! Renders the bundled libraries with their plugins, without HAProxy.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod commits;
 mod ingress;
 mod overrides;
 mod own_sections;

@@ -102,7 +102,8 @@ pub(super) fn report(
             }
             Some(first) if first.name != metadata.name => {
                 let message = format!("{name} already has the canary {namespace}/{}", first.name);
-                Finding::error(Reason::RouteConflict, message, "use one canary for each path")
+                // An error would deny a renamed canary, because GitOps tools prune the old one after the apply.
+                Finding::warning(Reason::RouteConflict, message, "use one canary for each path")
             }
             Some(_) => {
                 ignored.extend(ignored_options(summary, &main[&name]));

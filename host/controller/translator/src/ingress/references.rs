@@ -214,7 +214,8 @@ impl References<'_> {
             let facts = NamespaceHosts::for_namespace(self.namespace).facts(translation, host)?;
             translation.warn(&match facts.client_ca() {
                 Some(used) if used == secret => continue,
-                Some(used) => Finding::error(
+                // The Ingresses of a host change their CA one after the other, so an error would deny each of them.
+                Some(used) => Finding::warning(
                     Reason::RouteConflict,
                     format!("host {host} already verifies clients with Secret {used}"),
                     hint,
