@@ -6,6 +6,7 @@ mod certificates;
 mod cli;
 mod crds;
 mod demo_secret;
+mod descriptors;
 mod diff;
 mod docs;
 mod doctor;
@@ -53,6 +54,10 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
+    if matches!(command, Command::Run(_) | Command::Agent(_) | Command::Preflight(_)) {
+        descriptors::raise_soft_limit();
+    }
+
     match command {
         Command::Run(options) => blocking(options.run()),
         Command::Agent(options) => options.run(),

@@ -1,6 +1,7 @@
 //! Tests `haptic agent` as it runs in a pod: the real binary with mTLS, HAProxy, probes and signals.
 
 mod container;
+mod descriptors;
 mod environment;
 mod logs;
 mod options;
