@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -20,6 +21,19 @@ spec:
 	n.awaitField(30*time.Second, "pod/greedy", "{.status.containerStatuses[0].state.terminated.exitCode}", "137")
 	if log := n.kubectl("logs", "greedy"); strings.TrimSpace(log) != "1024" {
 		t.Errorf("the soft limit of descriptors is %q", log)
+	}
+}
+
+func TestContainerLeavesTheNullDeviceOfTheHostAlone(t *testing.T) {
+	n := newNamespace(t)
+	var before, after syscall.Stat_t
+	if err := syscall.Stat("/dev/null", &before); err != nil {
+		t.Fatal(err)
+	}
+	n.kubectl("run", "web", "--image=demo")
+	n.awaitField(30*time.Second, "pod/web", "{.status.phase}", "Running")
+	if err := syscall.Stat("/dev/null", &after); err != nil || after.Ctim != before.Ctim {
+		t.Errorf("the device has changed from %+v to %+v: %v", before, after, err)
 	}
 }
 

@@ -262,6 +262,10 @@ func (c *cluster) mountRunDir() error {
 		return fmt.Errorf("mount the cluster's /proc: %w", err)
 	}
 
+	if err := replaceNullDevice(run); err != nil {
+		return fmt.Errorf("replace /dev/null: %w", err)
+	}
+
 	if c.cfg.Cgroup == "" {
 		return nil
 	}
@@ -269,6 +273,18 @@ func (c *cluster) mountRunDir() error {
 		return fmt.Errorf("create the mount point of the cgroup: %w", err)
 	}
 	return unix.Mount(c.cfg.Cgroup, runtime.CgroupMount(c.cfg.Dir), "", unix.MS_BIND, "")
+}
+
+// replaceNullDevice hides the host's device. crun gives a container's standard input to its user, even if it is that device.
+func replaceNullDevice(run string) error {
+	device := filepath.Join(run, "null")
+	if err := unix.Mknod(device, unix.S_IFCHR, int(unix.Mkdev(1, 3))); err != nil {
+		return err
+	}
+	if err := os.Chmod(device, 0o666); err != nil {
+		return err
+	}
+	return unix.Mount(device, os.DevNull, "", unix.MS_BIND, "")
 }
 
 func (c *cluster) client() (kubernetes.Interface, error) {
