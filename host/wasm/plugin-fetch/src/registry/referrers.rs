@@ -28,7 +28,9 @@ impl Repository<'_> {
             let response = self
                 .send(FetchRequest::get(url).header(header::ACCEPT, INDEX_TYPE))
                 .await?;
-            let (index, next) = if page == 0 && response.status == StatusCode::NOT_FOUND {
+            // Artifactory responds with 406 where the specification has 404.
+            let lacks_api = [StatusCode::NOT_FOUND, StatusCode::NOT_ACCEPTABLE].contains(&response.status);
+            let (index, next) = if page == 0 && lacks_api {
                 (self.fallback_index(subject).await?, None)
             } else {
                 read_page(response).await?

@@ -103,14 +103,16 @@ async fn a_tagged_signature_needs_no_referrers_api() {
 }
 
 #[tokio::test]
-async fn reads_the_fallback_index_after_404() {
-    let mut image = SignedImage::new();
-    let index = json!({ "manifests": [image.signature] }).to_string();
-    image.content.insert(format!("sha256-{}", image.manifest), index.into());
-    let fail = |_: &Request| StatusCode::NOT_FOUND.into_response();
-    let request = image.serve_with_referrers(fail).await;
+async fn reads_the_fallback_index_of_a_registry_without_the_api() {
+    for status in [StatusCode::NOT_FOUND, StatusCode::NOT_ACCEPTABLE] {
+        let mut image = SignedImage::new();
+        let index = json!({ "manifests": [image.signature] }).to_string();
+        image.content.insert(format!("sha256-{}", image.manifest), index.into());
+        let fail = move |_: &Request| status.into_response();
+        let request = image.serve_with_referrers(fail).await;
 
-    assert_eq!(fetcher().fetch(&request).await.unwrap(), MODULE);
+        assert_eq!(fetcher().fetch(&request).await.unwrap(), MODULE);
+    }
 }
 
 #[tokio::test]
