@@ -365,10 +365,10 @@ impl TestEnv {
         )?;
         for pod in fs::read_dir(self.cluster.directory().join("pods"))?.flatten() {
             let name = pod.file_name().to_string_lossy().into_owned();
-            if [self.system(), self.shop()]
+            let is_own = [self.system(), self.shop()]
                 .iter()
-                .any(|namespace| name.starts_with(&format!("{namespace}_")))
-            {
+                .any(|namespace| name.starts_with(&format!("{namespace}_")));
+            if is_own || Arc::strong_count(&self.cluster) == 1 {
                 copy(&pod.path(), &destination.join(name))?;
             }
         }

@@ -46,8 +46,13 @@ async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
     for node in &nodes {
         wait_for_routes(&release, &format!("{node}:{HOST_PORT}")).await?;
     }
-    let addresses: Value = nodes.iter().map(|address| json!({ "ip": address })).collect();
-    let has_addresses = |all: &[&Value]| (all.first()?["status"]["loadBalancer"]["ingress"] == addresses).then_some(());
+    let addresses: Vec<_> = nodes.iter().map(|address| json!({ "ip": address })).collect();
+    // The status lists the nodes in the order in which their pods became ready.
+    let has_addresses = |all: &[&Value]| {
+        let mut listed = all.first()?["status"]["loadBalancer"]["ingress"].as_array()?.clone();
+        listed.sort_by_key(Value::to_string);
+        (listed == addresses).then_some(())
+    };
     release
         .env
         .objects

@@ -22,11 +22,8 @@ use crate::{
     helm::{Helm, root},
     install::check_admission,
     quickstart::push_the_images,
-    release::{CONTROLLERS, HAPROXIES, HTTP, Release},
+    release::{HTTP, Release},
 };
-
-/// A podman with a private store.
-struct Podman(Vec<String>);
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The registry of the test has no TLS.
@@ -39,7 +36,7 @@ oras() { "$ORAS" "$@" --plain-http; }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-images"]
-async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
+async fn the_pushed_release_verifies_and_runs_in_the_cluster() -> Result<()> {
     let _guard = exclusive().await;
     let directory = tempfile::tempdir()?;
     let work = directory.path();
@@ -63,18 +60,18 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     check_signatures(work, &registry)?;
     check_sboms(work)?;
 
-    let podman = Podman::in_directory(work);
+    let layout = work.join("pulled");
     let haproxies = packaged_haproxies()?;
     let mut images = Map::new();
     let controller = format!("{registry}/haptic:{VERSION}");
-    images.insert(controller.clone(), podman.pull(&controller, &haproxies)?);
+    images.insert(controller.clone(), pull(&layout, &controller, &haproxies)?);
     for haproxy in &haproxies {
         let name = format!("{registry}/haptic-haproxy:{VERSION}-{}", minor(haproxy));
-        images.insert(name.clone(), podman.pull(&name, std::slice::from_ref(haproxy))?);
+        images.insert(name.clone(), pull(&layout, &name, std::slice::from_ref(haproxy))?);
     }
     let copied = storage.image("copied");
     push_the_images(&built, &copied)?;
-    podman.pull(&format!("{copied}/haptic:{VERSION}"), &haproxies)?;
+    pull(&layout, &format!("{copied}/haptic:{VERSION}"), &haproxies)?;
 
     let env = TestEnv::open_with("published", images, &["--memory-limits"]).await?;
     let chart = |name: &str| format!("{}/{name}-{VERSION}.tgz", work.display());
@@ -98,17 +95,6 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     workload::check(&release.env).await?;
     let output = release.helm(&["test", "haptic", "--timeout", "300s"])?;
     assert!(output.contains("Succeeded"), "{output}");
-
-    // podman removes the cgroups of containers that it stops.
-    release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
-    for labels in [CONTROLLERS, HAPROXIES] {
-        let pods = (haptic_e2e::cluster::POD, release.env.system(), labels);
-        release
-            .env
-            .objects
-            .until_all(pods, "the pods to be gone", |pods| pods.is_empty().then_some(()))
-            .await?;
-    }
     release.env.close().await
 }
 
@@ -225,59 +211,40 @@ pub(crate) fn run(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-// === impl Podman ===
+/// Pulls an image into an OCI layout, checks its platforms and labels, and returns its entry for the cluster's image table.
+fn pull(layout: &Path, name: &str, haproxies: &[String]) -> Result<Value> {
+    let source = format!("docker://{name}");
+    let inspect = |flag: &str| -> Result<Value> {
+        let text = run(Command::new("skopeo").args(["inspect", flag, "--tls-verify=false", &source]))?;
+        Ok(serde_json::from_str(&text)?)
+    };
 
-impl Podman {
-    /// The driver vfs needs no mounts, which the cluster's mount namespace would not see.
-    fn in_directory(work: &Path) -> Self {
-        let paths = ["root", "runroot", "tmpdir"].map(|name| format!("--{name}={}/podman-{name}", work.display()));
-        let command = [
-            "podman",
-            "--runtime=runc",
-            "--storage-driver=vfs",
-            "--cgroup-manager=cgroupfs",
-            "--events-backend=file",
-        ];
-        Self(command.into_iter().map(str::to_owned).chain(paths).collect())
+    let index = inspect("--raw")?;
+    let platforms = index["manifests"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|manifest| &manifest["platform"]["architecture"]);
+    let expected: Vec<_> = architectures()?.split_whitespace().map(debian_architecture).collect();
+    assert_eq!(platforms.collect::<Vec<_>>(), expected, "{name}");
+
+    let config = &inspect("--config")?["config"];
+    assert_eq!(config["User"], "65532:65532");
+    assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
+    for haproxy in haproxies {
+        let label = format!("rs.haptic.haproxy.{}", minor(haproxy));
+        assert_eq!(config["Labels"][label], *haproxy, "{name}");
     }
 
-    fn run(&self, arguments: &[&str]) -> Result<String> {
-        run(Command::new(&self.0[0]).args(&self.0[1..]).args(arguments))
-    }
-
-    /// Pulls an image, checks its platforms and labels, and returns its entry for the cluster's image table.
-    fn pull(&self, name: &str, haproxies: &[String]) -> Result<Value> {
-        let index =
-            run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
-        let index: Value = serde_json::from_str(&index)?;
-        let platforms = index["manifests"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|manifest| &manifest["platform"]["architecture"]);
-        let expected: Vec<_> = architectures()?.split_whitespace().map(debian_architecture).collect();
-        assert_eq!(platforms.collect::<Vec<_>>(), expected, "{name}");
-
-        self.run(&["pull", "--quiet", "--tls-verify=false", name])?;
-        let inspected: Value = serde_json::from_str(&self.run(&["image", "inspect", name])?)?;
-        let config = &inspected[0]["Config"];
-        assert_eq!(config["User"], "65532:65532");
-        assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
-        for haproxy in haproxies {
-            assert_eq!(
-                config["Labels"][format!("rs.haptic.haproxy.{}", minor(haproxy))],
-                *haproxy,
-                "{name}"
-            );
-        }
-        let variables = config["Env"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(|variable| variable.as_str()?.split_once('='));
-        let variables: Map<_, _> = variables.map(|(name, value)| (name.to_owned(), value.into())).collect();
-        Ok(json!({
-            "podman": self.0, "entrypoint": config["Entrypoint"], "args": config["Cmd"], "env": variables, "user": 65532,
-        }))
-    }
+    let reference = name.replace(['/', ':'], "-");
+    let target = format!("oci:{}:{reference}", layout.display());
+    run(Command::new("skopeo").args([
+        "copy",
+        "--all",
+        "--preserve-digests",
+        "--src-tls-verify=false",
+        &source,
+        &target,
+    ]))?;
+    Ok(json!({ "layout": layout, "reference": reference }))
 }

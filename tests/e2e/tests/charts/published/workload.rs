@@ -1,4 +1,4 @@
-//! Loads the pods that podman runs, and checks what confines them.
+//! Loads the pods of the pushed images, and checks what confines them.
 
 use std::{fs, net::SocketAddr, path::PathBuf, process::Command, time::Duration};
 
@@ -147,11 +147,14 @@ async fn check_container(env: &TestEnv, pod: &PodState, memory_limit: u64, min_p
     let object = env.objects.get(POD, env.system(), &pod.name).await?;
     let container = &object["status"]["containerStatuses"][0];
     assert_eq!(container["restartCount"], 0, "{container}");
-    let id = container["containerID"]
-        .as_str()
-        .and_then(|id| id.strip_prefix("podman://"))
-        .context("podman runs no pod")?;
-    let cgroup = format!("libpod_parent/libpod-{id}");
+
+    let processes = env.cluster().processes(env.system(), &pod.name).await?;
+    let pid = processes.values().next().context("the container is not running")?;
+    let membership = fs::read_to_string(format!("/proc/{pid}/cgroup"))?;
+    let line = membership.lines().find(|line| line.contains("/haptic-cluster-"));
+    let (_, cgroup) = line
+        .and_then(|line| line.split_once(":/"))
+        .context("the container has no cgroup")?;
     // The names differ between versions 1 and 2 of cgroups.
     let read = |old: &str, new: &str| {
         let old = fs::read_to_string(format!("/sys/fs/cgroup/memory/{cgroup}/{old}"));
