@@ -54,7 +54,7 @@ func (c Config) writeFiles(pki *control.PKI) error {
 		"cni/pods.conflist":              fmt.Sprintf(podNetwork, c.Addresses.PodsOf(c.Number), c.Addresses.Everything()),
 		"registries/_default/hosts.toml": fmt.Sprintf("server = \"http://%s\"\n", c.Registry),
 		"resolv.conf":                    fmt.Sprintf("nameserver %s\n", c.Addresses.DNSService()),
-		"runtime":                        fmt.Sprintf("#!/bin/sh\nexec '%s' runtime '%s' \"$@\"\n", c.program("haptic-pod"), c.Dir),
+		"runtime":                        fmt.Sprintf("#!/bin/sh\nexec '%s' runtime '%s' %s \"$@\"\n", c.program("haptic-pod"), c.Dir, Name(c.Number)),
 	} {
 		if err := os.MkdirAll(filepath.Dir(c.path(name)), 0o755); err != nil {
 			return err
@@ -74,7 +74,7 @@ func (c Config) kubeletConfig(pki *control.PKI) map[string]any {
 		"tlsCertFile": pki.Certificate(Name(c.Number)), "tlsPrivateKeyFile": pki.Key(Name(c.Number)),
 		"authentication": map[string]any{"x509": map[string]any{"clientCAFile": pki.Certificate("ca")}},
 		"authorization":  map[string]any{"mode": "AlwaysAllow"},
-		"podLogsDir":     runtime.LogDir(c.Dir), "containerLogMaxSize": "4Gi", "volumePluginDir": c.path("volume-plugins"),
+		"podLogsDir":     runtime.LogDir(c.Dir, Name(c.Number)), "containerLogMaxSize": "4Gi", "volumePluginDir": c.path("volume-plugins"),
 
 		// The node leaves the host as it is.
 		"cgroupsPerQOS": false, "enforceNodeAllocatable": []string{}, "failCgroupV1": false, "failSwapOn": false,

@@ -20,8 +20,9 @@ type Process struct {
 	Pid int `json:"pid"`
 }
 
-// LogDir returns the directory in which the kubelets keep the containers' logs.
-func LogDir(dir string) string { return filepath.Join(dir, "nodes", "logs") }
+// LogDir returns the directory in which a node's kubelet keeps the containers' logs. Nodes cannot share one, because a
+// kubelet deletes the logs of pods that it does not run.
+func LogDir(dir, node string) string { return filepath.Join(dir, "nodes", node, "logs") }
 
 // Processes returns the running containers of a pod in the cluster with this directory.
 func Processes(dir, namespace, pod string) ([]Process, error) {
@@ -67,7 +68,7 @@ func hostPid(dir, text string) (int, bool) {
 }
 
 // record links the PID file and the log of a new container. The kubelet deletes its own copy of the log with the pod.
-func record(dir, bundle string, annotations map[string]string) error {
+func record(dir, node, bundle string, annotations map[string]string) error {
 	container := annotations["io.kubernetes.cri.container-name"]
 	if container == "" {
 		return nil
@@ -78,7 +79,7 @@ func record(dir, bundle string, annotations map[string]string) error {
 	}
 
 	// Each run has a file with its number.
-	logs := filepath.Join(LogDir(dir), pod+"_"+annotations["io.kubernetes.cri.sandbox-uid"], container)
+	logs := filepath.Join(LogDir(dir, node), pod+"_"+annotations["io.kubernetes.cri.sandbox-uid"], container)
 	files, err := os.ReadDir(logs)
 	if err != nil {
 		return err

@@ -31,9 +31,9 @@ type spec struct {
 }
 
 // Run replaces this process with crun, and returns only on failure. dir is the cluster's directory.
-func Run(dir string, args []string) error {
+func Run(dir, node string, args []string) error {
 	if position := slices.Index(args, "--bundle"); position >= 0 && position+1 < len(args) {
-		if err := prepare(dir, args[position+1]); err != nil {
+		if err := prepare(dir, node, args[position+1]); err != nil {
 			return fmt.Errorf("prepare the container: %w", err)
 		}
 	}
@@ -46,7 +46,7 @@ func Run(dir string, args []string) error {
 	return syscall.Exec(crun, append([]string{crun, "--cgroup-manager=disabled"}, args...), os.Environ())
 }
 
-func prepare(dir, bundle string) error {
+func prepare(dir, node, bundle string) error {
 	path := filepath.Join(bundle, "config.json")
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -69,7 +69,7 @@ func prepare(dir, bundle string) error {
 			return err
 		}
 	}
-	return record(dir, bundle, container.Annotations)
+	return record(dir, node, bundle, container.Annotations)
 }
 
 // edit returns config.json with the image's host files and the limit of descriptors.

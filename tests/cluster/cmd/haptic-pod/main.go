@@ -13,8 +13,8 @@ import (
 func main() {
 	args := os.Args[1:]
 	switch {
-	case len(args) >= 3 && args[0] == "runtime":
-		fmt.Fprintln(os.Stderr, runtime.Run(args[1], args[2:]))
+	case len(args) >= 4 && args[0] == "runtime":
+		fmt.Fprintln(os.Stderr, runtime.Run(args[1], args[2], args[3:]))
 		os.Exit(1)
 	case len(args) == 1 && args[0] == "pause":
 		os.Exit(runInit("0", nil))

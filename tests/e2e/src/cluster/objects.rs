@@ -15,7 +15,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use crate::cluster::Kind;
+use crate::cluster::{Kind, POD};
 
 /// An API client with admin rights.
 #[derive(Clone)]
@@ -136,6 +136,15 @@ impl Objects {
                 .map(|_| ())
                 .with_context(|| format!("delete {} {namespace}/{name}", kind.kind)),
         }
+    }
+
+    /// Deletes the pods of a namespace without waiting for them to drain.
+    pub async fn stop_pods(&self, namespace: &str) -> Result<()> {
+        self.api(POD, namespace)
+            .delete_collection(&DeleteParams::background().grace_period(1), &ListParams::default())
+            .await
+            .with_context(|| format!("delete the pods of {namespace}"))?;
+        Ok(())
     }
 
     /// Lists the objects that match a label selector. An empty selector matches all objects.

@@ -20,12 +20,9 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use crate::{
-    cluster::{
-        CUSTOM_RESOURCE_DEFINITION, Cluster, Credentials, DEPLOYMENT, EVENT, LeaseHistory, NAMESPACE, Objects, POD,
-        PortForward, SERVICE, Tunnel, relocate::Relocation,
-    },
-    is_alive,
+use crate::cluster::{
+    CUSTOM_RESOURCE_DEFINITION, Cluster, Credentials, DEPLOYMENT, EVENT, LeaseHistory, NAMESPACE, Objects, POD,
+    PortForward, SERVICE, Tunnel, relocate::Relocation,
 };
 
 /// The part of the cluster that belongs to one test. [`TestEnv::close`] deletes its namespaces. If it is dropped without
@@ -118,22 +115,8 @@ impl TestEnv {
             return Ok(());
         }
         for namespace in [self.system(), self.shop()] {
-            // Kill the pods instead of waiting for them to drain.
-            let pods = self.objects.list(POD, namespace, "").await?;
             self.objects.delete(NAMESPACE, "", namespace).await?;
-            for pod in pods {
-                let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-                for pid in self
-                    .cluster
-                    .processes(namespace, name)
-                    .await
-                    .unwrap_or_default()
-                    .into_values()
-                {
-                    // Deleting the namespace may have stopped the process already.
-                    signal(pid, Signal::KILL).or_else(|error| if is_alive(pid) { Err(error) } else { Ok(()) })?;
-                }
-            }
+            self.objects.stop_pods(namespace).await?;
         }
         Ok(())
     }
