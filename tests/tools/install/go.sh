@@ -141,7 +141,7 @@ go_main() (
   trap 'rm -rf "$work"' EXIT
   say "building ${1##*/} from $2; this takes several minutes"
   cp -r --no-preserve=mode "$source/." "$work"
-  cd "$work"
+  cd "$work" || exit
   "$GO" mod edit -dropreplace "${2%@*}/api"
   "$GO" build -mod=mod -ldflags='-s -w' -o "$1" "$3" 2>&1 </dev/null | { grep -v '^go: downloading' || true; }
 )
