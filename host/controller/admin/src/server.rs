@@ -319,13 +319,20 @@ fn metrics_router(registry: SharedRegistry) -> Router {
 
 async fn metrics(State(registry): State<SharedRegistry>, appended: Option<Extension<MetricsText>>) -> Response {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let mut encoded = String::new();
-    let result = text::encode_registry(&mut encoded, &registry.read());
-    if let Some(Extension(appended)) = appended {
-        encoded.push_str(&appended());
-    }
-    match result.and_then(|()| text::encode_eof(&mut encoded)) {
-        Ok(()) => ([(header::CONTENT_TYPE, OPEN_METRICS)], encoded).into_response(),
+    let encode = move || -> Result<String, std::fmt::Error> {
+        let mut encoded = String::new();
+        text::encode_registry(&mut encoded, &registry.read())?;
+        if let Some(Extension(appended)) = appended {
+            encoded.push_str(&appended());
+        }
+        text::encode_eof(&mut encoded)?;
+        Ok(encoded)
+    };
+
+    // A collector may read a whole render.
+    let result = tokio::task::spawn_blocking(encode).await;
+    match result.unwrap_or(Err(std::fmt::Error)) {
+        Ok(encoded) => ([(header::CONTENT_TYPE, OPEN_METRICS)], encoded).into_response(),
         Err(error) => (
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("failed to encode the metrics: {error}\n"),
