@@ -43,7 +43,7 @@ spec:
             description: The targets, and one field for each `haptic.rs/` annotation.
             properties:
               accessLog:
-                description: '`false` excludes the requests from the access log and the traffic metrics.'
+                description: '`false` excludes the requests from the access log. The traffic metrics still count them.'
                 type: boolean
               affinityCookie:
                 description: Keeps a client on one server with a cookie of this name. The value is a header or cookie name.

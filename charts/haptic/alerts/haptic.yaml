@@ -218,3 +218,31 @@ groups:
         annotations:
           summary: More than 5 % of the requests for {{ $labels.namespace }} {{ $labels.ingress }} (Service {{ $labels.service }}) get a 5xx response.
           runbook: docs/operations/runbooks.md#hapticservererrors
+      - alert: HapticDependencyFails
+        expr: sum by (namespace, ingress, service, reason) (rate(haptic_http_responses_total{reason=~"auth_unavailable|check_unavailable"}[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Requests for {{ $labels.namespace }} {{ $labels.ingress }} (Service {{ $labels.service }}) fail with {{ $labels.reason }}.
+          runbook: docs/operations/runbooks.md#hapticdependencyfails
+      - alert: HapticRouteClosed
+        expr: max by (namespace, kind, name) (haptic_closed_routes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Routes of {{ $labels.kind }} {{ $labels.namespace }} {{ $labels.name }} respond with 403, because their access control cannot be enforced.
+          runbook: docs/operations/runbooks.md#hapticrouteclosed
+      - alert: HapticServedCertificateExpires
+        expr: (min by (namespace, secret, file) (haptic_tls_certificate_expiry_timestamp_seconds) - time() < 7 * 86400) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate {{ $labels.file }} of Secret {{ $labels.namespace }} {{ $labels.secret }} expires within a week.
+          runbook: docs/operations/runbooks.md#hapticservedcertificateexpires
+      - alert: HapticServedCertificateExpired
+        expr: min by (namespace, secret, file) (haptic_tls_certificate_expiry_timestamp_seconds) - time() <= 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The certificate {{ $labels.file }} of Secret {{ $labels.namespace }} {{ $labels.secret }} has expired.
+          runbook: docs/operations/runbooks.md#hapticservedcertificateexpired

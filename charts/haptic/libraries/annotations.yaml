@@ -288,7 +288,7 @@ spec:
             text: Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`.
           access-log:
             form: boolean
-            text: '`false` excludes the requests from the access log and the traffic metrics.'
+            text: '`false` excludes the requests from the access log. The traffic metrics still count them.'
           cors:
             form: boolean
             text: Answers preflight requests and sets the CORS headers.

@@ -46,6 +46,7 @@ spec:
       - path
       - protocol
       - status
+      - reason
       - bytes_sent
       - bytes_received
       - duration_ms
@@ -58,6 +59,7 @@ spec:
       - namespace
       - ingress
       - service
+      - route
       - server
       - request_id
       request_headers:
@@ -238,6 +240,7 @@ spec:
             - protocol
             - tls_version
             - status
+            - reason
             - bytes_sent
             - bytes_received
             - duration_ms
@@ -504,19 +507,18 @@ spec:
         {% endmacro %}
     _frontend:
       template: |
-        {# Returns the lines of a text that set the format of the log. #}
-        {% macro log_formats(text) %}{{ returns(text | directives("log-format") + text | directives("option", ["httplog", "httpslog", "tcplog"])) }}{% endmacro %}
+        {% from "_own-logging" import find_logging, keep_counting, usual_logging %}
 
         {# Prints the rules of an HTTP frontend: the hook `frontend` with these `variables`, and then `own`. HAProxy can skip rules only up
            to the end of a section, so `_skips` lists the kinds of rule of which none follows the hook `filters`. #}
         {% macro frontend_rules(own, variables={"_lacks_listeners": true}) %}
           {% set later = hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own %}
           {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later | directives | map("first") | list) | list %}
-          {% set rules = hook("frontend", variables=dict(variables, _skips=skips)) ~ own %}
-          {# The access log has one target and one format. It takes another form if a snippet adds more. #}
-          {% set log = {"_has_log_target": rules | directives("log") | length > 1, "_has_log_format": result_of(log_formats, rules) | length > 1} %}
-          {% if log._has_log_target or log._has_log_format %}
-            {% set rules = hook("frontend", variables=dict(variables, _skips=skips, **log)) ~ own %}
+          {% set rules = hook("frontend", variables=dict(variables, _skips=skips, _logging=usual_logging)) ~ own %}
+          {# The access log takes another form if a snippet configures logging. #}
+          {% set logging = result_of(find_logging, rules) %}
+          {% if logging != usual_logging %}
+            {% set rules = hook("frontend", variables=dict(variables, _skips=skips, _logging=logging)) ~ own %}
           {% endif %}
           {# Beside an SPOE filter, HAProxy requires a declaration for a cache and for compression. #}
           {% set has_spoe = rules | directives("filter", "spoe") %}
@@ -530,6 +532,7 @@ spec:
         use_backend haptic-uploads if { var(txn.decision) -m beg upload }
           {% endif %}
         {{ rules }}
+        {{ keep_counting(logging) }}
           {% if has_spoe and not rules | directives("filter", ["compression", "comp-req", "comp-res"])
               and (hook("defaults") ~ rules) | directives("compression", ["algo", "algo-req", "algo-res"]) %}
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
@@ -565,11 +568,140 @@ spec:
         http-after-response set-header grpc-status {{ code }} {{ condition }}
         http-after-response set-header grpc-message {{ message | log_format }} {{ condition }}
         {% endmacro %}
+    _own-logging:
+      template: |
+        {# The agent counts the records that HAProxy logs, so it must also get those that the configuration excludes from the log. #}
+        {% set usual_logging = {"has_target": false, "has_format": false, "is_shared": false, "shares_debug": false, "omits_normal": false} %}
+
+        {# Returns the lines of a text that set the format of the log. #}
+        {% macro log_formats(text) %}{{ returns(text | directives("log-format") + text | directives("option", ["httplog", "httpslog", "tcplog"])) }}{% endmacro %}
+
+        {# Returns what a frontend's `rules` and the hook `defaults` have added to the bundled target and format. #}
+        {% macro find_logging(rules) %}
+          {% set defaults = hook("defaults") %}
+          {% set added = (rules | directives("log"))[1:] %}
+          {% set targets = defaults | directives("log") + added %}
+          {# `alert` is also a facility. #}
+          {% set limited = targets | map("select", "in", ["emerg", "crit", "err", "warning", "notice", "info"]) | map("list") | select | list %}
+          {% set switches = namespace(omits_normal=false) %}
+          {% for line in defaults | directives(["option", "no"]) + rules | directives(["option", "no"]) if line | last == "dontlog-normal" %}
+            {% set switches.omits_normal = line | first == "option" %}
+          {% endfor %}
+          {{ returns({"has_target": added | length > 0, "has_format": result_of(log_formats, rules) | length > 1, "is_shared": targets | length > 0,
+              "shares_debug": limited | length < targets | length or "haptic_unlogged=" not in rules, "omits_normal": switches.omits_normal}) }}
+        {% endmacro %}
+
+        {# Prints the last lines of a frontend. Another log target would get whatever the agent gets, unless its level excludes that. #}
+        {% macro keep_counting(logging) %}
+          {% if logging.omits_normal and logging.is_shared %}
+        {{ warn("the traffic metrics lack all successful requests, because `option dontlog-normal` applies to every log target",
+            hint="write `option log-separate-errors` instead, and end your `log` line with the level `err`") }}
+          {% elif logging.omits_normal %}
+        # The agent counts every request, and applies `option dontlog-normal` to the lines that it prints.
+        no option dontlog-normal
+          {% endif %}
+          {% if logging.shares_debug and emitted_anywhere("_unlogged-routes") %}
+        {{ warn("the traffic metrics lack the routes without an access log, because a `log` line would get their requests too",
+            hint="end each of your `log` lines with the level `info`") }}
+          {% endif %}
+        {% endmacro %}
     _raw-urls:
       template: |
         {# Only for a frontend that repeats HAProxy's checks, or whose requests another frontend has checked. A hop needs it even
            without the setting `raw_urls`, because an HTTP/2 client's URL may have bytes above 127. #}
         option accept-unsafe-violations-in-http-request
+    _reason-names:
+      template: |
+        {# Generated by `make generate` from host/pod/request-engine/src/reason.rs. Do not edit. #}
+        {% set reason_names = [
+            "unreadable",
+            "bad_request",
+            "too_large",
+            "client_closed",
+            "client_timeout",
+            "misdirected",
+            "no_route",
+            "route_closed",
+            "route_invalid",
+            "redirect",
+            "preflight",
+            "fixed_response",
+            "health_check",
+            "address_denied",
+            "client_certificate",
+            "unauthenticated",
+            "auth_denied",
+            "path_denied",
+            "rate_limit",
+            "connection_limit",
+            "check_response",
+            "firewall_denied",
+            "auth_unavailable",
+            "check_unavailable",
+            "no_endpoints",
+            "bad_destination",
+            "backend_unreachable",
+            "queue_timeout",
+            "backend_timeout",
+            "backend_closed",
+            "invalid_response",
+            "replaced",
+            "rule",
+            "internal_error"
+        ] %}
+        {% set reason_of_state = {
+            "CR": "client_closed",
+            "CQ": "client_closed",
+            "CC": "client_closed",
+            "CH": "client_closed",
+            "CD": "client_closed",
+            "cR": "client_timeout",
+            "cH": "client_timeout",
+            "cD": "client_timeout",
+            "SC": "backend_unreachable",
+            "sC": "backend_unreachable",
+            "SQ": "backend_unreachable",
+            "sQ": "queue_timeout",
+            "sH": "backend_timeout",
+            "sD": "backend_timeout",
+            "SH": "backend_closed",
+            "SD": "backend_closed",
+            "DC": "backend_closed",
+            "DH": "backend_closed",
+            "PH": "invalid_response",
+            "PD": "invalid_response",
+            "LH": "replaced",
+            "PR": "rule",
+            "LR": "rule",
+            "PT": "rule"
+        } %}
+    _reasons:
+      template: |
+        {# Rules that set `txn.haptic_reason` for a response that no backend has made. The first reason counts. #}
+        {% from "_reason-names" import reason_names, reason_of_state %}
+        {% macro set_reason(name, rule="http-request") %}
+          {%- if name not in reason_names %}{{ fail("unknown reason " ~ name) }}{% endif -%}
+        {{ rule }} set-var(txn.haptic_reason,ifnotexists) str({{ name }})
+        {%- endmacro %}
+
+        {# For a frontend without the request engine. The call block has rules that may respond. #}
+        {% macro with_reason(name) %}
+        {{ set_reason(name) }}
+        {{ caller() }}
+        http-request unset-var(txn.haptic_reason)
+        {% endmacro %}
+
+        {# For a frontend. HAProxy's termination state has the reasons that no rule has named. #}
+        {% macro derive_reason() %}
+        {% set states %}
+        {% for state, name in reason_of_state | dictsort %}
+        {{ state }} {{ name }}
+        {% endfor %}
+        {% endset %}
+        # The reason for a response that no backend has made.
+        {{ set_reason("no_endpoints", "http-after-response") }} if { txn.sess_term_state -m str SC } !{ srv_name -m found }
+        http-after-response set-var(txn.haptic_reason,ifnotexists) txn.sess_term_state,map_str({{ file("states.map", states) }},internal_error) if !{ txn.sess_term_state -- -- }
+        {% endmacro %}
     _replaced-responses:
       template: |
         {% for status, page in error_pages | dictsort if page | dig("replace_backend_responses") %}
@@ -617,13 +749,24 @@ spec:
 
         {# Returns the facts about the frontend, which each of its hooks gets. #}
         {% macro frontend_variables() %}
-          {{ returns({"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses, "_before_lookup": _before_lookup}) }}
+          {{ returns({"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses, "_before_lookup": _before_lookup,
+              "_logging": _logging}) }}
+        {% endmacro %}
+
+        {# Returns the documented variables that no rule reads after the decision. An action of the engine sets all of them. #}
+        {% macro unread_variables() %}
+          {% set logged = (access_log.fields if access_log.enabled else []) + (["scheme", "request_id"] if request_tracing.enabled else []) %}
+          {% set has_own_scheme = "scheme" in logged and (trusted_proxies or proxy_protocol_sources or request_tracing.enabled) %}
+          {% set unread = ["txn.host", "txn.path"] + ([] if has_own_scheme else ["txn.scheme"]) + ([] if "request_id" in logged else ["txn.request_id"]) %}
+          {{ returns(unread if _is_bundled_only is true else []) }}
         {% endmacro %}
     access-log:
       template: |
         {# A backend's name is NAMESPACE_INGRESS_SERVICE_PORT. Client text is truncated, so that an escaped line always fits. #}
         {% from "log-macros" import log_target, log_line, log_errors %}
         {% from "_span-record" import span_record %}
+        {% from "_reasons" import derive_reason %}
+        {% from "_stages" import unread_variables %}
         {% set owner = {"namespace": "%[var(txn.backend),field(-4,_),url_enc]",
             "ingress": "%[var(txn.backend),field(-3,_),url_enc]", "service": "%[var(txn.backend),field(-2,_),url_enc]"} %}
         {# Behind a hop inside HAProxy, `txn.hop_NAME` has the value. For other requests, the first expression sets it and prints nothing. #}
@@ -634,13 +777,14 @@ spec:
             "time": ["%[request_date(ms),ms_utime(%Y-%m-%dT%H:%M:%S.%3NZ)]", "word"],
             "client": ["%ci", "word"],
             "method": ["capture.req.method,bytes(0,32)", "text"],
-            "scheme": ["%[var(txn.scheme)]", "word"],
+            "scheme": ["%[ssl_fc,iif(https,http)]" if "txn.scheme" in result_of(unread_variables) else "%[var(txn.scheme)]", "word"],
             "host": ["var(txn.haptic_log),param(host,LINE_FEED)", "text"],
             "path": ["var(txn.haptic_log),param(path,LINE_FEED)", "text"],
             "query": ["var(txn.haptic_log),param(query,LINE_FEED)", "text"],
             "protocol": ["HTTP/%[var(txn.haptic_log),param(protocol,LINE_FEED)]", "word"],
             "tls_version": ["%sslv", "word"],
             "status": ["%ST", "number"],
+            "reason": ["%[var(txn.haptic_reason)]", "word"],
             "bytes_sent": ["%B", "number"],
             "bytes_received": ["%U", "number"],
             "duration_ms": ["%Ta", "number"],
@@ -686,7 +830,13 @@ spec:
         {# No saved value contains a line feed, but `literal` rejects one. #}
         {% set line_feed %}\n{% endset %}
         {% set own_format = log_line(line.fields) | replace("LINE_FEED", line_feed) %}
-        {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service %}
+        {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service
+            ~ ",haptic_reason=%[var(txn.haptic_reason)],haptic_unlogged=%[var(txn.haptic_unlogged)]"
+            ~ (",haptic_end=%ts/%rc" if _own_log.omits_normal and not _own_log.is_shared else "") %}
+        {{ derive_reason() }}
+        {# `shop/web` and `haptic-closed` become `shop_web__haptic-closed`. The name of a Gateway's route is in no backend's name. #}
+        # If a route has no backend of its own, the labels name the route.
+        http-after-response set-var(txn.backend) var(txn.route),regsub(/,_),regsub(/.*,_),concat(__,txn.backend) if { var(txn.backend) -m reg ^haptic-[^_]*$ }
         {# A span is a second line of the message, so tracing keeps the plain form unless the configuration replaces that. #}
         {% if _own_log.is_inherited or _own_log.has_format or _own_log.has_target and not request_tracing.enabled %}
           {% if request_tracing.enabled %}
@@ -708,6 +858,10 @@ spec:
           {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else own_format }}{% endif +%}
         {{ log_errors() }}
         {% endif %}
+    default-backend/00-haptic-reason:
+      template: |
+        {% from "_reasons" import set_reason %}
+        {{ set_reason("no_route", "http-after-response") }} if { txn.sess_term_state -m str LR PR }
     defaults/20-error-pages:
       template: |
         {% for status, page in error_pages | dictsort %}
@@ -732,10 +886,11 @@ spec:
     frontend/00-access-log:
       template: |
         {# A frontend has one format for all its log targets. Beside those of the configuration, the agent's record moves out of it. #}
-        {% from "_frontend" import log_formats %}
+        {% from "_own-logging" import log_formats, usual_logging %}
         {% set defaults = hook("defaults") %}
-        {% set _own_log = {"is_inherited": defaults | directives("log"), "has_target": _has_log_target | default(false),
-            "has_format": _has_log_format | default(false) or result_of(log_formats, defaults)} %}
+        {# A frontend of the user's may have log targets that are unknown here. #}
+        {% set logging = _logging | default(dict(usual_logging, shares_debug=true)) %}
+        {% set _own_log = dict(logging, is_inherited=defaults | directives("log"), has_format=logging.has_format or result_of(log_formats, defaults)) %}
         {% if defaults | directives("log-format-sd") and _own_log.is_inherited %}
         {{ warn("the access log, the traffic metrics and the spans of requests are off, because the hook defaults sets log-format-sd",
             hint="remove that line") }}
@@ -745,17 +900,20 @@ spec:
         {% endif %}
     frontend/00-allow-raw-urls:
       template: |
+        {% from "_reasons" import with_reason %}
         {% from "_stages" import has_engine %}
         {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
         # This option admits bytes above 127 in a URL. It also turns off the checks of the URL, the version and the headers.
         {% include "_raw-urls" %}
         {% if not result_of(has_engine) %}
         {% set header_or_end %}[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: |\r\n\z{% endset %}
+        {% call with_reason("bad_request") %}
         http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || { fc_http_major 1 } !{ req.ver 1.0 1.1 }
         http-request deny deny_status 400 if { fc_http_major 1 } { req.hdrs -m reg '\x00' '^(?!{{ header_or_end }})' '\n(?!{{ header_or_end }}|\z)' }
         .if !version_atleast(3.4)
         http-request set-var-fmt(req.protocol) %HV if { fc_http_major 1 }
         http-request deny deny_status 400 if { fc_http_major 1 } !{ var(req.protocol) -m beg HTTP/ }
+        {% endcall %}
         .endif
         {% endif %}
         {% endif %}
@@ -827,16 +985,19 @@ spec:
         {% endcall %}
     frontend/00-normalize-path:
       template: |
+        {% from "_reasons" import with_reason %}
         {% from "_stages" import stage %}
         {% call stage("target") %}
         {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
         # A tunnel, a URL without a path, or one with user information could reach another path than that of its route.
+        {% call with_reason("bad_request") %}
         http-request deny deny_status 400 if { method CONNECT } || {{ is_absolute }} !{ path_beg / } || {{ is_absolute }} { url,field(3,/) -m sub @ }
         {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
         # An absolute URL must name the same host as the header.
         http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
         http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
         {% endif %}
+        {% endcall %}
         {% if normalize_paths %}
         {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
         # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
@@ -884,6 +1045,7 @@ spec:
       template: |
         {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
            The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
+        {% from "_reasons" import with_reason %}
         {% from "_stages" import frontend_variables, stage %}
         {% macro entries(key, host) -%}
           %[{{ key }},map_str({{ map_file("path-exact.map") }})]^%[{{ key }},map_str({{ map_file("path-prefix-exact.map") }})]^
@@ -892,7 +1054,9 @@ spec:
         {% call stage("key") %}
         # Route: the host and the path for the lookup.
         http-request set-var(txn.host) req.hdr(host,1),field(1,:),rtrim(.),lower
+        {% call with_reason("bad_request") %}
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
+        {% endcall %}
         http-request set-var(txn.path) path
         {% endcall %}
         {{ hook("routing-path", variables=result_of(frontend_variables)) }}
@@ -980,10 +1144,11 @@ spec:
           {{- ("{" ~ line.parts | join(",") ~ "}" if json else line.parts | join(" ")) | literal }}
         {%- endmacro %}
 
-        {# Logs connections that fail before a request is complete, such as failed TLS handshakes. #}
+        {# Logs connections that fail before a request is complete, such as failed TLS handshakes. Without a response, the status is 0. #}
         {% macro log_errors() %}
-        error-log-format \x1e-\ 0\ -{% if access_log.enabled %}\ {{ log_line([time, ["client", "%ci", "word"],
-            ["frontend", "%f", "word"], ["termination_state", "%ts", "word"], ["error", "fc_err_str", "text"]]) }}{% endif +%}
+        error-log-format \x1e%ST\ -1\ namespace=-,ingress=-,service=-,haptic_reason=unreadable{% if access_log.enabled %}\ {{ log_line([time, ["client", "%ci", "word"],
+            ["frontend", "%f", "word"], ["status", "%ST", "number"], ["reason", "unreadable", "word"], ["termination_state", "%ts", "word"],
+            ["error", "fc_err_str", "text"]]) }}{% endif +%}
         {% endmacro %}
 
         {# Logs the connections of a TCP frontend, with these additional fields. #}
@@ -999,12 +1164,15 @@ spec:
     routed/20-https-redirect:
       template: |
         {# The hook `routed` runs once `txn.backend` is known. The map has the backends that differ from the global setting. #}
+        {% from "_reasons" import with_reason %}
         {% from "_stages" import stage %}
         {% call stage("redirect") %}
         {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
         {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
         # The redirect to HTTPS and HSTS, as the settings and the maps of backends have them.
+        {% call with_reason("redirect") %}
         http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
+        {% endcall %}
         {% endcall %}
     routed/30-hsts:
       template: |

@@ -613,6 +613,7 @@ spec:
         {% endif %}
     _gateway-http-frontend:
       template: |
+        {% from "_reasons" import set_reason %}
         {% from "_frontend" import frontend_rules %}
         {% from "_gateway-clients" import verify_clients %}
         {% set before_lookup %}
@@ -625,6 +626,7 @@ spec:
         acl gateway_current_ca so_name,map_str({{ map_file("gateway-ca-versions.map") }}),strcmp(sess.gateway_ca) eq 0
         {% if "mtls" in modes %}
         # A connection outlives its handshake. After a change of the CAs or their revocation lists, the client must connect again.
+        {{ set_reason("misdirected") }} if { var(sess.gateway_ca) -m found } !gateway_current_ca
         http-request deny deny_status 421 hdr Connection close if { var(sess.gateway_ca) -m found } !gateway_current_ca
         # The client's certificate replaces its own identity headers. CGI-style servers treat _ as -.
         acl gateway_identifies always_false

@@ -709,7 +709,7 @@ spec:
           enable-access-log:
             option: access-log
             form: boolean
-            text: '`false` excludes the requests from the access log and the traffic metrics.'
+            text: '`false` excludes the requests from the access log. The traffic metrics still count them.'
           enable-rewrite-log:
             class: no-effect
             text: Rewrites are not logged.

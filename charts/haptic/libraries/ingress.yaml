@@ -318,6 +318,14 @@ spec:
       template: '{{ translate("haptic:_ingress-closed", none) }}'
     ingress:
       template: '{{ on_failure(render="_ingress-closed") }}{{ translate("haptic:ingress", item) }}'
+    units/69-haptic-dependencies:
+      template: '{{ translate("haptic:units/69-haptic-dependencies", none) }}'
+    _dependency-service:
+      template: '{{ translate("haptic:_dependency-service", item) }}'
+    _dependency-outage:
+      template: '{{ translate("haptic:_dependency-outage", item) }}'
+    _dependency-findings:
+      template: '{{ translate("haptic:_dependency-findings", item) }}'
     units/69-haptic-isolation:
       template: '{{ translate("haptic:units/69-haptic-isolation", none) }}'
     _isolation-mode:
@@ -358,7 +366,11 @@ spec:
           {% endfor %}
         tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
         {% endfor %}
-        {% if rules.is_misdirected %}http-request return status 421{% endif +%}
+        {% if rules.is_misdirected %}
+        {% from "_reasons" import set_reason %}
+        {{ set_reason("misdirected") }}
+        http-request return status 421
+        {% endif %}
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` and `name` are expressions for the
@@ -385,6 +397,8 @@ spec:
       template: |
         {# Connects to the name `external`. Each request waits for its address, so a new worker needs no warm-up, and a slow name server
            delays no reload. #}
+        {% from "_reasons" import set_reason %}
+        {{ set_reason("bad_destination", "http-after-response") }} if { status 503 } { txn.sess_term_state -m str LR PR }
         {% if external.is_address %}
         http-request set-var(req.address) str({{ external.host }}),ipmask(32)
         {% else %}
@@ -583,8 +597,10 @@ spec:
         {% endmacro %}
     backends/40-ingress-closed:
       template: |
+        {% from "_reasons" import set_reason %}
         {% from "_grpc" import is_grpc, set_grpc_status %}
         backend haptic-closed from haptic
+          {{ set_reason("route_closed") }}
           http-request set-var(txn.closed_call) int(1) if {{ is_grpc() }}
           http-request return status 403 if { var(txn.closed_call) -m found }
           {{ set_grpc_status(7, "this route is closed", "closed_call") }}
@@ -675,14 +691,17 @@ spec:
         {% endmacro %}
     routed/10-closed-paths:
       template: |
+        {% from "_reasons" import with_reason %}
         {% from "_stages" import has_engine %}
         {% if not result_of(has_engine) %}
         {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
         # A path under a closed prefix is denied, but only where a route of the same namespace would serve it.
         http-request set-var(req.closing) {{ owner }} if { {{ owner }},map_str({{ map_file("closed-namespaces.map") }}) -m found }
+        {% call with_reason("route_closed") %}
         http-request deny deny_status 403 if { var(req.closing),concat(|,txn.host),concat(,txn.path),{{ closed }} -m found }
         http-request deny deny_status 403 if { var(req.closing),concat(|,txn.wildcard),concat(,txn.path),{{ closed }} -m found } { var(txn.wildcard) -m found }
         http-request deny deny_status 403 if { var(req.closing),concat(|,txn.path),{{ closed }} -m found } { var(req.of_any_host) -m found }
+        {% endcall %}
         {% endif %}
     routed/99-nearby:
       template: |

@@ -239,6 +239,7 @@ spec:
           http-error status 502 content-type text/plain lf-string %[var(txn.failure)]
           http-response return status 413 default-errorfiles if { var(txn.too_large) -m found } { var(txn.failure) -m found }
           http-response return status 413 if { var(txn.too_large) -m found }
+          http-after-response set-var(txn.haptic_reason) str(too_large) if { var(txn.too_large) -m found }
           http-after-response set-status 413 if { var(txn.too_large) -m found }
           {{ set_grpc_status(8, "the request body is too large", "too_large", unless="failure") }}
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
@@ -315,11 +316,13 @@ spec:
         option http-drop-request-trailers
     filters/60-client-ca:
       template: |
+        {% from "_reasons" import set_reason %}
         {% if emitted_anywhere("_client-cas") %}
         # A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again.
         {% set current = "map_str(" ~ map_file("client-ca-versions.map") ~ "),strcmp(sess.ca_version)" %}
         acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
         acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
+        {{ set_reason("misdirected") }} if { var(sess.ca_version) -m found } !haptic_current_ca
         http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
         {% endif %}
     frontend/00-accept-tls:

@@ -107,6 +107,7 @@ spec:
 
           -- The access log has the state that HAProxy gives this failure on a new connection.
           txn:set_var("txn.hop_state", "SH")
+          txn:set_var("txn.haptic_reason", "backend_closed")
           return act.CONTINUE
         end)
     haptic-pages.lua:
@@ -400,6 +401,7 @@ spec:
       template: |
         {# One call of the request engine for `_stages`. host/pod/request-module/src/result.rs writes its result. #}
         {% from "_engine-result" import edit_offsets, later_variables, named_headers, result_variables %}
+        {% from "_stages" import unread_variables %}
         {% macro field(number) %}var(txn.decision),field({{ number }},' '){% endmacro %}
         {% set decides = "decision" in _stages %}
         {% set continues = (["forward", "upload"] if _has_uploads else ["forward"]) if decides else ["after-" ~ _stages | last] %}
@@ -417,7 +419,8 @@ spec:
             "txn.route": ["route"], "txn.backend": ["route", "decision"], "txn.path": ["key", "slashes"], "txn.request_id": ["identity"],
             "txn.hsts": ["hsts"], "req.hop": ["client"], "req.moved": ["route"], "txn.sent_target": ["target"],
             "txn.sent_forwarding": ["forwarding"]} %}
-        {% for variable in result_variables + ([] if decides else later_variables) %}
+        {% set unread = result_of(unread_variables) if decides else [] %}
+        {% for variable in result_variables + ([] if decides else later_variables) if variable.name not in unread %}
           {% if setters[variable.name] | select("in", _stages) | list %}
         http-request set-var({{ variable.name }},ifnotempty) {{ field(variable.field) }}{% if variable.is_escaped %},url_dec{% endif +%}
           {% endif %}
@@ -427,7 +430,8 @@ spec:
         {% endif %}
         {% if decides %}{% include "_policy-waits" ignore missing %}{% endif %}
         # Replies and denials. A request without a result is denied too.
-        {% set pages = [400] + ([403] if decides or "route" in _stages else []) + ([405] if "defaults" in _stages and nginx_defaults is defined else []) %}
+        http-request set-var(txn.haptic_reason,ifnotempty) {{ field(1) }},field(2,:)
+        {% set pages = [400] + ([403] if decides or "route" in _stages else []) + ([405] if "defaults" in _stages and "405" in error_pages else []) %}
         {% for status in (pages + ([413, 503] + error_pages | map("int") | list if decides else [])) | reject("eq", 500) | unique | sort %}
           {% if status | string in error_pages and status not in [400, 413] %}
         http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
@@ -461,7 +465,8 @@ spec:
         {% set variables = [none, none, "var(txn.scheme)", none, none, "var(txn.backend)", none, none, none, none, none] if is_first else [
             "var(req.hop)", "var(req.moved)", "var(txn.scheme)", "var(txn.listener)", "var(txn.request_id)", "var(txn.backend)", "var(txn.route)",
             "var(txn.filters)", "var(txn.hsts)", "var(txn.sent_target)", "var(txn.sent_forwarding)"] %}
-        {% set options = ([] if _lacks_ingresses else ["ingresses"]) + (["uploads"] if _has_uploads else []) %}
+        {% set options = ([] if _lacks_ingresses else ["ingresses"]) + (["uploads"] if _has_uploads else [])
+            + (["counts"] if "decision" in _stages and _logging and not _logging.shares_debug else []) %}
         http-request set-var-fmt(req.facts) "{{ ([_stages | first, _stages | last] + options) | words }}\n
           {{- lines(["src", "ssl_fc", none if _lacks_listeners else "so_name", "fc_http_major", "req.ver"]) }}
           {%- if is_first and not haproxy.at_least(3, 4) %}%HV{% endif %}\n
@@ -570,6 +575,7 @@ spec:
     _routing-hops:
       template: |
         {# Rules for requests that take a second hop inside HAProxy. docs/development/frontend.md describes the hops. #}
+        {% from "_reasons" import derive_reason %}
         {% macro parameter(name) %}var(txn.filters),param({{ name }}){% endmacro %}
 
         {# Abstract sockets belong to the network namespace, so the name includes the address. #}
@@ -602,7 +608,7 @@ spec:
             ["filters", "var(req.numbers)", "set-var(txn.filters,ifnotempty)"], ["hash", "var(txn.hash)", "set-var(txn.hash,ifnotempty)"],
             ["src", "src", "set-src"], ["src_port", "src_port", "set-src-port"], ["dst", "dst", "set-dst"], ["dst_port", "dst_port", "set-dst-port"],
             ["received", "var(req.received)", "set-var(txn.received,ifnotempty)"], ["id", "var(req.id)", "set-var(txn.id,ifnotempty)"]] %}
-        {# The fields of the header x-haptic-hop. The access log reads `txn.hop_NAME` instead of the fetch. #}
+        {# The fields of the header x-haptic-hop, before the reason and the status. The access log reads `txn.hop_NAME` instead of the fetch. #}
         {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
             ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"], ["queue_ms", "req.timer.queue"], ["connect_ms", "bc.timer.connect"]] %}
 
@@ -625,6 +631,8 @@ spec:
           {% set value = "var(txn.hop),field(" ~ loop.index ~ ",|)" %}
         http-response set-var(txn.hop_{{ name }}) {{ value }}{% if name in ["state", "retries"] %} unless { {{ value }} -m str 0 -- }{% endif +%}
         {% endfor %}
+        {% set reason = "var(txn.hop),field(" ~ (reported | length + 1) ~ ",|)" %}
+        http-response set-var(txn.haptic_reason) {{ reason }} if { {{ reason }} -m reg ^[a-z] }
         {% endmacro %}
 
         {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
@@ -645,7 +653,8 @@ spec:
         {% for name, fetch in reported %}
         http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
         {% endfor %}
-        http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[status]
+        {{ derive_reason() }}
+        http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[var(txn.haptic_reason,-)]|%[status]
         {% endmacro %}
     _routing-rules:
       template: |
@@ -656,8 +665,10 @@ spec:
         {% endmacro %}
     backends/30-routing:
       template: |
+        {% from "_reasons" import set_reason %}
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
         backend {{ name }} from haptic
+          {{ set_reason("route_invalid") }}
           {% if code | string in error_pages %}
           http-request return status {{ code }} default-errorfiles
           {% else %}
@@ -666,7 +677,9 @@ spec:
         {% endfor %}
     backends/31-ambiguous:
       template: |
+        {% from "_reasons" import set_reason %}
         backend haptic-ambiguous from haptic
+          {{ set_reason("bad_request") }}
           {% if normalize_paths %}
           # Your rules may need expose-experimental-directives, about which HAProxy warns unless a rule does.
           http-request normalize-uri path-strip-dot
@@ -674,6 +687,7 @@ spec:
           http-request deny deny_status 400
     backends/90-haptic-hops:
       template: |
+        {% from "_reasons" import set_reason %}
         {% from "_routing-hops" import enter_hop, is_rpc, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
         {% set has_policies = annotation_vocabularies is defined %}
         {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
@@ -721,6 +735,8 @@ spec:
           filter lua.deadlines
           {% if has_policies %}filter lua.limit_body abort{% endif +%}
           {% include "_inherited-compression" %}
+          {{ set_reason("backend_timeout", "http-after-response") }} if { status 504 } { txn.sess_term_state -m str PR PH }
+          {{ set_reason("backend_closed", "http-after-response") }} if { status 502 } { var(txn.retries_left) -m int lt 0 }
           {{ leave_hop() }}
           http-request set-uri %[pathq] if { so_name -m str metered }
           http-request set-var(txn.body_limit) {{ parameter("body") }} if { so_name -m str metered }

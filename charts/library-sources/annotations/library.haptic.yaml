@@ -97,7 +97,7 @@ spec:
           client-address-header: {form: name, access: true, text: "Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`."}
           trusted-proxies: {form: networks, access: true, text: "Takes the client's address and scheme from the forwarding headers of these peers, for address lists, limits, redirects and the backend. It suits a Gateway behind its own load balancer."}
           compression: {form: boolean, reload: true, text: "Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`."}
-          access-log: {form: boolean, text: "`false` excludes the requests from the access log and the traffic metrics."}
+          access-log: {form: boolean, text: "`false` excludes the requests from the access log. The traffic metrics still count them."}
           cors: {form: boolean, text: "Answers preflight requests and sets the CORS headers."}
           cors-origins: {form: origins, access: true, text: "The allowed origins. The default is `*`, which browsers accept only for requests without credentials."}
           cors-origin-pattern: {form: regex, access: true, text: "Allows the origins that match this expression instead."}

@@ -35,8 +35,8 @@ spec:
     access_log:
       enabled: true
       format: json
-      fields: [time, client, method, scheme, host, path, protocol, status, bytes_sent, bytes_received, duration_ms, request_ms,
-        queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service, server, request_id]
+      fields: [time, client, method, scheme, host, path, protocol, status, reason, bytes_sent, bytes_received, duration_ms, request_ms,
+        queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service, route, server, request_id]
       request_headers: [User-Agent]
       log_format: ""
     request_tracing:
@@ -168,7 +168,7 @@ spec:
           minItems: 1
           items:
             type: string
-            enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, bytes_sent, bytes_received,
+            enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, reason, bytes_sent, bytes_received,
               duration_ms, request_ms, queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service,
               backend, server, server_address, request_id, route, trace_id, span_id]
         request_headers:

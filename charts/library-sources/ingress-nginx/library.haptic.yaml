@@ -191,7 +191,7 @@ spec:
           canary-weight: {form: integer, max: 1000000000, text: The canary's share of the remaining requests.}
           canary-weight-total: {form: integer, max: 1000000000, text: "The weight of all requests. The default and the minimum is 100."}
           # Logs and traces
-          enable-access-log: {option: access-log, form: boolean, text: "`false` excludes the requests from the access log and the traffic metrics."}
+          enable-access-log: {option: access-log, form: boolean, text: "`false` excludes the requests from the access log. The traffic metrics still count them."}
           enable-rewrite-log: {class: no-effect, text: Rewrites are not logged.}
           enable-opentelemetry: &tracing {class: unsupported, harmless: ["false"], text: "Tracing applies to all routes. Use the setting `request_tracing`."}
           opentelemetry-trust-incoming-span: *tracing

@@ -149,6 +149,10 @@ spec:
     units/50-ingress: {template: '{{ translate("haptic:units/50-ingress", none) }}'}
     _ingress-closed: {template: '{{ translate("haptic:_ingress-closed", none) }}'}
     ingress: {template: '{{ on_failure(render="_ingress-closed") }}{{ translate("haptic:ingress", item) }}'}
+    units/69-haptic-dependencies: {template: '{{ translate("haptic:units/69-haptic-dependencies", none) }}'}
+    _dependency-service: {template: '{{ translate("haptic:_dependency-service", item) }}'}
+    _dependency-outage: {template: '{{ translate("haptic:_dependency-outage", item) }}'}
+    _dependency-findings: {template: '{{ translate("haptic:_dependency-findings", item) }}'}
     units/69-haptic-isolation: {template: '{{ translate("haptic:units/69-haptic-isolation", none) }}'}
     _isolation-mode: {template: '{{ translate("haptic:_isolation-mode", item) }}'}
     units/69-route-policy-statuses: {template: '{{ translate("haptic:units/69-route-policy-statuses", none) }}'}

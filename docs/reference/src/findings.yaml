@@ -70,7 +70,7 @@
     UnresolvedReference:
       cause: >-
         A Service, port, Secret, ConfigMap or other referenced object does not exist or lacks what the route needs, or a check names a plugin, firewall
-        or provider that it cannot use.
+        or provider that it cannot use. It also reports a [dependency](../routing/backends.md#dependencies) without ready endpoints.
       fix: Create or complete the object, or correct the reference.
     UnsafeValue:
       cause: >-

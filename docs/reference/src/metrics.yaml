@@ -61,6 +61,23 @@
       type: gauge
       help: Objects that are fully or partly excluded from the latest render.
 - text: |
+    ### Routes and their certificates
+
+    Only the leader has these series. They describe the render that the status page lists.
+  metrics:
+    - name: haptic_closed_routes
+      type: gauge
+      labels: [kind, name, namespace]
+      help: Routes that respond with 403 because their access control cannot be enforced, by object.
+      note: An object has a series only while a finding closes its routes. Beyond 100 objects of a namespace, `kind` and `name` are empty.
+    - name: haptic_tls_certificate_expiry_timestamp_seconds
+      type: gauge
+      labels: [file, namespace, secret]
+      help: Expiry time of each certificate that HAProxy presents, in seconds since the Unix epoch.
+      note: >-
+        It includes the default certificate and client certificates for backends, but not intermediate CAs. For a file of your own,
+        `namespace` and `secret` are empty unless you name it `NAMESPACE_SECRET.pem`.
+- text: |
     ### Deployments and HAProxy pods
   metrics:
     - name: haptic_deployment_total
@@ -436,6 +453,11 @@
       labels: [code, ingress, namespace, service]
       help: HTTP requests, by route and status class.
       note: The codes are `1xx` to `5xx`, and `none` if there was no response. See [Traffic metrics](../operations/observability.md#traffic-metrics).
+    - name: haptic_http_responses_total
+      type: counter
+      labels: [ingress, namespace, reason, service, status]
+      help: HTTP responses, by route, status and reason.
+      note: The reason is `backend`, or [one of haptic's](reasons.md).
     - name: haptic_http_request_duration_seconds
       type: histogram
       labels: [ingress, namespace, service]

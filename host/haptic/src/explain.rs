@@ -8,7 +8,8 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
-use haptic_explain::{Explainer, RouteQuery, RouteTracer};
+use haptic_explain::{Explainer, FaultsByBackend, RouteQuery, RouteTracer};
+use haptic_pipeline::clock::WallClock;
 
 /// Show which object and template produced a configuration line, or how a request is routed.
 ///
@@ -79,11 +80,13 @@ impl ExplainOptions {
             )
         } else {
             let tracer = RouteTracer::new(&offline::plugin_loader()?);
-            let result = explained.route(&tracer, &request);
+            let now = WallClock::system().timestamp();
+            let traced = explained.trace(&tracer, &request, now, &FaultsByBackend::new());
+            let trace = &traced.result.trace;
             (
-                result.trace.entry.is_some() || !result.trace.listeners.is_empty(),
-                result.to_string(),
-                serde_json::to_string_pretty(&result)?,
+                trace.entry.is_some() || !trace.listeners.is_empty(),
+                traced.to_string(),
+                serde_json::to_string_pretty(&traced)?,
             )
         };
         output::print(&if self.output.is_json() { json + "\n" } else { text });

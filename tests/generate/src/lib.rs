@@ -15,6 +15,7 @@ pub mod names;
 mod native_table;
 pub mod outputs;
 pub mod pages;
+mod reasons;
 pub mod schema;
 mod stages;
 mod vocabulary;

@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use similar::TextDiff;
 
-use crate::{Inputs, chart, engine_result, native_table, pages, stages};
+use crate::{Inputs, chart, engine_result, native_table, pages, reasons, stages};
 
 /// A generated file.
 #[derive(Clone, Copy)]
@@ -19,7 +19,7 @@ pub struct Output {
 }
 
 /// The files in the order in which they are written. The chart's README is generated from its schema.
-const OUTPUTS: [Output; 15] = [
+const OUTPUTS: [Output; 17] = [
     Output {
         path: native_table::LIBRARY,
         generate: native_table::generate,
@@ -27,6 +27,10 @@ const OUTPUTS: [Output; 15] = [
     Output {
         path: engine_result::SNIPPET,
         generate: |_| Ok(engine_result::generate()),
+    },
+    Output {
+        path: reasons::SNIPPET,
+        generate: |_| Ok(reasons::snippet()),
     },
     Output {
         path: "charts/library-sources/ingress/library.haptic.yaml",
@@ -59,6 +63,10 @@ const OUTPUTS: [Output; 15] = [
     Output {
         path: "docs/reference/metrics.md",
         generate: pages::metrics::generate,
+    },
+    Output {
+        path: "docs/reference/reasons.md",
+        generate: |_| Ok(reasons::reference()),
     },
     Output {
         path: "docs/reference/settings.md",

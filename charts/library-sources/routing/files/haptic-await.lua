@@ -94,5 +94,6 @@ core.register_action("haptic_await_response", { "tcp-res" }, function(txn)
 
   -- The access log has the state that HAProxy gives this failure on a new connection.
   txn:set_var("txn.hop_state", "SH")
+  txn:set_var("txn.haptic_reason", "backend_closed")
   return act.CONTINUE
 end)

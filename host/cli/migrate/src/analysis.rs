@@ -21,13 +21,14 @@ pub(crate) struct Analysis {
 }
 
 /// The details of the warnings about things that the controllers treat in the same way.
-const SAME_RESULT: [&str; 6] = [
+const SAME_RESULT: [&str; 7] = [
     detail::FOREIGN_KEYS,
     detail::UNKNOWN_KEYS,
     detail::UNUSED_WITH_PASSTHROUGH,
     detail::LITERAL_PATH,
     detail::NO_MAIN_INGRESS,
     detail::ENDPOINT_PORT_NOT_FOUND,
+    detail::NO_READY_ENDPOINTS,
 ];
 
 // === impl Analysis ===

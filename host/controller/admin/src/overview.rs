@@ -13,6 +13,7 @@
 
 mod checks;
 mod document;
+mod metrics;
 mod record;
 mod routes;
 mod traffic;
@@ -25,10 +26,13 @@ use std::{
     },
 };
 
-use haptic_explain::{Explainer, RouteTracer};
+use haptic_explain::{CurrentFacts, Explainer, FaultsByBackend, RouteTracer};
 use haptic_kubernetes::{Leadership, States};
 use haptic_model::Finding;
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
+use haptic_pipeline::{
+    clock::{Timestamp, WallClock},
+    compiled::ActiveConfig,
+};
 use haptic_plugin_loader::PluginState;
 use haptic_stages::{
     agent::{Connect, MAX_TRAFFIC_BACKENDS},
@@ -48,12 +52,13 @@ use crate::{
     overview::{
         record::{ConfigRecord, Record},
         routes::RouteCache,
-        traffic::FleetTraffic,
     },
 };
 pub use checks::RequestChecks;
 pub use document::StatusDocument;
+pub use metrics::RouteMetrics;
 pub use routes::RoutePage;
+pub use traffic::FleetTraffic;
 
 /// The current state of this process. Cheap to clone.
 #[derive(Clone, Default)]
@@ -205,23 +210,35 @@ impl Overview {
         Some(RequestChecks::read(&pods, &connect).await)
     }
 
+    /// Reads from the pods which of them respond, and which servers fail.
+    pub async fn pod_health(&self) -> Arc<FleetTraffic> {
+        Arc::new(self.traffic(&[]).await)
+    }
+
     /// Returns a page of the routes that match `query`, or `None` if nothing has been rendered yet.
-    pub async fn routes(&self, query: String, page: usize) -> Result<Option<RoutePage>, JoinError> {
+    pub async fn routes(
+        &self,
+        query: String,
+        page: usize,
+        health: &Arc<FleetTraffic>,
+    ) -> Result<Option<RoutePage>, JoinError> {
         let overview = self.clone();
-        let Some(mut routes) = spawn_blocking(move || overview.find_routes(&query, page)).await? else {
+        let pods = health.clone();
+        let Some(mut routes) = spawn_blocking(move || overview.find_routes(&query, page, &pods.faults)).await? else {
             return Ok(None);
         };
+
+        // A pod that has not responded would only delay the page a second time.
         let (names, is_complete) = traffic::backend_names(routes.targets());
-        let mut traffic = if names.is_empty() {
-            FleetTraffic::default()
+        if names.is_empty() || health.pods() == 0 {
+            routes.set_traffic(health);
         } else {
-            self.traffic(&names).await
-        };
+            routes.set_traffic(&self.traffic(&names).await);
+        }
         if !is_complete {
             let reason = format!("these routes have more than {MAX_TRAFFIC_BACKENDS} backends; narrow the search");
-            traffic.unknown.push(reason);
+            routes.unknown.push(reason);
         }
-        routes.set_traffic(traffic);
         Ok(Some(routes))
     }
 
@@ -247,7 +264,12 @@ impl Overview {
         Some(query(explainer, &process.tracer))
     }
 
-    fn find_routes(&self, query: &str, page: usize) -> Option<RoutePage> {
+    /// Returns `None` before [`Self::init`].
+    pub(crate) fn now(&self) -> Option<Timestamp> {
+        Some(self.0.process.read().as_ref()?.clock.timestamp())
+    }
+
+    fn find_routes(&self, query: &str, page: usize, faults: &FaultsByBackend) -> Option<RoutePage> {
         let process = self.0.process.read().clone()?;
         let iteration = self.0.iteration.read().clone()?;
         let is_leader = is_leader(Some(&iteration));
@@ -260,7 +282,12 @@ impl Overview {
         let list = self.0.routes.get(&render, &process.tracer, || {
             self.0.lists_built.fetch_add(1, Ordering::Relaxed);
         });
-        let mut routes = RoutePage::new(&list, &render, (query, page), &pod_findings, process.clock.timestamp());
+        let facts = CurrentFacts {
+            plan: &render.output.rendered.plan,
+            now: process.clock.timestamp(),
+            faults,
+        };
+        let mut routes = RoutePage::new(&list, &render, (query, page), &pod_findings, facts);
         routes.deployed = is_running;
         Some(routes)
     }
@@ -270,21 +297,21 @@ impl Overview {
         if !is_leader(iteration.as_deref()) {
             return FleetTraffic::unknown("this replica is a follower; open the page of the leader".to_owned());
         }
-        // A rejected pod may still serve an older configuration.
-        let cluster = iteration.as_ref().and_then(|iteration| iteration.cluster.as_ref());
-        if let Some(pod) = cluster.and_then(|cluster| cluster.fleet.rejected().borrow().first().cloned()) {
-            return FleetTraffic::unknown(format!(
-                "pod {} receives no configuration; see the section Pods",
-                pod.name
-            ));
-        }
         let connect = self.0.connect.read().clone();
         let pods = self.0.record.lock().discovered_pods();
         let Some(connect) = connect.filter(|_| !pods.is_empty()) else {
             return FleetTraffic::unknown("no pod has been discovered".to_owned());
         };
         self.0.backends_read.fetch_add(names.len(), Ordering::Relaxed);
-        FleetTraffic::read(&pods, &connect, names).await
+        let mut traffic = FleetTraffic::read(&pods, &connect, names).await;
+
+        // A rejected pod may still serve an older configuration.
+        let cluster = iteration.as_ref().and_then(|iteration| iteration.cluster.as_ref());
+        if let Some(pod) = cluster.and_then(|cluster| cluster.fleet.rejected().borrow().first().cloned()) {
+            let reason = format!("pod {} receives no configuration; see the section Pods", pod.name);
+            traffic.unknown.push(reason);
+        }
+        traffic
     }
 
     fn record_event(&self, event: Event, clock: &WallClock) {

@@ -3,7 +3,7 @@
 //! All output is HTML-escaped. The page loads no external resources, and its Content Security Policy forbids them. Its
 //! script only refreshes the page and displays relative times.
 
-use std::{sync::LazyLock, time::Duration};
+use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 
 use axum::{
     Json, Router,
@@ -12,15 +12,20 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use haptic_explain::{Explainer, InvalidRequest, LineResult, RouteQuery, RouteResult};
+use haptic_explain::{
+    Explainer, FaultsByBackend, InvalidRequest, LineResult, RouteQuery, TracedRequest, describe_fault,
+};
 use haptic_util::html_escape;
 use minijinja::{Environment, Value, context, value::Serde};
-use serde::{Deserialize, Serialize};
-use tokio::{task::spawn_blocking, time::sleep};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::{
+    task::{JoinError, spawn_blocking},
+    time::sleep,
+};
 
 use crate::{
     Health,
-    overview::{Overview, RequestChecks, StatusDocument},
+    overview::{Overview, RequestChecks, RoutePage, StatusDocument},
 };
 
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -41,6 +46,9 @@ static PAGES: LazyLock<Environment<'static>> = LazyLock::new(|| {
         .expect("the template is a constant");
     pages
         .add_template("routes.html", include_str!("page/routes.html"))
+        .expect("the template is a constant");
+    pages
+        .add_template("problems.html", include_str!("page/problems.html"))
         .expect("the template is a constant");
     pages.add_filter("short", |digest: &str| digest.chars().take(12).collect::<String>());
     pages.add_filter("bytes", bytes);
@@ -70,13 +78,17 @@ struct Search {
 }
 
 /// The search text and the page of the route list.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct RouteSearch {
-    #[serde(default)]
     routes: String,
-    #[serde(default)]
-    page: usize,
+    page: String,
 }
+
+/// The parameters of a URL. No parameter is invalid, and the last of a name counts.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Parameters(BTreeMap<String, String>);
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -84,7 +96,7 @@ struct SearchResults {
     #[serde(skip_serializing_if = "Option::is_none")]
     lines: Option<LineResult>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    route: Option<RouteResult>,
+    route: Option<TracedRequest>,
 }
 
 /// Builds the read-only routes. Methods other than GET and HEAD are rejected.
@@ -110,22 +122,17 @@ pub(crate) fn router(health: Health, overview: Overview) -> Router {
         .with_state(PageState { health, overview })
 }
 
-async fn page(
-    State(state): State<PageState>,
-    Query(query): Query<Search>,
-    Query(list): Query<RouteSearch>,
-) -> Response {
-    let (request_checks, routes) = tokio::join!(
-        state.overview.request_checks(),
-        state.overview.routes(list.text(), list.page)
-    );
-    let routes = match routes {
+async fn page(State(state): State<PageState>, Query(parameters): Query<Parameters>) -> Response {
+    let query: Search = parameters.parse();
+    let list: RouteSearch = parameters.parse();
+    let (request_checks, health) = tokio::join!(state.overview.request_checks(), state.overview.pod_health());
+    let routes = match state.overview.routes(list.text(), list.page(), &health).await {
         Ok(routes) => routes,
         Err(error) => return internal_error(&error),
     };
     let html = spawn_blocking(move || {
         let status = state.document(request_checks);
-        let (answers, error) = match query.answers(&state.overview) {
+        let (answers, error) = match query.answers(&state.overview, &health.faults) {
             Ok(answers) => (answers, None),
             Err(error) => (None, Some(error.to_string())),
         };
@@ -137,6 +144,7 @@ async fn page(
             search => Value::from(Serde(query.truncated())),
             answers => Value::from(Serde(&answers)),
             search_error => error,
+            server_faults => Value::from(Serde(describe_faults(&health.faults))),
         })
     })
     .await;
@@ -162,11 +170,12 @@ async fn status(State(state): State<PageState>) -> Response {
     }
 }
 
-async fn routes(State(state): State<PageState>, Query(list): Query<RouteSearch>) -> Response {
-    let mut routes = state.overview.routes(list.text(), list.page).await;
+async fn routes(State(state): State<PageState>, Query(parameters): Query<Parameters>) -> Response {
+    let list: RouteSearch = parameters.parse();
+    let mut routes = state.routes(&list).await;
     if matches!(&routes, Ok(Some(routes)) if routes.measuring) {
         sleep(MEASURING_TIME).await;
-        routes = state.overview.routes(list.text(), list.page).await;
+        routes = state.routes(&list).await;
     }
     match routes {
         Ok(Some(routes)) => Json(routes).into_response(),
@@ -175,12 +184,14 @@ async fn routes(State(state): State<PageState>, Query(list): Query<RouteSearch>)
     }
 }
 
-async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
+async fn explain(State(state): State<PageState>, Query(parameters): Query<Parameters>) -> Response {
+    let search: Search = parameters.parse();
     if search.is_empty() {
         const USAGE: &str = "specify what to explain: ?line=NUMBER, ?line=TEXT, or ?host=HOST&path=PATH\n";
         return (StatusCode::BAD_REQUEST, USAGE).into_response();
     }
-    let answers = spawn_blocking(move || search.answers(&state.overview)).await;
+    let health = state.overview.pod_health().await;
+    let answers = spawn_blocking(move || search.answers(&state.overview, &health.faults)).await;
     match answers {
         Ok(Ok(Some(answers))) => Json(answers).into_response(),
         Ok(Ok(None)) => nothing_rendered(),
@@ -210,6 +221,20 @@ impl PageState {
         document.request_checks = request_checks;
         document
     }
+
+    async fn routes(&self, list: &RouteSearch) -> Result<Option<RoutePage>, JoinError> {
+        let health = self.overview.pod_health().await;
+        self.overview.routes(list.text(), list.page(), &health).await
+    }
+}
+
+// === impl Parameters ===
+
+impl Parameters {
+    /// Returns a form whose fields are all optional texts.
+    fn parse<T: DeserializeOwned + Default>(&self) -> T {
+        serde_json::from_value(serde_json::json!(self.0)).unwrap_or_default()
+    }
 }
 
 // === impl RouteSearch ===
@@ -217,6 +242,10 @@ impl PageState {
 impl RouteSearch {
     fn text(&self) -> String {
         self.routes.trim().chars().take(MAX_SEARCH_CHARS).collect()
+    }
+
+    fn page(&self) -> usize {
+        self.page.trim().parse().unwrap_or(1)
     }
 }
 
@@ -243,7 +272,7 @@ impl Search {
     }
 
     /// Runs the search. Returns `None` if it is empty or nothing has been rendered yet.
-    fn answers(&self, overview: &Overview) -> Result<Option<SearchResults>, InvalidRequest> {
+    fn answers(&self, overview: &Overview, faults: &FaultsByBackend) -> Result<Option<SearchResults>, InvalidRequest> {
         if self.is_empty() {
             return Ok(None);
         }
@@ -252,11 +281,25 @@ impl Search {
         let search_route = !search.host.trim().is_empty() || !search.path.trim().is_empty();
         let request = RouteQuery::new(&search.host, &search.path);
         let request = request.with(&search.method, &search.client, search.headers.lines())?;
+        let Some(now) = overview.now() else {
+            return Ok(None);
+        };
         Ok(overview.explain(|explained: Explainer<'_>, tracer| SearchResults {
             lines: search_line.then(|| explained.lines(&search.line)),
-            route: search_route.then(|| explained.route(tracer, &request)),
+            route: search_route.then(|| explained.trace(tracer, &request, now, faults)),
         }))
     }
+}
+
+/// Returns the faults in words, by backend and server.
+fn describe_faults(faults: &FaultsByBackend) -> BTreeMap<&str, BTreeMap<&str, &str>> {
+    let mut described = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for (backend, faults) in faults {
+        let servers = faults.servers.iter();
+        let servers = servers.map(|(server, fault)| (server.as_str(), describe_fault(*fault)));
+        described.insert(backend.as_str(), servers.collect());
+    }
+    described
 }
 
 fn asset(kind: &'static str, text: &'static str) -> Response {

@@ -82,6 +82,11 @@ impl LoadedLibrary {
         })
     }
 
+    pub(crate) fn is_unedited(&self) -> bool {
+        self.original
+            .is_some_and(|original| Arc::ptr_eq(original.object(), &self.raw))
+    }
+
     /// Returns whether this library meets a requirement of that name.
     pub(crate) fn provides(&self, name: &str) -> bool {
         *self.raw.name == *name || self.original.is_some_and(|original| original.name == name)

@@ -40,6 +40,10 @@ struct Merged {
     findings: Vec<Finding>,
 }
 
+/// The setting that is true if the bundled libraries write all of HAProxy's configuration. They then omit the variables
+/// that they do not read.
+const BUNDLED_ONLY_SETTING: &str = "_is_bundled_only";
+
 /// The minimum memory that HAProxy needs to start.
 const MIN_CHECK_MEMORY: u64 = 64 << 20;
 
@@ -70,6 +74,16 @@ fn invalid_settings(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Fi
     problems.into_iter().flatten().map(finding).collect()
 }
 
+/// Returns whether a configuration's templates, settings or objects may add a rule, a format or a script.
+fn has_own_text(spec: &HAProxyTemplateConfigSpec) -> bool {
+    let has_templates = spec.haproxy_config.is_some() || !spec.template_snippets.is_empty() || !spec.files.is_empty();
+    let names_variable = |setting: &Value| setting.to_string().contains("txn.");
+
+    has_templates
+        || spec.templating.raw_text == haptic_api::RawText::Allowed
+        || spec.extra_context.values().any(names_variable)
+}
+
 /// An object that contributes templates.
 struct Layer<'a> {
     raw: &'a Arc<RawObject>,
@@ -84,6 +98,7 @@ pub(crate) fn candidate(
 ) -> Result<Candidate, Vec<Finding>> {
     let mut merged = Merged::default();
     let min_haproxy = MinHaproxy::from_libraries(&libraries, raw);
+    let is_bundled_only = libraries.iter().all(LoadedLibrary::is_unedited) && !has_own_text(&config.spec);
     let mut layers = Vec::new();
     let mut authors = Layers::default();
     for library in libraries {
@@ -165,6 +180,9 @@ pub(crate) fn candidate(
             .extra_context
             .insert(haptic_model::LISTS_ROUTES_SETTING.to_owned(), true.into());
     }
+    merged
+        .extra_context
+        .insert(BUNDLED_ONLY_SETTING.to_owned(), is_bundled_only.into());
     let templates = TemplateSet {
         config: config_template,
         snippets: merged.snippets,

@@ -31,7 +31,10 @@ mod webhook;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use haptic_admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo};
+use haptic_admin::{
+    DebugState, Health, SharedRegistry,
+    overview::{ProcessInfo, RouteMetrics},
+};
 use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
 use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
@@ -144,6 +147,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     let (metrics, cluster_metrics, discovery_metrics) = {
         let mut registry = registry.write();
         registry.register_collector(Box::new(options.plugin_host.metrics()));
+        registry.register_collector(Box::new(RouteMetrics::new(options.debug_state.overview())));
         let metrics = Metrics::register(&mut registry);
         let cluster_metrics = ClusterMetrics::register(&mut registry, metrics.clone(), config_state.subscribe());
         (metrics, cluster_metrics, DiscoveryMetrics::register(&mut registry))

@@ -17,7 +17,7 @@ use std::{
 use bytes::Bytes;
 use haptic_admin::{
     DebugState, Health, SharedRegistry,
-    overview::{IterationInfo, ProcessInfo},
+    overview::{IterationInfo, ProcessInfo, RouteMetrics},
 };
 use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
@@ -144,6 +144,7 @@ pub async fn run_standalone(
         let mut registry = registry.write();
         registry.register_collector(Box::new(options.plugin_host.metrics()));
         registry.register_collector(Box::new(totals.clone()));
+        registry.register_collector(Box::new(RouteMetrics::new(options.debugged.overview())));
         Metrics::register(&mut registry)
     };
     // The only replica is always the leader.

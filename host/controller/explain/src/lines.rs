@@ -1,11 +1,11 @@
 //! Finds configuration lines by number or by text, and reports their origin.
 
-use haptic_model::{CONFIG_PATH, DeclaredPart, File, FileKind, FilePath, PlanId};
+use haptic_model::{CONFIG_PATH, File, FilePath, PlanId};
 use haptic_pipeline::redact::{is_displayable, redacted};
 use haptic_util::truncate;
 use serde::Serialize;
 
-use crate::{Explainer, LineOrigin};
+use crate::{Explainer, LineOrigin, origin::FileLine};
 
 /// Maximum number of matches returned. The total counts all of them.
 pub const MAX_MATCHES: usize = 25;
@@ -31,7 +31,7 @@ pub struct LineMatch {
     pub line: u32,
     /// The line, with credentials replaced by `***`.
     pub text: String,
-    /// The header of the enclosing section, such as `backend web`.
+    /// The header of its section, such as `backend web`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section: Option<String>,
     #[serde(flatten)]
@@ -99,81 +99,38 @@ impl Explainer<'_> {
     fn line(&self, file: &str, line: u32) -> Option<LineMatch> {
         let file = self.rendered.files.get(file).filter(|file| is_displayable(file))?;
         let content = String::from_utf8_lossy(&file.content);
+        let lines: Vec<_> = content.lines().collect();
         let index = usize::try_from(line).ok()?.checked_sub(1)?;
-        let mut section = None;
-        for (number, text) in content.lines().enumerate().take(index + 1) {
-            if number == index {
-                return Some(self.line_match(file, line, text, section));
-            }
-            track_section(file, text, &mut section);
-        }
-        None
+        let lines = &lines;
+        (index < lines.len()).then(|| self.line_match(FileLine { file, lines, index }))
     }
 
     fn search(&self, file: &File, needle: &str, result: &mut LineResult) {
         let content = String::from_utf8_lossy(&file.content);
-        let mut section = None;
-        for (line, text) in (1..).zip(content.lines()) {
+        let lines = &content.lines().collect::<Vec<_>>();
+        for (index, text) in lines.iter().enumerate() {
             // Redacted text must never match, or a secret could be guessed character by character.
             if contains_ignore_case(text, needle) && contains_ignore_case(&redacted(text), needle) {
                 result.total += 1;
                 if result.matches.len() < MAX_MATCHES {
-                    result.matches.push(self.line_match(file, line, text, section));
+                    result.matches.push(self.line_match(FileLine { file, lines, index }));
                 }
             }
-            track_section(file, text, &mut section);
         }
     }
 
-    fn line_match(&self, file: &File, line: u32, text: &str, section: Option<&str>) -> LineMatch {
+    fn line_match(&self, line: FileLine<'_>) -> LineMatch {
+        let shown = |line: FileLine<'_>| truncate(redacted(line.text()).trim(), MAX_LINE_BYTES);
         LineMatch {
-            file: file.path.clone(),
-            line,
-            text: truncate(redacted(text).trim(), MAX_LINE_BYTES),
-            section: section.map(|section| truncate(redacted(section).trim(), MAX_LINE_BYTES)),
-            author: self.author(file, line, text, section),
+            file: line.file.path.clone(),
+            line: line.number(),
+            text: shown(line),
+            section: line.header().map(shown),
+            author: self.author(line),
         }
     }
 }
 
 fn contains_ignore_case(text: &str, needle: &str) -> bool {
     text.to_ascii_lowercase().contains(needle)
-}
-
-fn track_section<'t>(file: &File, text: &'t str, section: &mut Option<&'t str>) {
-    let is_header = file.kind == FileKind::Config && text.starts_with(|first: char| first.is_ascii_alphabetic());
-    if is_header {
-        *section = Some(text);
-    }
-}
-
-/// Returns the template function call that generates this kind of line.
-pub(crate) fn generating_call(file: &File, text: &str) -> Option<&'static str> {
-    match (file.kind, text.split_whitespace().next()?) {
-        (FileKind::Map, _) => Some("map_entry("),
-        (FileKind::CrtList, _) => Some("crt_list_entry("),
-        (FileKind::Config, "server") => Some(" server("),
-        (FileKind::Config, "backend") => Some("call backend("),
-        (FileKind::Config, "bind") => Some("bind("),
-        (FileKind::Config, "defaults") => Some("call profile("),
-        _ => None,
-    }
-}
-
-/// Returns the part of the render that a line is, if the engine records its writer.
-pub(crate) fn declared_part<'a>(file: &'a File, text: &'a str, section: Option<&'a str>) -> Option<DeclaredPart<'a>> {
-    let backend = |header: &'a str| header.strip_prefix("backend ")?.split_whitespace().next();
-    match (file.kind, text.split_whitespace().next()?) {
-        (FileKind::Map, key) => Some(DeclaredPart::MapEntry {
-            map: file.path.as_str(),
-            key,
-        }),
-        (FileKind::CrtList, _) => Some(DeclaredPart::CrtListEntry {
-            list: file.path.as_str(),
-            line: text,
-        }),
-        (FileKind::Config, "server") => backend(section?).map(DeclaredPart::Servers),
-        (FileKind::Config, "backend") => backend(text).map(DeclaredPart::Backend),
-        _ => None,
-    }
 }

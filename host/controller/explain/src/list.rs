@@ -1,25 +1,49 @@
 //! The searchable list of a render's routes. The plugin `explain` reads them from the maps.
 
+mod classes;
+mod closed;
 mod inputs;
 mod read;
+mod search;
+mod state;
+mod traced;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
 
-use haptic_model::{Finding, ObjectRef, Rendered, Severity};
+use haptic_model::{Finding, ObjectRef, Rendered};
 use haptic_pipeline::lookups::certificates::Certificates;
 pub use haptic_pipeline::lookups::certificates::RouteCertificate;
 use haptic_store::Snapshot;
 use serde::{Deserialize, Serialize};
 
-use self::{inputs::Inputs, read::Reader};
+use self::{classes::MissingClass, inputs::Inputs, read::Reader};
+pub use self::{
+    closed::ClosedRoutes,
+    search::RouteMatches,
+    state::{
+        BackendFaults, Cause, CauseCode, CertificateState, CurrentFacts, FaultsByBackend, RouteState, RouteStatus,
+        describe_fault,
+    },
+    traced::{TracedRequest, TracedRoute},
+};
 use crate::RouteTracer;
 
-/// The routes of one render, sorted by host and path. Building it reads every route, and a search compares only text.
+/// The routes of one render, sorted by host and path. Building it reads every route through the plugin. It has nothing
+/// that depends on endpoints or on the time.
+#[derive(Default)]
 pub struct RouteList {
-    inputs: Inputs,
+    /// `None` if the plugin has failed.
+    inputs: Option<Inputs>,
     /// Each route with the lower-case text that a search compares.
     routes: Vec<(ListedRoute, String)>,
     findings: BTreeMap<ObjectRef, Vec<Finding>>,
+    /// The objects that findings report as missing.
+    missing: BTreeSet<ObjectRef>,
+    /// The kinds of the objects that have routes.
+    kinds: BTreeSet<Arc<str>>,
     /// The number of routes that use each backend.
     users: HashMap<String, usize>,
     /// Why routes are missing from the list.
@@ -39,11 +63,22 @@ pub struct ListedRoute {
     /// The subjects of the tests that a request must pass, such as `header x-canary`.
     #[serde(default)]
     pub conditions: Vec<String>,
-    pub state: RouteState,
+    /// The state as far as the maps determine it. [`RouteList::status`] returns the whole state.
+    #[serde(rename = "state", skip_serializing)]
+    declared_state: RouteState,
     #[serde(default)]
     pub policies: Vec<String>,
     #[serde(skip_serializing)]
     pub targets: Vec<ListedTarget>,
+    /// The backends of its authentication services.
+    #[serde(default, skip_serializing)]
+    dependencies: Vec<ListedTarget>,
+    /// The start of the paths that it can match. `None` if it matches only `path`.
+    #[serde(skip_serializing)]
+    prefix: Option<String>,
+    /// Set if that is why the object has no route.
+    #[serde(skip)]
+    missing_class: Option<MissingClass>,
     /// `None` if the route belongs to no single object.
     #[serde(skip)]
     pub object: Option<ObjectRef>,
@@ -60,30 +95,21 @@ pub struct ListedRoute {
     is_final: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RouteState {
-    #[default]
-    Active,
-    /// Requests get 403, because the route's access control cannot be enforced.
-    Closed,
-    /// Some or all requests get an error in place of a backend.
-    Failing,
-    /// The object names the host, but has no route for it.
-    Skipped,
-    /// An earlier route takes all of its requests.
-    Shadowed,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ListedTarget {
     pub backend: Option<String>,
+    /// The Service behind the backend, as `NAMESPACE/NAME`, if the backend's name has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
     /// The status with which HAProxy responds in place of a backend.
     pub status: Option<u64>,
     pub weight: Option<u64>,
     /// Further backends that take requests in its place.
     #[serde(default, skip_serializing)]
     pub copies: Vec<String>,
+    /// Whether the route responds to all requests before they reach the backend.
+    #[serde(skip_serializing)]
+    pub is_bypassed: bool,
 }
 
 // === impl ListedTarget ===
@@ -92,9 +118,20 @@ impl ListedTarget {
     pub fn from_backend(name: &str) -> Self {
         Self {
             backend: Some(name.to_owned()),
-            status: None,
-            weight: None,
-            copies: Vec::new(),
+            ..Self::default()
+        }
+    }
+
+    fn service_reference(&self) -> Option<ObjectRef> {
+        let (namespace, name) = self.service.as_ref()?.split_once('/')?;
+        Some(ObjectRef::new("Service", namespace, name))
+    }
+
+    /// Names the Service, or else the backend.
+    fn subject(&self) -> String {
+        match self.service_reference() {
+            Some(service) => service.to_string(),
+            None => format!("backend {}", self.backend.as_deref().unwrap_or_default()),
         }
     }
 }
@@ -102,61 +139,31 @@ impl ListedTarget {
 // === impl RouteList ===
 
 impl RouteList {
-    /// Lists the routes, and the hosts that objects with `findings` name without effect. This blocks.
+    /// Lists the routes, and the hosts that objects with `findings` or without a class name without effect. This blocks.
     pub fn build(tracer: &RouteTracer, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
-        let inputs = Inputs::new(rendered, snapshot, findings);
-        let mut list = Self {
-            inputs,
-            routes: Vec::new(),
-            findings: BTreeMap::new(),
-            users: HashMap::new(),
-            error: None,
-        };
-        for (object, finding) in findings
-            .iter()
-            .filter_map(|finding| Some((finding.object.clone()?, finding)))
-        {
-            list.findings.entry(object).or_default().push(finding.clone());
+        let mut list = Self::with_findings(findings);
+        let mut reader = Reader::new(tracer, rendered);
+        if let Some(sources) = reader.sources() {
+            let inputs = Inputs::new(rendered, snapshot, findings, sources.classes.clone());
+            list.add(reader.read_all(sources, &inputs, &list.findings), rendered);
+            list.inputs = Some(inputs);
         }
-        let mut routes;
-        (routes, list.error) = Reader::new(tracer, rendered).read(&list.inputs.faulty, &list.findings);
-        // The sort is stable, so the routes of one path stay in the order in which HAProxy tries them.
-        routes.sort_by(|a, b| a.order().cmp(&b.order()));
-        let mut certificates = Certificates::new(rendered);
-        for mut route in routes {
-            route.certificate = certificates.find(&std::mem::take(&mut route.certificates), &route.host);
-            for backend in route.backends().collect::<BTreeSet<_>>() {
-                *list.users.entry(backend.to_owned()).or_default() += 1;
-            }
-            let text = route.text(list.findings(&route));
-            list.routes.push((route, text));
-        }
+        list.error = reader.error;
         list
     }
 
     /// Returns whether another render has the same list, as it does after a change of endpoints.
     pub fn is_current(&self, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> bool {
-        self.inputs == Inputs::new(rendered, snapshot, findings)
+        let Some(inputs) = &self.inputs else { return false };
+        *inputs == Inputs::new(rendered, snapshot, findings, inputs.classes.clone())
     }
 
     pub fn total(&self) -> usize {
         self.routes.len()
     }
 
-    /// Returns the routes that have every word of the query. A host name also finds the wildcards that cover it.
-    pub fn search(&self, query: &str) -> Vec<&ListedRoute> {
-        let query = query.to_lowercase();
-        let words = query
-            .split_whitespace()
-            .map(|word| word.split_once("://").map_or(word, |(_, rest)| rest));
-        let words: BTreeSet<_> = words.collect();
-        let matches = |(route, text): &&(ListedRoute, String)| {
-            let domain = route.host.strip_prefix('*').filter(|domain| domain.starts_with('.'));
-            words
-                .iter()
-                .all(|word| text.contains(word) || domain.is_some_and(|domain| word.ends_with(domain)))
-        };
-        self.routes.iter().filter(matches).map(|(route, _)| route).collect()
+    pub fn routes(&self) -> impl Iterator<Item = &ListedRoute> {
+        self.routes.iter().map(|(route, _)| route)
     }
 
     /// Returns the findings of the route's object.
@@ -172,11 +179,50 @@ impl RouteList {
     pub fn users(&self, backend: &str) -> usize {
         self.users.get(backend).copied().unwrap_or(0)
     }
+
+    fn with_findings(findings: &[Finding]) -> Self {
+        let mut list = Self::default();
+        for finding in findings {
+            list.missing.extend(missing_object(finding).cloned());
+            if let Some(object) = &finding.object {
+                list.findings.entry(object.clone()).or_default().push(finding.clone());
+            }
+        }
+        list
+    }
+
+    fn add(&mut self, mut routes: Vec<ListedRoute>, rendered: &Rendered) {
+        // The sort is stable, so the routes of one path stay in the order in which HAProxy tries them.
+        routes.sort_by(|a, b| a.order().cmp(&b.order()));
+
+        let mut certificates = Certificates::new(rendered);
+        for mut route in routes {
+            route.certificate = certificates.find(&std::mem::take(&mut route.certificates), &route.host);
+            for backend in route.backends().collect::<BTreeSet<_>>() {
+                *self.users.entry(backend.to_owned()).or_default() += 1;
+            }
+            self.kinds
+                .extend(route.object.as_ref().map(|object| object.kind.clone()));
+
+            let text = search::searchable_text(&route, self.findings(&route));
+            self.routes.push((route, text));
+        }
+    }
+}
+
+/// Returns the object that a finding reports as missing.
+fn missing_object(finding: &Finding) -> Option<&ObjectRef> {
+    let reference = finding.reference.as_ref()?;
+    finding.has_detail("NotFound").then_some(&reference.object)
 }
 
 // === impl ListedRoute ===
 
 impl ListedRoute {
+    pub fn is_closed(&self) -> bool {
+        self.declared_state == RouteState::Closed
+    }
+
     fn backends(&self) -> impl Iterator<Item = &str> {
         self.targets.iter().filter_map(|target| target.backend.as_deref())
     }
@@ -189,40 +235,5 @@ impl ListedRoute {
             &self.path,
             &self.listener,
         )
-    }
-
-    fn text(&self, findings: &[Finding]) -> String {
-        let state = match self.state {
-            RouteState::Active => "",
-            RouteState::Closed => "closed",
-            RouteState::Failing => "failing",
-            RouteState::Skipped => "skipped",
-            RouteState::Shadowed => "shadowed",
-        };
-        let severity = |finding: &Finding| {
-            if finding.severity == Severity::Error {
-                "error"
-            } else {
-                "warning"
-            }
-        };
-        let codes: BTreeSet<_> = findings
-            .iter()
-            .flat_map(|finding| [severity(finding), finding.code.label()])
-            .collect();
-        let place = format!("{}{}", self.host, self.path);
-        let object = self.object.as_ref().map(ToString::to_string);
-        let texts = [&place, &self.matching]
-            .into_iter()
-            .chain(&object)
-            .chain(&self.listener);
-        let texts = texts.chain(&self.conditions).chain(&self.policies).map(String::as_str);
-        texts
-            .chain(self.backends())
-            .chain([state])
-            .chain(codes)
-            .collect::<Vec<_>>()
-            .join(" ")
-            .to_lowercase()
     }
 }

@@ -86,7 +86,7 @@ impl Explainer<'_> {
     }
 }
 
-fn mentions(value: &Value, names: &[String]) -> bool {
+pub(crate) fn mentions(value: &Value, names: &[String]) -> bool {
     match value {
         Value::String(text) => names.contains(text),
         Value::Array(items) => items.iter().any(|item| mentions(item, names)),

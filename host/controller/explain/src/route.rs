@@ -8,12 +8,13 @@ use haptic_plugin_loader::{BuiltinPlugin, PluginLoader};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::{Explainer, LineOrigin, RouteQuery, notes::Note};
+use crate::{Explainer, LineOrigin, RouteQuery, TemplateLine, notes::Note};
 
 /// The plugin `explain`.
 pub struct RouteTracer(pub(crate) BuiltinPlugin);
 
 #[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RouteResult {
     pub host: String,
     /// The render that was queried.
@@ -22,6 +23,9 @@ pub struct RouteResult {
     pub trace: Trace,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Note>,
+    /// The operator's own rules that could change the result.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_rules: Vec<TemplateLine>,
 }
 
 /// The plugin's result.
@@ -46,7 +50,10 @@ pub struct Trace {
     pub policies: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend: Option<RouteBackend>,
-    /// The decision on the ports of the Ingresses. `None` if only listeners have routes.
+    /// The port in the host, if only a Gateway listens on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The decision on `port`, or else on the ports of the Ingresses. `None` if only listeners have routes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision: Option<Decision>,
     /// The matches in the route tables, which have their own ports.
@@ -208,6 +215,7 @@ impl Explainer<'_> {
         RouteResult {
             host: query.host.clone(),
             plan: self.rendered.plan.id,
+            own_rules: self.own_rules(&trace),
             trace,
             notes,
         }
@@ -224,7 +232,7 @@ impl Explainer<'_> {
             let text = format!("{} {}", entry.key, entry.value);
             entry.value = redacted_value(&entry.key, &entry.value);
             let file = self.rendered.files.get(entry.map.as_str())?;
-            entry.author = self.author(file, entry.line, &text, None);
+            entry.author = self.entry_author(file, entry.line, &text);
             self.rendered.sources.origin(&entry.map, entry.line)?.object.as_ref()
         };
         entries.filter_map(add).collect()

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod states;
+
 use std::sync::Arc;
 
 use haptic_config::ConfigObjects;
@@ -8,6 +10,8 @@ use haptic_pipeline::testing::LOADER;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{DirectorySource, RawChange, Snapshot, Store};
 use haptic_test_support::repository_path;
+
+mod origins;
 
 use super::*;
 use crate::route::{Action, MatchKind, Trace};
@@ -495,6 +499,50 @@ fn route_shows_patterns_policies_and_why_an_object_has_no_effect() {
         ignored.len() == 1 && ignored[0].object.ends_with("foreign") && ignored[0].message.contains("other"),
         "{result}"
     );
+}
+
+#[test]
+fn a_deleted_class_is_named_as_the_cause() {
+    let (_, without_class) = OBJECTS.split_once("---").unwrap();
+    let fixture = Fixture::new(CONFIG, &format!("{without_class}{}", routes()));
+    let result = fixture.result("shop.example", "/");
+    assert!(matches!(
+        result.trace.decision.as_ref().unwrap().action,
+        Action::Reply { status: 404, .. }
+    ));
+    let [note] = result.notes.as_slice() else {
+        panic!("{result}")
+    };
+    assert_eq!((note.kind, note.object.as_str()), ("ignored", "Ingress shop/web"));
+    assert!(note.message.contains("IngressClass"), "{result}");
+}
+
+#[test]
+fn own_rules_on_the_way_of_a_request_are_listed() {
+    let snippets = r#"
+    frontend/40-deny:
+      template: '{% include "blocked" %}'
+    blocked:
+      template: |
+        acl blocked path_beg /private
+        http-request deny if blocked
+    frontend/41-header:
+      template: http-after-response set-header X-Site shop
+    route-backend/10-limit:
+      template: http-request deny if { method DELETE }
+    default-backend/10-moved:
+      template: http-request redirect location /
+"#;
+    let fixture = Fixture::new(&format!("{CONFIG}{snippets}"), &format!("{OBJECTS}{}", routes()));
+    let rules = |host| -> Vec<_> {
+        let result = fixture.result(host, "/");
+        assert!(result.to_string().contains("snippet blocked, line 2"), "{result}");
+        let snippet = |rule: &TemplateLine| rule.template.rsplit(' ').next().unwrap().to_owned();
+        result.own_rules.iter().map(snippet).collect()
+    };
+    assert_eq!(rules("shop.example"), ["blocked", "route-backend/10-limit"]);
+    assert_eq!(rules("elsewhere"), ["blocked", "default-backend/10-moved"]);
+    assert_eq!(Fixture::shop().result("shop.example", "/").own_rules, []);
 }
 
 #[test]

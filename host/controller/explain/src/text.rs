@@ -33,6 +33,9 @@ impl fmt::Display for LineResult {
 impl fmt::Display for LineMatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}:{}  {}", self.file, self.line, self.text)?;
+        if self.text.is_empty() {
+            return writeln!(f, "  the line is empty");
+        }
         if let Some(section) = &self.section {
             writeln!(f, "  in        {section}")?;
         }
@@ -77,7 +80,8 @@ impl fmt::Display for RouteResult {
         writeln!(f, "{host}{} {}", trace.path, trace.summary)?;
         if let Some(entry) = &trace.entry {
             write!(f, "{entry}")?;
-            let by = trace.tried.last().map_or("", |lookup| lookup.by.description());
+            let by = trace.tried.last().map_or(MatchKind::Pattern, |lookup| lookup.by);
+            let by = by.description();
             let pattern = trace
                 .pattern
                 .as_ref()
@@ -96,6 +100,15 @@ impl fmt::Display for RouteResult {
         for note in &self.notes {
             writeln!(f, "\n{}: {}: {}", note.kind, note.object, note.message)?;
             note.hint.iter().try_for_each(|hint| writeln!(f, "  hint: {hint}"))?;
+        }
+        if !self.own_rules.is_empty() {
+            writeln!(
+                f,
+                "\nyour own rules could change this result, and the trace does not run them:"
+            )?;
+        }
+        for rule in &self.own_rules {
+            writeln!(f, "  template  {rule}")?;
         }
         Ok(())
     }

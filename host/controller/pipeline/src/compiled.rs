@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use haptic_config::{PipelineSettings, Reporting, TemplateSources};
 use haptic_http_sources::{FirstFetches, HttpSources};
-use haptic_model::ObjectRef;
+use haptic_model::{Finding, ObjectRef, Rendered};
 use haptic_plugin_host::PluginSet;
 use haptic_render::Memo;
 use haptic_store::{Object, Snapshot, Store};
@@ -26,6 +26,8 @@ pub struct CompiledConfig {
     pub settings: PipelineSettings,
     pub reporting: Arc<Reporting>,
     pub sources: TemplateSources,
+    /// The warnings without an object that templates gave in the load gate.
+    pub template_warnings: Vec<Finding>,
 }
 
 /// A shared handle to the active configuration. Readers hold one version for the duration of a task.
@@ -43,6 +45,27 @@ pub fn find(snapshot: &Snapshot, object: &ObjectRef) -> Option<Arc<Object>> {
         .objects_by_kind(&object.kind)
         .find(|candidate| candidate.reference() == object)
         .cloned()
+}
+
+// === impl CompiledConfig ===
+
+impl CompiledConfig {
+    /// Returns the warnings of the load gate as they are now. Each render repeats those of templates while their cause
+    /// remains.
+    pub fn current_warnings(&self, of_load_gate: &[Finding], newest: &Rendered) -> Vec<Finding> {
+        let mut warnings = general_findings(newest, &self.sources);
+        let lasting = of_load_gate
+            .iter()
+            .filter(|warning| !self.template_warnings.contains(warning));
+        warnings.extend(lasting.cloned());
+        warnings
+    }
+}
+
+/// Returns the findings of a render's templates that are about no object.
+pub(crate) fn general_findings(rendered: &Rendered, sources: &TemplateSources) -> Vec<Finding> {
+    let general = rendered.findings.iter().filter(|finding| finding.object.is_none());
+    sources.all_in_manifests(general.cloned().collect())
 }
 
 // === impl ActiveConfig ===

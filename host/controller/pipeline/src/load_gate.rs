@@ -19,7 +19,7 @@ use haptic_config::Candidate;
 use haptic_haproxy::engine;
 use haptic_http_sources::FirstFetches;
 use haptic_model::{
-    Finding, FindingCode, MinorVersion, Rendered, Severity,
+    Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity,
     traits::{Now, TemplateFilters as _},
 };
 use haptic_plugin_host::PluginSet;
@@ -30,7 +30,7 @@ use haptic_store::{Store, WatchedResource};
 use parking_lot::Mutex;
 
 use crate::{
-    compiled::{CompiledConfig, fingerprint},
+    compiled::{CompiledConfig, fingerprint, general_findings},
     config_check::{Cancellation, ConfigCheck},
     content_review::ContentReview,
     execute::{Output, Pipeline},
@@ -59,9 +59,8 @@ pub struct ConfigValidationRequest {
 /// A configuration that passed the load gate and is ready to become active.
 pub struct AcceptedConfig {
     pub compiled: CompiledConfig,
+    /// The warnings about the configuration. See [`CompiledConfig::current_warnings`].
     pub warnings: Vec<Finding>,
-    /// The warnings without an object that templates gave. Each later render repeats them while their cause remains.
-    pub template_warnings: Vec<Finding>,
     /// Units that HAProxy currently rejects.
     pub rejected: Vec<RejectedUnit>,
     /// Whether any backend has an enabled server from an object.
@@ -184,16 +183,12 @@ impl ValidatedConfig {
             settings: candidate.settings,
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),
+            template_warnings: general_findings(&strict_output.rendered, &candidate.sources),
         };
-        let general = strict_output
-            .rendered
-            .findings
-            .iter()
-            .filter(|finding| finding.object.is_none());
-        let template_warnings = located(general.cloned().collect());
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
-        // The objects' own statuses have their violations, of which there may be thousands.
-        warnings.retain(|finding| finding.rule.is_none() || finding.object.is_none());
+        // A finding about a watched object would outlast its cause. Every render reports it on that object.
+        let is_watched = |object: &ObjectRef| self.resources.iter().any(|resource| resource.is_kind(&object.kind));
+        warnings.retain(|finding| !finding.object.as_ref().is_some_and(is_watched));
         warnings.splice(0..0, losses);
         warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.
@@ -210,7 +205,6 @@ impl ValidatedConfig {
         Ok(AcceptedConfig {
             compiled,
             warnings,
-            template_warnings,
             rejected: strict_output.rejected,
             has_servers,
         })

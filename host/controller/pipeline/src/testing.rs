@@ -70,6 +70,7 @@ pub fn compile_candidate(candidate: &Candidate) -> CompiledConfig {
         settings: candidate.settings,
         reporting: candidate.reporting.clone(),
         sources: candidate.sources.clone(),
+        template_warnings: Vec::new(),
     }
 }
 

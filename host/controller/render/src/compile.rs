@@ -352,6 +352,10 @@ impl Names {
             .collect()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Template)> {
+        self.0.iter()
+    }
+
     pub(crate) fn templates(&self) -> impl Iterator<Item = &Template> {
         self.0.values()
     }

@@ -218,9 +218,9 @@ impl Renderer {
         value.as_str().map(str::to_owned)
     }
 
-    /// Finds the template and line that most likely produced a rendered line.
-    pub fn locate(&self, text: &str) -> Option<(Arc<str>, u32)> {
-        locate::locate(&self.compiled, text)
+    /// Returns each template with its name: that of a snippet, `haproxy.cfg`, or `@` and the path of a file.
+    pub fn templates(&self) -> impl Iterator<Item = (&Arc<str>, &Template)> {
+        self.compiled.names.iter()
     }
 
     /// Returns the display name of the template that an origin refers to.
@@ -231,16 +231,6 @@ impl Renderer {
     /// Returns an origin's template, followed by the snippets that it includes or imports.
     pub fn with_includes(&self, template: &str) -> Vec<Arc<str>> {
         locate::with_includes(&self.compiled, template)
-    }
-
-    /// Returns the lines of an origin's template whose literal text best matches a rendered line.
-    pub fn lines_like(&self, template: &str, text: &str) -> Vec<u32> {
-        locate::lines_like(&self.compiled, template, text)
-    }
-
-    /// Returns the lines of an origin's template that contain `needle`, such as a function call.
-    pub fn lines_with(&self, template: &str, needle: &str) -> Vec<u32> {
-        locate::lines_with(&self.compiled, template, needle)
     }
 }
 

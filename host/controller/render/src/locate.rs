@@ -20,12 +20,35 @@ const CONTEXT_LINES: usize = 8;
 /// The length of literal text that identifies a line, however much its expressions print.
 const DISTINCTIVE_BYTES: usize = 36;
 
+/// What a template line must share with a rendered line to be a candidate.
+#[derive(Clone, Copy)]
+enum Likeness {
+    MostText,
+    Keyword,
+}
+
+/// A part of a template line outside of its tags.
+struct Literal<'a> {
+    text: &'a str,
+    /// Whether it is in an `if` or `for` block that starts on this line.
+    is_optional: bool,
+}
+
 impl Renderer {
     /// Finds the template and template line that wrote line `line` (1-based) of a rendered file.
     ///
     /// Candidates are ranked by whether they are in the unit's or file's own template, then by the amount of matching
     /// literal text, then by matching neighbours. Templates of other files are never candidates.
     pub fn locate_line(&self, rendered: &Rendered, file: &str, line: u32) -> Option<(Arc<str>, u32)> {
+        self.best_line(rendered, file, line, Likeness::MostText)
+    }
+
+    /// Like [`Self::locate_line`], but also finds a template line whose expressions have printed most of the text.
+    pub fn guess_line(&self, rendered: &Rendered, file: &str, line: u32) -> Option<(Arc<str>, u32)> {
+        self.best_line(rendered, file, line, Likeness::Keyword)
+    }
+
+    fn best_line(&self, rendered: &Rendered, file: &str, line: u32, likeness: Likeness) -> Option<(Arc<str>, u32)> {
         let names = &self.compiled.names;
         let content = String::from_utf8_lossy(&rendered.files.get(file)?.content);
         let output: Vec<&str> = content.lines().map(str::trim).collect();
@@ -59,16 +82,27 @@ impl Renderer {
             let source: Vec<&str> = template.source.lines().map(str::trim).collect();
             for (position, candidate) in source.iter().enumerate() {
                 let covered = coverage(candidate, text);
-                if !is_enough(covered, text) {
+                if !likeness.is_reached(candidate, covered, text) {
                     continue;
                 }
                 let before = matching_lines(source[..position].iter().rev(), output[..index].iter().rev());
                 let after = matching_lines(source[position + 1..].iter(), output[index + 1..].iter());
-                candidates.push(((is_writer, covered, before + after), &template.name, position + 1));
+                candidates.push((
+                    (is_writer, covered, before + after),
+                    &template.name,
+                    position + 1,
+                    *candidate,
+                ));
             }
         }
         let best = candidates.into_iter().min_by_key(|(rank, ..)| Reverse(*rank));
-        let literal = best.map(|(_, name, line)| (Arc::clone(name), u32::try_from(line).unwrap_or(0)));
+        if best.is_some_and(|(.., source)| is_fragment(source, text))
+            && let Some(printing) = self.guess_line(rendered, file, line)
+        {
+            return Some(printing);
+        }
+
+        let literal = best.map(|(_, name, line, _)| (Arc::clone(name), u32::try_from(line).unwrap_or(0)));
         let is_of_other_unit = unit.is_some() && !writers.iter().any(|writer| writer.source.contains(SERVERS_CALL));
         if file != CONFIG_PATH || is_of_other_unit {
             return literal;
@@ -108,7 +142,7 @@ fn servers_call(compiled: &Compiled, before: &[&str], text: &str) -> Option<(Arc
 
 /// Counts the leading template lines that match the rendered lines one by one. Lines without literal text are skipped.
 fn matching_lines<'a>(source: impl Iterator<Item = &'a &'a str>, output: impl Iterator<Item = &'a &'a str>) -> usize {
-    let source = source.filter(|line| literals(line).any(|literal| !literal.trim().is_empty()));
+    let source = source.filter(|line| literals(line).any(|literal| !literal.text.trim().is_empty()));
     let pairs = source.zip(output.filter(|line| !line.is_empty())).take(CONTEXT_LINES);
     pairs
         .take_while(|(source, output)| coverage(source, output) > 0)
@@ -144,7 +178,9 @@ pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)>
     for template in compiled.names.templates() {
         for (index, line) in template.source.lines().enumerate() {
             let covered = coverage(line.trim(), text);
-            if is_enough(covered, text) && best.as_ref().is_none_or(|(most, ..)| covered > *most) {
+            if Likeness::MostText.is_reached(line, covered, text)
+                && best.as_ref().is_none_or(|(most, ..)| covered > *most)
+            {
                 best = Some((covered, template.name.clone(), u32::try_from(index + 1).unwrap_or(0)));
             }
         }
@@ -152,78 +188,67 @@ pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)>
     best.map(|(_, name, line)| (name, line))
 }
 
-/// Returns the lines of template `name` whose literal text covers the most of `text`, and enough of it.
-pub(crate) fn lines_like(compiled: &Compiled, name: &str, text: &str) -> Vec<u32> {
-    let text = &host_names::as_written(text.trim());
-    let mut best = (0, Vec::new());
-    for (line, source) in template_lines(compiled, name) {
-        let covered = coverage(source.trim(), text);
-        if covered == 0 || !is_enough(covered, text) || covered < best.0 {
-            continue;
+impl Likeness {
+    /// Returns whether a template line that covers this many bytes of `text` may have written it.
+    fn is_reached(self, line: &str, covered: usize, text: &str) -> bool {
+        match self {
+            Self::MostText => covered * 2 >= text.len() || covered >= DISTINCTIVE_BYTES,
+            Self::Keyword => covered > 0 && has_keyword(line, text),
         }
-        if covered > best.0 {
-            best = (covered, Vec::new());
-        }
-        best.1.push(line);
     }
-    best.1
 }
 
-/// Returns the lines of template `name` that contain `needle`.
-pub(crate) fn lines_with(compiled: &Compiled, name: &str, needle: &str) -> Vec<u32> {
-    template_lines(compiled, name)
-        .filter(|(_, source)| source.contains(needle))
-        .map(|(line, _)| line)
-        .collect()
+fn has_keyword(line: &str, text: &str) -> bool {
+    let first = literals(line).find(|literal| !literal.text.is_empty());
+    first.is_some_and(|first| first_word(first.text) == first_word(text))
 }
 
-fn template_lines<'a>(compiled: &'a Compiled, name: &str) -> impl Iterator<Item = (u32, &'a str)> {
-    (1..).zip(
-        compiled
-            .names
-            .template(name)
-            .into_iter()
-            .flat_map(|template| template.source.lines()),
-    )
+/// Returns whether a template line only defines a part of `text`, such as a condition, for another line to print.
+fn is_fragment(line: &str, text: &str) -> bool {
+    line.starts_with("{%") && !has_keyword(line, text)
 }
 
-/// Returns whether a template line that covers this many bytes of `text` is likely to have written it.
-fn is_enough(covered: usize, text: &str) -> bool {
-    covered * 2 >= text.len() || covered >= DISTINCTIVE_BYTES
+fn first_word(text: &str) -> Option<&str> {
+    text.split_whitespace().next()
 }
 
-/// Returns how many bytes of `text` match the line's literal parts in order, or 0 if a part is missing.
+/// Returns how many bytes of `text` match the line's literal parts in order, or 0 if a required part is missing.
 fn coverage(line: &str, text: &str) -> usize {
     let mut covered = 0;
     let mut rest = text;
     for (index, literal) in literals(line).enumerate() {
-        if literal.is_empty() {
+        if literal.text.is_empty() {
             continue;
         }
-        let Some(position) = rest.find(literal) else { return 0 };
-        if index == 0 && position != 0 {
-            return 0;
-        }
-        covered += literal.len();
-        rest = &rest[position + literal.len()..];
+        let position = match rest.find(literal.text) {
+            Some(position) if index > 0 || position == 0 => position,
+            None if literal.is_optional => continue,
+            _ => return 0,
+        };
+        covered += literal.text.len();
+        rest = &rest[position + literal.text.len()..];
     }
     covered
 }
 
-fn literals(line: &str) -> impl Iterator<Item = &str> {
+fn literals(line: &str) -> impl Iterator<Item = Literal<'_>> {
     let mut rest = Some(line);
+    let mut open_blocks = 0_usize;
     std::iter::from_fn(move || {
         let current = rest?;
+        let is_optional = open_blocks > 0;
         let open = ["{{", "{%", "{#"].iter().filter_map(|open| current.find(open)).min();
-        let Some(open) = open else {
-            rest = None;
-            return Some(current);
-        };
-        let close = ["}}", "%}", "#}"]
-            .iter()
-            .filter_map(|close| current[open..].find(close))
-            .min();
-        rest = close.map(|close| &current[open + close + 2..]);
-        Some(&current[..open])
+        let (text, tag) = current.split_at(open.unwrap_or(current.len()));
+
+        let statement = tag.strip_prefix("{%").unwrap_or_default();
+        match first_word(statement.trim_start_matches(['-', '+'])) {
+            Some("if" | "for") => open_blocks += 1,
+            Some("endif" | "endfor") => open_blocks = open_blocks.saturating_sub(1),
+            _ => {}
+        }
+
+        let close = ["}}", "%}", "#}"].iter().filter_map(|close| tag.find(close)).min();
+        rest = close.map(|close| &tag[close + 2..]);
+        Some(Literal { text, is_optional })
     })
 }

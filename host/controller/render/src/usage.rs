@@ -30,8 +30,41 @@ pub struct Usage<'a> {
     pub computed_snippets: BTreeSet<&'a str>,
 }
 
+/// A call of a function or macro in a template.
+pub struct Call<'a> {
+    /// 1-based.
+    pub line: u32,
+    /// The string with which the first argument starts, if it does.
+    pub name: Option<&'a str>,
+    /// All strings in the arguments.
+    pub strings: Vec<&'a str>,
+}
+
 /// The names that each open block binds, outermost first.
 type Scopes<'a> = Vec<Vec<&'a str>>;
+
+/// Returns the calls of `function` in a template.
+pub fn calls<'a>(source: &'a str, function: &str) -> Vec<Call<'a>> {
+    let mut calls = Vec::new();
+    for tag in tags(source).iter().filter(|tag| tag.keyword != "macro") {
+        for (index, token) in tag.tokens.iter().enumerate() {
+            if token.code() != function || tag.code(index + 1) != "(" {
+                continue;
+            }
+
+            let arguments = tag.tokens[index + 2..].iter();
+            let strings = arguments
+                .take_while(|argument| argument.depth > token.depth)
+                .filter(|argument| argument.kind == TokenKind::String);
+            calls.push(Call {
+                line: u32::try_from(source[..token.end].lines().count()).unwrap_or(0),
+                name: tag.string(index + 2),
+                strings: strings.map(|string| string.text).collect(),
+            });
+        }
+    }
+    calls
+}
 
 // === impl Usage ===
 

@@ -7,7 +7,7 @@ use std::{future::Future, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, CheckTotals, Conflict, Serving};
-pub use haptic_agent_api::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
+pub use haptic_agent_api::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates, TrafficReport};
 use haptic_model::{Digest, ModuleCode, Plan};
 use thiserror::Error;
 
@@ -40,8 +40,8 @@ pub trait Agent: Send + Sync {
     /// Returns the decisions of the pod's checks.
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>>;
 
-    /// Returns the figures of those backends that the worker has, or `None` if the agent is too old to report them.
-    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>>;
+    /// Returns the figures of these backends, and of those with failing servers.
+    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<TrafficReport, AgentError>>;
 }
 
 /// A factory that creates the client for an agent endpoint.

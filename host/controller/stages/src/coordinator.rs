@@ -2,7 +2,11 @@
 //! that arrive during a run coalesce into one more run, which sees the latest input. The changes of a namespace that
 //! exceeds its budget are prepared on a second thread, and trigger a run of their own.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_pipeline::{
@@ -12,6 +16,7 @@ use haptic_pipeline::{
     execute::{Phase, PipelineError},
     quarantine::Quarantine,
 };
+use haptic_store::Snapshot;
 use parking_lot::Mutex;
 use tokio::{
     task::{JoinError, JoinSet},
@@ -22,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     bus::{EventBus, Subscription},
     events::{Cause, Correlation, Event, EventKind, Render, Trigger},
-    pod::Pod,
+    pod::{Pod, PodReport},
 };
 
 /// Maximum number of renders tracked until their deployment completes. Older ones have been superseded.
@@ -40,12 +45,20 @@ pub struct Coordinator {
     seq: u64,
     /// The lowest HAProxy version of the fleet.
     haproxy: MinorVersion,
-    /// The sequence number and trigger time of each render whose deployment has not completed.
-    in_flight: VecDeque<(u64, Instant)>,
+    /// The sequence number and trigger of each render whose deployment has not completed.
+    in_flight: VecDeque<(u64, Trigger)>,
+    /// The inputs of the last run, unless it has failed.
+    last_inputs: Option<RenderInputs>,
     deferrals: Arc<Mutex<Deferrals>>,
     /// The background render of a deferred namespace, and the trigger to publish when it completes.
     preparing: JoinSet<Preparation>,
     when_prepared: Option<Trigger>,
+}
+
+/// What a render was made from. Only snapshots of the same configuration's store can be compared.
+struct RenderInputs {
+    compiled: Weak<CompiledConfig>,
+    snapshot: Arc<Snapshot>,
 }
 
 /// The inputs of one run of the pipeline.
@@ -57,6 +70,8 @@ struct Run {
     haproxy: MinorVersion,
     correlation: Correlation,
     trigger: Trigger,
+    /// The snapshot of the previous render.
+    earlier: Option<Arc<Snapshot>>,
 }
 
 // === impl Coordinator ===
@@ -90,6 +105,7 @@ impl Coordinator {
             seq: 0,
             haproxy,
             in_flight: VecDeque::new(),
+            last_inputs: None,
             deferrals: Arc::new(Mutex::new(Deferrals::new(NAMESPACE_BUDGET))),
             preparing: JoinSet::new(),
             when_prepared: None,
@@ -133,8 +149,10 @@ impl Coordinator {
                     self.deferred = Some((correlation, trigger));
                 }
                 Some(Event::DeploymentCompleted {
-                    correlation, render, ..
-                }) => self.complete(correlation, render),
+                    correlation,
+                    render,
+                    reports,
+                }) => self.complete(correlation, render, reports),
                 Some(_) => {}
             }
         }
@@ -182,7 +200,10 @@ impl Coordinator {
     async fn reconcile(&mut self, correlation: Correlation, trigger: Trigger) {
         self.bus.publish(Event::ReconciliationStarted { correlation });
         self.seq += 1;
-        let render = self.execute(correlation, trigger.clone());
+        let run = self.next_run(correlation, trigger.clone());
+        let compiled = Arc::downgrade(&run.compiled);
+        let deferrals = self.deferrals.clone();
+        let render = move || run.execute(&mut deferrals.lock());
         match tokio::task::spawn_blocking(render)
             .await
             .unwrap_or_else(|error| Err(panicked(&error)))
@@ -191,7 +212,9 @@ impl Coordinator {
                 if self.in_flight.len() == MAX_IN_FLIGHT {
                     self.in_flight.pop_front();
                 }
-                self.in_flight.push_back((render.seq, trigger.since));
+                self.in_flight.push_back((render.seq, render.trigger.clone()));
+                let snapshot = render.snapshot.clone();
+                self.last_inputs = Some(RenderInputs { compiled, snapshot });
                 self.bus.publish(Event::TemplateRendered {
                     correlation,
                     render: Arc::new(render),
@@ -207,25 +230,20 @@ impl Coordinator {
         }
     }
 
-    fn execute(
-        &self,
-        correlation: Correlation,
-        trigger: Trigger,
-    ) -> impl FnOnce() -> Result<Render, PipelineError> + Send + use<> {
+    fn next_run(&mut self, correlation: Correlation, trigger: Trigger) -> Run {
         let compiled = self.compiled.get();
-        let quarantine = self.quarantine.clone();
-        let clock = self.clock.clone();
-        let run = Run {
+        let last_inputs = self.last_inputs.take();
+        let comparable = last_inputs.filter(|inputs| inputs.compiled.ptr_eq(&Arc::downgrade(&compiled)));
+        Run {
             compiled,
-            quarantine,
-            clock,
+            quarantine: self.quarantine.clone(),
+            clock: self.clock.clone(),
             seq: self.seq,
             haproxy: self.haproxy,
             correlation,
             trigger,
-        };
-        let deferrals = self.deferrals.clone();
-        move || run.execute(&mut deferrals.lock())
+            earlier: comparable.map(|inputs| inputs.snapshot),
+        }
     }
 
     fn update_version(&mut self, pods: &[Pod]) {
@@ -234,21 +252,23 @@ impl Coordinator {
         }
     }
 
-    fn complete(&mut self, correlation: Correlation, render: Arc<Render>) {
+    fn complete(&mut self, correlation: Correlation, render: Arc<Render>, reports: Arc<[PodReport]>) {
         // Earlier renders were superseded, and this one includes their changes.
-        let mut since = None;
-        while let Some((seq, triggered_at)) = self.in_flight.front().copied()
-            && seq <= render.seq
-        {
-            since = Some(since.map_or(triggered_at, |earlier: Instant| earlier.min(triggered_at)));
-            self.in_flight.pop_front();
-        }
+        let completed = self.in_flight.partition_point(|(seq, _)| *seq <= render.seq);
+        let triggers = self.in_flight.drain(..completed).map(|(_, trigger)| trigger);
+        let merged = triggers.reduce(|older, mut newer| {
+            newer.absorb(older);
+            newer
+        });
+
         // `None` means a retry or a pod that joined later. That reconciliation has already completed.
-        if let Some(since) = since {
+        if let Some(trigger) = merged {
             self.bus.publish(Event::ReconciliationCompleted {
                 correlation,
-                duration: since.elapsed(),
+                duration: trigger.since.elapsed(),
                 render,
+                trigger,
+                reports,
             });
         }
     }
@@ -272,6 +292,7 @@ pub fn render_once(
         haproxy,
         correlation,
         trigger,
+        earlier: None,
     };
     // A first render defers nothing.
     move || run.execute(&mut Deferrals::new(Duration::MAX))
@@ -289,6 +310,7 @@ impl Run {
             haproxy,
             correlation,
             mut trigger,
+            earlier,
         } = self;
         // The span attaches the correlation ID to the logs of templates and plugins.
         let _span = tracing::info_span!("render", %correlation).entered();
@@ -322,6 +344,9 @@ impl Run {
         // An interrupted attempt must release nothing, because a deferred namespace still has its rejected objects.
         quarantine.release_changed(&snapshot);
         trigger.replace_deferred(|namespace| deferrals.contains(namespace));
+        if let Some(earlier) = earlier {
+            trigger.replace_objects(&earlier, &snapshot);
+        }
         let located = |findings| compiled.sources.all_in_manifests(findings);
         let mut output = result.map_err(|error| PipelineError {
             findings: located(error.findings),

@@ -3,11 +3,16 @@
 //! Events are cheap to clone: large payloads are behind an `Arc` that all subscribers share. Two events with the same
 //! kind and key coalesce in a mailbox, and [`Event::absorb`] defines what the newer one inherits.
 
-use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
 use haptic_admission::scope;
 use haptic_config::Pacing;
-use haptic_model::{Finding, MinorVersion, ObjectRef, PlanId, Reason};
+use haptic_model::{Finding, MinorVersion, Mode, ObjectRef, PlanId, Reason};
 use haptic_pipeline::{
     execute::{Output, PipelineError},
     load_gate::{ConfigValidationRequest, ConfigValidator},
@@ -110,7 +115,13 @@ events! {
     ReconciliationStarted {},
     TemplateRendered { render: Arc<Render> },
     ReconciliationFailed { error: Arc<PipelineError>, trigger: Trigger },
-    ReconciliationCompleted { duration: Duration, render: Arc<Render> },
+    ReconciliationCompleted {
+        duration: Duration,
+        render: Arc<Render>,
+        /// The causes of the render, and of the earlier ones that it has superseded.
+        trigger: Trigger,
+        reports: Arc<[PodReport]>,
+    },
     HAProxyPodsDiscovered { pods: Arc<[Pod]> },
     DeploymentScheduled { render: Arc<Render>, pods: Arc<[Pod]> },
     DeploymentStarted { plan: PlanId, pods: usize },
@@ -237,8 +248,8 @@ impl Event {
         }
     }
 
-    /// Merges in `older`, which this event replaces in a mailbox. Keeps its causes and its reports about other pods,
-    /// each of which names its own plan.
+    /// Merges in `older`, which this event replaces in a mailbox. Keeps its causes, what it has changed on
+    /// a pod, and its reports about other pods, each of which names its own plan.
     pub fn absorb(&mut self, older: Self) {
         match (self, older) {
             (Self::ResourceIndexUpdated { change, .. }, Self::ResourceIndexUpdated { change: older, .. }) => {
@@ -251,10 +262,13 @@ impl Event {
             (Self::DeploymentCompleted { reports, .. }, Self::DeploymentCompleted { reports: older, .. }) => {
                 let not_superseded = |report: &&PodReport| reports.iter().all(|newer| newer.pod != report.pod);
                 let mut all: Vec<_> = older.iter().filter(not_superseded).cloned().collect();
-                if !all.is_empty() {
-                    all.extend(reports.iter().cloned());
-                    *reports = all.into();
+                for mut report in reports.iter().cloned() {
+                    if let Some(earlier) = older.iter().find(|earlier| earlier.pod == report.pod) {
+                        report.absorb(earlier);
+                    }
+                    all.push(report);
                 }
+                *reports = all.into();
             }
             _ => {}
         }
@@ -282,6 +296,35 @@ impl ResourceChange {
             total: 1,
             since,
         }
+    }
+
+    /// Returns the difference of a resource between two snapshots, if there is one.
+    fn between(resource: &Arc<str>, earlier: &Snapshot, now: &Snapshot, since: Instant) -> Option<Self> {
+        let mut changes = BTreeMap::new();
+        for object in earlier.changed_objects(now, resource) {
+            changes.insert(object.reference().clone(), Change::Removed);
+        }
+        for object in now.changed_objects(earlier, resource) {
+            let change = changes.entry(object.reference().clone());
+            change
+                .and_modify(|change| *change = Change::Changed)
+                .or_insert(Change::Added);
+        }
+        if changes.is_empty() {
+            return None;
+        }
+
+        let total = changes.len();
+        let listed = changes.into_iter().take(MAX_LISTED_OBJECTS);
+        Some(Self {
+            resource: resource.clone(),
+            initial_sync: false,
+            objects: listed
+                .map(|(object, change)| ChangedObject { object, change })
+                .collect(),
+            total,
+            since,
+        })
     }
 
     pub fn absorb(&mut self, mut older: Self) {
@@ -327,7 +370,25 @@ impl Trigger {
             .extend(namespaces.into_iter().map(|namespace| Cause::Deferred { namespace }));
     }
 
-    fn absorb(&mut self, older: Self) {
+    /// Replaces the listed objects with those that differ between two renders. The store is ahead of its events, so a
+    /// render can have changes whose trigger arrives later. That trigger is then left without a cause.
+    pub fn replace_objects(&mut self, earlier: &Snapshot, now: &Snapshot) {
+        self.causes.retain(|cause| !matches!(cause, Cause::Resource(_)));
+
+        let changes = now.changes_since(earlier);
+        let by_resource = changes
+            .by_resource()
+            .filter_map(|(resource, _)| ResourceChange::between(resource, earlier, now, self.since));
+        let causes: Vec<_> = by_resource.map(Cause::Resource).collect();
+        self.causes.splice(..0, causes);
+    }
+
+    /// Returns whether the reconciliation has only repeated an earlier one, and so has changed no pod.
+    pub fn is_repetition(&self, reports: &[PodReport]) -> bool {
+        self.causes.is_empty() && reports.iter().all(|report| report.mode == Some(Mode::Noop))
+    }
+
+    pub(crate) fn absorb(&mut self, older: Self) {
         self.since = self.since.min(older.since);
         self.unlisted += older.unlisted;
         let newer = std::mem::replace(&mut self.causes, older.causes);
@@ -354,6 +415,9 @@ impl Trigger {
 
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.causes.is_empty() {
+            return f.write_str("no new change");
+        }
         for (index, cause) in self.causes.iter().enumerate() {
             if index > 0 {
                 f.write_str(", ")?;

@@ -96,6 +96,22 @@ impl fmt::Display for Endpoint {
 // === impl PodReport ===
 
 impl PodReport {
+    /// Takes over what an earlier deployment has done to the pod, if that was more. A no-op must not hide a reload.
+    pub(crate) fn absorb(&mut self, earlier: &Self) {
+        let have_succeeded = self.outcome == PodOutcome::Serving && earlier.outcome == PodOutcome::Serving;
+        if !have_succeeded {
+            return;
+        }
+
+        self.ops_run += earlier.ops_run;
+        self.apply += earlier.apply;
+        if earlier.mode > self.mode {
+            self.mode = earlier.mode;
+            self.verdict = earlier.verdict;
+            self.reasons.clone_from(&earlier.reasons);
+        }
+    }
+
     /// Returns HAProxy's output if it failed to load the render, unless a busy port was the cause.
     pub fn load_error(&self) -> Option<&str> {
         self.error

@@ -41,9 +41,8 @@ pub struct ActiveGeneration {
     /// `metadata.generation` of the configuration object.
     pub generation: i64,
     pub inputs: ConfigInputs,
+    /// The warnings of the load gate. The findings of later renders replace those that templates gave.
     pub warnings: Arc<[Finding]>,
-    /// Those of `warnings` that templates gave. The findings of later renders replace them.
-    pub template_warnings: Arc<[Finding]>,
 }
 
 /// A rejected configuration.

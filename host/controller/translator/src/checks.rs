@@ -16,11 +16,12 @@ use route_model::Check;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, find_problem, issuers};
+use self::settings::{ProviderUrl, Secret};
 use crate::{
     alternatives::{Notation, satisfy},
     annotations::defaults::DEFAULT_OPTIONS,
+    dependencies::{self, Dependency, Dependent, Purpose},
     ingress::references::References,
     options::Options,
 };
@@ -58,6 +59,8 @@ pub(crate) struct DeclaredCheck {
     pub(crate) callback: Option<String>,
     /// The domain whose hosts share the sessions of a login.
     pub(crate) cookie_domain: Option<String>,
+    /// The Services of its identity providers, or of its firewall.
+    pub(crate) services: Vec<Dependency>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -145,6 +148,11 @@ pub(crate) fn declare(
             let secrets = used_secrets(translation, &check, &pending.secrets)?;
             report_failure(translation, tenant, &secrets, message);
         }
+        let mut services = Vec::new();
+        for ProviderUrl { option, url } in &pending.providers {
+            let dependency = Dependency::from_url(translation, Purpose::IdentityProvider, url)?;
+            services.extend(dependency.map(|dependency| dependency.named_by(option)));
+        }
         let settings::PendingCheck {
             stage,
             limit,
@@ -158,6 +166,7 @@ pub(crate) fn declare(
             limit,
             callback,
             cookie_domain,
+            services,
         }));
     }
     if let Some(application) = &options.firewall {
@@ -173,6 +182,7 @@ pub(crate) fn declare_defaults(translation: &mut Translation, _: serde_json::Val
     satisfy::report(translation, &options, Notation::Annotations);
     if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {
         DEFAULTS.emit(translation, (), &checks);
+        dependencies::publish(translation, &Dependent::Defaults, dependencies(&checks));
     }
     Ok(())
 }
@@ -184,6 +194,10 @@ pub(crate) fn read_default_checks(
     let found = DEFAULTS.first(translation, ())?;
     let problem = "a check of the setting default_annotations cannot be enforced; see the configuration's findings";
     Ok(found.ok_or(problem.to_owned()))
+}
+
+pub(crate) fn dependencies(checks: &[DeclaredCheck]) -> impl Iterator<Item = Dependency> {
+    checks.iter().flat_map(|declared| declared.services.iter().cloned())
 }
 
 pub(crate) fn to_model_checks(checks: &[DeclaredCheck]) -> Vec<Check> {

@@ -1,6 +1,6 @@
 //! Closes a route whose access control cannot be enforced, so that its requests get 403 and reach no other route.
 
-use route_model::{CLOSED_BACKEND, Match, pattern, text};
+use route_model::{CLOSED_BACKEND, Match, Target, pattern, text};
 
 use crate::translation::Translation;
 
@@ -17,9 +17,11 @@ pub(crate) enum ClosedRequests<'a> {
         host: &'a str,
         matching: &'a Match,
         normalize_paths: bool,
+        /// The name of the route in the access log. Only the request engine can read one.
+        route: Option<&'a str>,
     },
     /// Those for the default backend of an Ingress.
-    DefaultBackend { host: &'a str },
+    DefaultBackend { host: &'a str, route: Option<&'a str> },
     /// Those below the literal start of a path or a pattern.
     Prefix { host: &'a str, path: &'a str },
     /// Those on a listener of a Gateway.
@@ -45,6 +47,7 @@ pub(crate) fn close_route(translation: &mut Translation, namespace: &str, reques
             host,
             matching,
             normalize_paths,
+            route,
         } => {
             let lookup = if normalize_paths {
                 matching.lookup().normalized()
@@ -52,11 +55,11 @@ pub(crate) fn close_route(translation: &mut Translation, namespace: &str, reques
                 matching.lookup()
             };
             for (map, key) in lookup.keys() {
-                translation.guard_entry(map, &[host, &key].concat(), CLOSED_BACKEND);
+                translation.guard_entry(map, &[host, &key].concat(), &closed_target(route));
             }
         }
-        ClosedRequests::DefaultBackend { host } => {
-            translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
+        ClosedRequests::DefaultBackend { host, route } => {
+            translation.guard_entry("host-default.map", or_any(host), &closed_target(route));
         }
         ClosedRequests::Prefix { host, path } => close_scope(translation, namespace, &host_scope(host, path)),
         ClosedRequests::Listener(listener) => close_scope(translation, namespace, &listener_scope(listener)),
@@ -90,6 +93,13 @@ pub(crate) fn listener_scope(listener: &str) -> String {
 fn close_scope(translation: &mut Translation, namespace: &str, scope: &str) {
     translation.guard_entry(CLOSED_PATHS_MAP, &closed_path_key(namespace, scope), "true");
     translation.guard_entry(CLOSED_NAMESPACES_MAP, namespace, "true");
+}
+
+fn closed_target(route: Option<&str>) -> String {
+    match route {
+        Some(route) => Target::new(CLOSED_BACKEND).encode(route),
+        None => CLOSED_BACKEND.to_owned(),
+    }
 }
 
 fn or_any(host: &str) -> &str {
@@ -127,11 +137,12 @@ mod tests {
             host: "a.test",
             matching: &matching,
             normalize_paths: true,
+            route: Some("shop/web"),
         });
-        assert_eq!(closed, ["path-exact.map a.test/admin haptic-closed"]);
+        assert_eq!(closed, ["path-exact.map a.test/admin haptic-closed|shop/web"]);
 
         assert_eq!(
-            entries(ClosedRequests::DefaultBackend { host: "" }),
+            entries(ClosedRequests::DefaultBackend { host: "", route: None }),
             ["host-default.map * haptic-closed"]
         );
     }

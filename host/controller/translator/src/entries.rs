@@ -16,6 +16,9 @@ pub(crate) use self::groups::{EntryGroup, declare_entries, overflow};
 /// The set of the listeners that have routes with wildcard hosts, by map and listener.
 pub(crate) const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
 
+/// Not empty if a route has no access log.
+const UNLOGGED_ROUTES: Collection<(String,), bool> = Collection::new("_unlogged-routes");
+
 pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
 
 #[derive(Deserialize)]
@@ -164,6 +167,9 @@ impl Encoder {
             .filter(|_| route.hosts.iter().any(|host| host.starts_with("*.")))
         {
             WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
+        }
+        if route.targets.iter().any(|target| target.policy.silent) {
+            UNLOGGED_ROUTES.insert(translation, (&route.name,));
         }
         let facts = crate::listed::entries(&facts, &entries);
         let mut groups = groups::group_entries(entries, route.yields);

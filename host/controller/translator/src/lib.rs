@@ -8,6 +8,7 @@ mod annotations;
 mod backends;
 mod checks;
 mod closing;
+mod dependencies;
 mod destinations;
 mod entries;
 mod gateway;

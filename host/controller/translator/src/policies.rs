@@ -33,6 +33,7 @@ use crate::{
     alternatives::{Notation, satisfy},
     annotations::{self, AnnotationSettings, Origin, fields, invalid::is_edit},
     checks::{self, CheckFamily, CheckOwner},
+    dependencies::{self, Dependent},
     ingress::references::{References, ResolvedReferences},
     options::{OptionMap, Options},
 };
@@ -188,6 +189,8 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
 
     let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, name));
     parsed.resolved = resolved?;
+    let dependent = Dependent::object("RoutePolicy", namespace, name);
+    dependencies::publish(translation, &dependent, parsed.resolved.dependencies());
     parsed.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
     if !parsed.is_closed {
         satisfy::report(translation, &parsed.options, Notation::Policy);

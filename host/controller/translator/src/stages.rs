@@ -14,8 +14,8 @@ use self::step::{
     },
     Run::{Gateway, Ingress, Item, Template},
     Source::{
-        AnnotatedIngresses, ClaimedPorts, Classes, Gateways, Ingresses, IngressesIn, Keys, Objects, OwnServices,
-        RoutesIn, SuspectBackends, Values,
+        AnnotatedIngresses, ClaimedPorts, Classes, Gateways, Ingresses, IngressesIn, Keys, Objects, ObjectsIn,
+        OwnServices, SuspectBackends, Values,
     },
     Step, each, once,
 };
@@ -24,7 +24,7 @@ use crate::{
     address_lists::config_maps,
     annotations::defaults,
     backends::declaration as backends,
-    checks,
+    checks, dependencies,
     gateway::{
         claims, class, listeners, policies as tls_policies, ports,
         route::{self, neighbours},
@@ -175,11 +175,11 @@ const STAGES: &[Stage] = &[
     ]),
     stage(GATEWAY, "units/68-gateway-backend-problems", &[
         each("_gateway-backend-problem", SuspectBackends, Template),
-        each("_gateway-route-problem", RoutesIn("_gateway-route-problems"), Template),
+        each("_gateway-route-problem", ObjectsIn("_gateway-route-problems"), Template),
     ]),
     stage(GATEWAY, "units/68-gateway-patterns", &[
         each("_gateway-neighbours", Keys(neighbours::COMPARED_ROUTES), Gateway(neighbours::compare)),
-        each("_gateway-patterns", RoutesIn(neighbours::REPORTED_ROUTES.name()), Gateway(neighbours::report)),
+        each("_gateway-patterns", ObjectsIn(neighbours::REPORTED_ROUTES.name()), Gateway(neighbours::report)),
     ]),
     // The maps of shared hosts sort after those of the routes, so that a host is added after its routes and deleted before them.
     stage(GATEWAY, "units/68-gateway-shared-hosts", &[
@@ -188,8 +188,13 @@ const STAGES: &[Stage] = &[
         each("_gateway-holder", Keys(sharing::claims::ROUTE_CLAIMS.name()), Gateway(sharing::holders::assign_host)).when(&[SharedGateways]),
         each("_gateway-ingress-hosts", Ingresses, Gateway(sharing::holders::ingress_entries)).when(&[SharedGateways]),
         each("_gateway-route-hosts", Objects(HTTP_ROUTES), Gateway(sharing::holders::route_entries)).when(&[SharedGateways]),
-        each("_gateway-moved-paths", RoutesIn(sharing::moving::MOVING_ROUTES.name()), Gateway(sharing::moving::declare)).when(&[SharedGateways]),
+        each("_gateway-moved-paths", ObjectsIn(sharing::moving::MOVING_ROUTES.name()), Gateway(sharing::moving::declare)).when(&[SharedGateways]),
         once(sharing::report_settings).when(&[SharedGateways]),
+    ]),
+    stage(INGRESS, "units/69-haptic-dependencies", &[
+        each("_dependency-service", Keys(dependencies::USES.name()), Item(dependencies::check_service)),
+        each("_dependency-outage", Keys(dependencies::OUTAGES.name()), Item(dependencies::notify_dependents)),
+        each("_dependency-findings", ObjectsIn(dependencies::FAILING.name()), Item(dependencies::report)),
     ]),
     stage(INGRESS, "units/69-haptic-isolation", &[
         once(isolation::check_values),

@@ -2,14 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use haptic_explain::{RouteList, RouteState};
+use haptic_explain::RouteList;
 use haptic_model::{CONFIG_PATH, Finding, FindingCode, Rendered};
 
 pub(super) fn count_closed(list: &RouteList) -> usize {
-    list.search("")
-        .iter()
-        .filter(|route| route.state == RouteState::Closed)
-        .count()
+    list.routes().filter(|route| route.is_closed()).count()
 }
 
 /// Reports the routes whose backend the configuration lacks. HAProxy finds a backend by its name only for a request.
@@ -25,7 +22,7 @@ pub(super) fn without_backend(list: &RouteList, rendered: &Rendered) -> Vec<Find
     };
     let declared: BTreeSet<_> = config.lines().filter_map(name_in).collect();
     let mut findings = BTreeSet::new();
-    for route in list.search("") {
+    for route in list.routes() {
         for name in route
             .targets
             .iter()

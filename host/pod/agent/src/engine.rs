@@ -320,7 +320,7 @@ impl AgentTask {
                 verify,
                 reply,
             } => {
-                let audit = if verify { self.verify().await? } else { None };
+                let audit = if verify { self.verify().await } else { None };
                 self.repair_if_unknown();
                 let _ = reply.send(AgentState {
                     audit,
@@ -511,10 +511,15 @@ impl AgentTask {
         Ok(())
     }
 
-    fn save(&mut self) -> Result<(), AgentError> {
-        self.record_file.write(&mut self.record)?;
+    /// Stores the record, and returns whether that has succeeded. A full disk must not stop a restart, a reload or a
+    /// restore. Until the next write, a recovery starts from the older record, so its backups must stay.
+    fn save(&mut self) -> bool {
         self.publish_state();
-        Ok(())
+        let written = self.record_file.write(&mut self.record);
+        if let Err(error) = &written {
+            warn!(error = %ErrorChain(error), "failed to record the agent's state; no change is applied until that works");
+        }
+        written.is_ok()
     }
 
     /// Publishes the current state to readers that must not block on a reload.

@@ -19,7 +19,9 @@ use haptic_util::ErrorChain;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::{Agent, AgentError, ApplyRejection, MAX_PLAN_BYTES, PlanStored, Readiness, serve::healthz};
+use crate::{
+    Agent, AgentError, ApplyRejection, MAX_PLAN_BYTES, PlanStored, Readiness, serve::healthz, traffic::TrafficError,
+};
 
 /// Timeout for reading a request body.
 const BODY_TIMEOUT: Duration = Duration::from_mins(1);
@@ -184,6 +186,7 @@ async fn backends(State(agent): State<Agent>, CompleteBody(body): CompleteBody) 
     };
     match agent.traffic.read(worker.pid, names).await {
         Ok(figures) => Json(figures).into_response(),
+        Err(error @ TrafficError::WorkerUnresponsive) => failure(StatusCode::GATEWAY_TIMEOUT, error.to_string()),
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
     }
 }

@@ -21,7 +21,7 @@ use crate::{
     metrics::traffic::{MAX_ROUTES, Traffic},
 };
 
-pub(crate) use traffic::RouteTable;
+pub(crate) use traffic::{RequestOutcome, RouteTable};
 
 /// Histogram buckets in seconds, from a file rename to a slow reload.
 const DURATION_BUCKETS: [f64; 13] = [

@@ -7,6 +7,7 @@
 
 mod log_file;
 mod messages;
+mod notes;
 mod records;
 mod spans;
 

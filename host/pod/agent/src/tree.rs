@@ -298,9 +298,16 @@ impl Tree {
             .map(|(number, file)| (self.staged(number), file.mode(), file.content.clone()))
             .collect();
         move || {
-            files
+            let written = files
                 .iter()
-                .try_for_each(|(path, mode, content)| write_file(path, *mode, content))
+                .try_for_each(|(path, mode, content)| write_file(path, *mode, content));
+            if written.is_err() {
+                // Leftovers would keep a full disk full.
+                for (path, ..) in &files {
+                    let _ = fs::remove_file(path);
+                }
+            }
+            written
         }
     }
 
@@ -494,12 +501,18 @@ fn is_inaccessible(error: &io::Error) -> bool {
 }
 
 pub(crate) fn write_file(path: &Path, mode: u32, content: &Content) -> Result<(), AgentError> {
-    let file = fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(path);
+    let create = || {
+        fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(path)
+    };
+    let file = match create() {
+        // The leftover of a failed apply would keep its own permissions.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => fs::remove_file(path).and_then(|()| create()),
+        created => created,
+    };
     let written = file.and_then(|file| {
         let mut file = io::BufWriter::with_capacity(content.len().min(WRITE_BYTES), file);
         content.chunks().try_for_each(|chunk| file.write_all(chunk))?;

@@ -1,6 +1,8 @@
 //! The result of a route's filters and policy.
 
-use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, policy::reason_phrase, response::ResponseEdit};
+use crate::{
+    EngineError, Field, HeaderEdits, Reason, ResponsePlan, Subrequest, policy::reason_phrase, response::ResponseEdit,
+};
 
 pub struct Decision {
     pub action: Action,
@@ -57,6 +59,7 @@ pub struct Mirror {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reply {
+    pub reason: Reason,
     pub status: u16,
     pub headers: Vec<Field>,
     pub body: ReplyBody,
@@ -87,16 +90,18 @@ impl Decision {
 }
 
 impl Reply {
-    pub(crate) fn text(status: u16, body: &str) -> Self {
+    pub(crate) fn text(reason: Reason, status: u16, body: &str) -> Self {
         Self {
+            reason,
             status,
             headers: Vec::new(),
             body: ReplyBody::Text(body.into()),
         }
     }
 
-    pub(crate) fn error_page(status: u16) -> Self {
+    pub(crate) fn error_page(reason: Reason, status: u16) -> Self {
         Self {
+            reason,
             status,
             headers: Vec::new(),
             body: ReplyBody::ErrorPage,
@@ -104,16 +109,17 @@ impl Reply {
     }
 
     pub(crate) fn from_error(error: EngineError) -> Self {
-        // HAProxy's rules have no page for 414.
-        if error == EngineError::KeyTooLong {
-            Self::text(414, reason_phrase(414))
-        } else {
-            Self::error_page(500)
+        match error {
+            // HAProxy's rules have no page for 414.
+            EngineError::KeyTooLong => Self::text(Reason::TooLarge, 414, reason_phrase(414)),
+            EngineError::Firewall => Self::error_page(Reason::CheckUnavailable, 500),
+            _ => Self::error_page(Reason::InternalError, 500),
         }
     }
 
-    pub(crate) fn empty(status: u16, headers: Vec<Field>) -> Self {
+    pub(crate) fn empty(reason: Reason, status: u16, headers: Vec<Field>) -> Self {
         Self {
+            reason,
             status,
             headers,
             body: ReplyBody::Text(Vec::new()),

@@ -241,6 +241,8 @@ pub enum CheckResult {
         status: u16,
         headers: Vec<Field>,
         body: Vec<u8>,
+        /// Whether the response stands for a check that has made no decision.
+        has_failed: bool,
     },
 }
 

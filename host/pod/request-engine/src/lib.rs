@@ -20,6 +20,7 @@ mod pattern;
 mod policy;
 mod protection;
 pub mod rates;
+mod reason;
 mod request;
 mod response;
 pub mod result_format;
@@ -45,6 +46,7 @@ pub use crate::{
     headers::{Field, HeaderEdits, Headers},
     pattern::{GroupRanges, Search},
     protection::{FragmentReader, Protection},
+    reason::Reason,
     request::{BodyState, Forwarding, Listener, Request, RouteQuery},
     response::ResponsePlan,
     routing::{CLOSED_PATH_BACKEND, FoundRoute, INVALID_BACKEND, TargetText, host_names, route_tenant},

@@ -31,8 +31,8 @@ use self::{
     sessions::SessionCookies,
 };
 use crate::{
-    Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
-    Request, Search, TargetEdit,
+    Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reason, Reply,
+    ReplyBody, Request, Search, TargetEdit,
     paths::{self, split_target},
     pattern::{Groups, find_groups},
     routing::{CHALLENGE_PATH, route_tenant},
@@ -164,7 +164,7 @@ impl<'a> PolicyEvaluation<'a> {
     fn run(&mut self) -> PolicyResult {
         // Some frameworks read `delete` as `DELETE`, which a route's conditions would not.
         if self.request.method.iter().any(u8::is_ascii_lowercase) {
-            return Err(Reply::error_page(400).into());
+            return Err(Reply::error_page(Reason::BadRequest, 400).into());
         }
         self.await_large_body()?;
         self.withhold_sessions();
@@ -253,7 +253,7 @@ impl<'a> PolicyEvaluation<'a> {
         let host = filters::without_port(self.best_host());
         let port = https_port.as_deref().unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), self.sent_target()].concat();
-        Err(self.redirect(status, &location))
+        Err(self.redirect(Reason::Redirect, status, &location))
     }
 
     fn respond_if_fixed(&mut self) -> PolicyResult {
@@ -268,7 +268,7 @@ impl<'a> PolicyEvaluation<'a> {
         };
         let kind = response.content_type.as_deref().unwrap_or("text/plain; charset=utf-8");
         let headers = Vec::from_iter((!body.is_empty()).then(|| (b"content-type".to_vec(), kind.into())));
-        Err(self.reply_with(response.status, headers, Some(body.into())))
+        Err(self.reply_with(Reason::FixedResponse, response.status, headers, Some(body.into())))
     }
 
     fn tenant(&self) -> &'a str {
@@ -289,22 +289,24 @@ impl<'a> PolicyEvaluation<'a> {
     }
 
     /// Responds with the configuration's page for the status, or else with a short text.
-    fn reply(&mut self, status: u16) -> PolicyExit {
-        self.reply_with(status, Vec::new(), None)
+    fn reply(&mut self, reason: Reason, status: u16) -> PolicyExit {
+        self.reply_with(reason, status, Vec::new(), None)
     }
 
-    fn reply_with(&mut self, status: u16, headers: Vec<Field>, body: Option<Vec<u8>>) -> PolicyExit {
+    fn reply_with(&mut self, reason: Reason, status: u16, headers: Vec<Field>, body: Option<Vec<u8>>) -> PolicyExit {
         if let Err(stop) = self.prepare_response() {
             return stop;
         }
-        let body = match body {
-            None if self.engine.settings.error_pages.contains(&status) => ReplyBody::ErrorPage,
-            body => ReplyBody::Text(body.unwrap_or_else(|| reason_phrase(status).into())),
-        };
-        Reply { status, headers, body }.into()
+        let plain = self.engine.status_reply(reason, status);
+        Reply {
+            headers,
+            body: body.map_or(plain.body, ReplyBody::Text),
+            ..plain
+        }
+        .into()
     }
 
-    fn redirect(&mut self, status: u16, location: &[u8]) -> PolicyExit {
+    fn redirect(&mut self, reason: Reason, status: u16, location: &[u8]) -> PolicyExit {
         let may_be_relative = self.target.is_nginx() && !self.target.follows_nginx("relative");
         let location = match location {
             [b'/', rest @ ..] if !may_be_relative || matches!(rest, [b'/' | b'\\', ..]) => {
@@ -312,7 +314,8 @@ impl<'a> PolicyEvaluation<'a> {
             }
             _ => Cow::Borrowed(location),
         };
-        self.reply_with(status, vec![(b"location".to_vec(), paths::escape(&location, ""))], None)
+        let headers = vec![(b"location".to_vec(), paths::escape(&location, ""))];
+        self.reply_with(reason, status, headers, None)
     }
 
     fn scheme(&self) -> &'static [u8] {
@@ -327,12 +330,26 @@ impl<'a> PolicyEvaluation<'a> {
     }
 }
 
+// === impl Engine ===
+
+impl Engine {
+    /// Returns a reply with the configured page for its status, or else with a short text.
+    pub(crate) fn status_reply(&self, reason: Reason, status: u16) -> Reply {
+        let mut reply = Reply::error_page(reason, status);
+        if !self.settings.error_pages.contains(&status) {
+            reply.body = ReplyBody::Text(reason_phrase(status).into());
+        }
+        reply
+    }
+}
+
 pub(crate) fn reason_phrase(status: u16) -> &'static str {
     match status {
         400 => "bad request\n",
         401 => "authentication required\n",
         403 => "forbidden\n",
         404 => "not found\n",
+        405 => "method not allowed\n",
         414 => "URI too long\n",
         421 => "misdirected request\n",
         429 => "too many requests\n",

@@ -6,7 +6,7 @@ use bstr::ByteSlice as _;
 use route_model::{Replacement, Replacements};
 
 use crate::{
-    Environment, HeaderEdits, Headers, Interrupt, Reply, ReplyBody, ResponseChecks, Review, Search, Subrequest,
+    Environment, HeaderEdits, Headers, Interrupt, Reason, Reply, ReplyBody, ResponseChecks, Review, Search, Subrequest,
     Subresponse,
     headers::{escape_value, is_hop_header},
     pattern::find_groups,
@@ -103,13 +103,14 @@ impl ResponsePlan {
 
     /// Adds the edits of the [`Self::checks`], and returns their replacement of the response.
     pub fn apply_review(&mut self, review: Option<&Review>) -> Option<Reply> {
-        let reply = |status, headers, body: &[u8]| {
+        let reply = |reason, status, headers, body: &[u8]| {
             let body = if body.is_empty() {
                 reason_phrase(status).as_bytes()
             } else {
                 body
             };
             Reply {
+                reason,
                 status,
                 headers,
                 body: ReplyBody::Text(body.to_vec()),
@@ -117,7 +118,7 @@ impl ResponsePlan {
         };
         let checks = self.checks.take()?;
         let Some(review) = review else {
-            return (!checks.are_optional).then(|| reply(503, Vec::new(), &[]));
+            return (!checks.are_optional).then(|| reply(Reason::CheckUnavailable, 503, Vec::new(), &[]));
         };
         for (id, edits) in &review.edits {
             if let Some(place) = self
@@ -131,7 +132,7 @@ impl ResponsePlan {
         review
             .replacement
             .as_ref()
-            .map(|(status, headers, body)| reply(*status, headers.clone(), body))
+            .map(|(status, headers, body)| reply(Reason::Replaced, *status, headers.clone(), body))
     }
 
     pub fn replaces_errors(&self) -> bool {
@@ -156,6 +157,7 @@ impl ResponsePlan {
     pub fn error_page(mut page: Subresponse) -> Option<Reply> {
         page.headers.retain(|(name, _)| !is_hop_header(name));
         Some(Reply {
+            reason: Reason::Replaced,
             status: page.status,
             headers: page.headers,
             body: ReplyBody::Text(page.body?),

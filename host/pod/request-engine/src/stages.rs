@@ -14,7 +14,7 @@ use serde::Deserialize;
 pub use self::defaults::RouteNeeds;
 use crate::{
     Action, BodyState, Decision, Engine, Environment, Forward, Forwarding, FoundRoute, Headers, Interrupt, Pending,
-    Reply, Request, inspection, paths,
+    Reason, Reply, Request, inspection, paths,
 };
 
 /// One step of request processing. An operator's rules may run between any two stages.
@@ -247,7 +247,7 @@ impl StageRun<'_, '_> {
         let request = &*self.request;
         // A tunnel reaches every path.
         if request.method == b"CONNECT" {
-            return Err(StageExit::with_page(400));
+            return Err(StageExit::bad_request());
         }
         if request.connection.protocol != Protocol::Http1 || request.url.starts_with(b"/") || request.url == b"*" {
             return Ok(());
@@ -260,7 +260,7 @@ impl StageRun<'_, '_> {
         if is_valid {
             Ok(())
         } else {
-            Err(StageExit::with_page(400))
+            Err(StageExit::bad_request())
         }
     }
 
@@ -274,7 +274,7 @@ impl StageRun<'_, '_> {
             self.environment.note(format_args!(
                 "the path has an invalid escape, which is rejected before routing"
             ));
-            return Err(StageExit::with_page(400));
+            return Err(StageExit::bad_request());
         };
         if normal != path {
             self.environment
@@ -392,8 +392,12 @@ impl StageExit {
         Self::Decided(Box::new(Decision::new(Action::Reply(reply))))
     }
 
-    fn with_page(status: u16) -> Self {
-        Self::with_reply(Reply::error_page(status))
+    fn with_page(reason: Reason, status: u16) -> Self {
+        Self::with_reply(Reply::error_page(reason, status))
+    }
+
+    fn bad_request() -> Self {
+        Self::with_page(Reason::BadRequest, 400)
     }
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct Call {
 pub(crate) struct Record {
     /// `NAME=OUTCOME` for each check, separated by commas.
     pub(crate) log: String,
+    /// Whether the last check of this call has made no decision.
+    pub(crate) has_failed: bool,
     pub(crate) time: Duration,
     /// The plugins' fields of the access log.
     pub(crate) fields: Vec<(String, String)>,
@@ -239,6 +241,7 @@ impl Record {
     }
 
     fn note(&mut self, name: &str, phase: &str, outcome: Outcome) {
+        self.has_failed = !matches!(outcome, Outcome::Continue | Outcome::Respond);
         self.log.extend([
             if self.log.is_empty() { "" } else { "," },
             name,

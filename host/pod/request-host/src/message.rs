@@ -66,6 +66,7 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         response,
     };
     let record = Record {
+        has_failed: false,
         log: text(bytes("log")),
         time: Duration::from_micros(number("time_us").unwrap_or(0)),
         fields: text(bytes("fields")).split('&').filter_map(read_field).collect(),
@@ -142,6 +143,9 @@ pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ac
         }
     };
     ack.set("result", Value::Text(result.as_bytes()));
+    if record.has_failed && matches!(verdict, Verdict::Respond(_)) {
+        ack.set("failed", Value::Text(b"1"));
+    }
     ack.set("log", Value::Text(record.log.as_bytes()));
     ack.set(
         "time_us",
@@ -164,6 +168,7 @@ pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ac
 /// Encodes a 503 for a message that cannot be read, or whose result cannot be sent.
 pub(crate) fn reject(id: FrameId) -> Vec<u8> {
     let record = Record {
+        has_failed: true,
         log: "unknown=failed".to_owned(),
         ..Record::default()
     };

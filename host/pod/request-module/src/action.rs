@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use mlua::{BString, Lua, ObjectLike as _, Result, Value};
-use request_engine::{Action, Decision, Mirror, Reply, ResponsePlan};
+use request_engine::{Action, Decision, Mirror, Reason, Reply, ResponsePlan};
 
 use crate::{
     Txn, WorkerThread,
     budget::TICK,
     effects::Variable,
+    facts,
     host::{EngineHost, read_service_result},
     result,
     session::{EngineSession, ServiceResult, Wait},
@@ -23,6 +24,7 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 const NEARLY_FULL_BYTES: (usize, usize) = (3 * 1024, 17 * 1024);
 /// The level of `set_loglevel` that logs nothing.
 const SILENT: i32 = -1;
+const DEBUG: i32 = 7;
 
 /// The state of a request after the engine's decision: the response edits, the reply, body buffering and mirrors.
 pub(crate) struct DecidedRequest {
@@ -55,7 +57,8 @@ pub(crate) fn step(lua: &Lua, worker: &WorkerThread, (txn, is_resumed, result): 
         Wait::None => txn.set_text("txn.decision", &result::undecided("waiting", &session))?,
         // HAProxy abandons an action that waits if the client leaves. With these values, it logs the client's abort.
         _ => {
-            txn.set_text("txn.decision", &result::undecided("page=400", &session))?;
+            let outcome = format!("page=400:{}", Reason::ClientClosed.name());
+            txn.set_text("txn.decision", &result::undecided(&outcome, &session))?;
             txn.set("txn.hop_state", "CR")?;
         }
     }
@@ -77,7 +80,8 @@ fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSess
             return Ok(host.wait);
         };
         if decision.is_silent {
-            txn.0.call_method::<()>("set_loglevel", SILENT)?;
+            let counts_unlogged = facts::read(&session.facts).is_some_and(|call| call.counts_unlogged);
+            exclude_from_log(txn, &decision.action, counts_unlogged)?;
         }
         if decision.action == Action::Close {
             return Ok(Wait::Close);
@@ -92,6 +96,17 @@ fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSess
         .decided
         .as_mut()
         .map_or(Ok(Wait::None), |decided| decided.take_body(lua, worker, txn))
+}
+
+/// Keeps a request out of every log. Where its record can reach the agent alone, the agent still counts it.
+fn exclude_from_log(txn: &Txn, action: &Action, counts_unlogged: bool) -> Result<()> {
+    let is_health_check = matches!(action, Action::Reply(reply) if reply.reason == Reason::HealthCheck);
+    if is_health_check || !counts_unlogged {
+        return txn.0.call_method("set_loglevel", SILENT);
+    }
+
+    txn.set("txn.haptic_unlogged", 1)?;
+    txn.0.call_method("set_loglevel", DEBUG)
 }
 
 /// Sets the variables from which the rules apply a decision.

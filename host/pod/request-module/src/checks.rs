@@ -61,7 +61,13 @@ pub(crate) fn read_result(txn: &Txn) -> Result<Option<CheckResult>> {
         }),
         b"respond" => {
             let (status, headers, body) = read_response(txn)?;
-            Some(CheckResult::Respond { status, headers, body })
+            let has_failed = !take("failed")?.is_empty();
+            Some(CheckResult::Respond {
+                status,
+                headers,
+                body,
+                has_failed,
+            })
         }
         _ => None,
     })

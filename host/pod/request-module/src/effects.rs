@@ -29,7 +29,7 @@ pub(crate) fn outcome_of_reply(reply: &Reply) -> String {
     } else {
         "reply"
     };
-    format!("{kind}={}", reply.status)
+    format!("{kind}={}:{}", reply.status, reply.reason.name())
 }
 
 /// Returns a reply's own body in Base64, because the rules would end a text at its first zero byte.

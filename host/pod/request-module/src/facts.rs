@@ -17,6 +17,8 @@ pub(crate) struct EngineCall<'a> {
     pub(crate) stages: RangeInclusive<Stage>,
     /// Whether the rules can pass a large body to the agent.
     pub(crate) has_uploads: bool,
+    /// Whether only the agent gets records of the level `debug`.
+    pub(crate) counts_unlogged: bool,
     /// The address that HAProxy has for the client.
     pub(crate) source: &'a str,
     /// The path and the query that HAProxy has.
@@ -30,6 +32,7 @@ pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
     let mut words = lines.next()?.split(|byte| *byte == b' ');
     let stages = Stage::from_name(words.next()?)?..=Stage::from_name(words.next()?)?;
     let has_ingresses = words.clone().any(|word| word == b"ingresses");
+    let counts_unlogged = words.clone().any(|word| word == b"counts");
     let has_uploads = words.any(|word| word == b"uploads");
 
     let source = lines.text()?;
@@ -94,6 +97,7 @@ pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
     Some(EngineCall {
         stages,
         has_uploads,
+        counts_unlogged,
         source,
         target,
         request,

@@ -1,7 +1,7 @@
 //! The stages that need the response.
 
 use mlua::{Lua, Result, Value};
-use request_engine::{Headers, Interrupt, Reply, ResponsePlan};
+use request_engine::{Headers, Interrupt, Reason, Reply, ResponsePlan};
 
 use crate::{
     Txn, WorkerThread, checks, effects,
@@ -36,6 +36,10 @@ pub(crate) fn review_response(_: &Lua, _: &WorkerThread, txn: Txn) -> Result<()>
 fn replace_response(txn: &Txn, reply: &Reply) -> Result<()> {
     if let Some(body) = effects::encoded_body(reply) {
         txn.set_text("txn.error_page", &body)?;
+    }
+    // The rules keep the reason of the response that is replaced, if it has one.
+    if reply.reason != Reason::Replaced {
+        txn.set("txn.haptic_reason", reply.reason.name())?;
     }
     replace_decision(txn, &effects::outcome_of_reply(reply))
 }

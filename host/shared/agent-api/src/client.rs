@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::{
-    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, BackendTraffic, CheckTotals, ErrorBody,
-    KeyExchange, Serving,
+    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, CheckTotals, ErrorBody, KeyExchange,
+    Serving, TrafficReport,
     client::pool::{ConnectionAge, Pool, PooledConnection, Transport},
     tls::ClientIdentity,
 };
@@ -235,20 +235,21 @@ impl AgentClient {
         self.read("/v1/checks", self.timeouts.read).await
     }
 
-    /// Reads the figures of these backends with `POST /v1/backends`. Returns `None` if the agent is too old for it.
+    /// Reads the figures of these backends with `POST /v1/backends`.
     ///
     /// # Errors
     ///
     /// Fails if the agent is unreachable or cannot query its worker.
-    pub async fn backend_traffic(&self, names: &[String]) -> Result<Option<Vec<BackendTraffic>>, ClientError> {
+    pub async fn backend_traffic(&self, names: &[String]) -> Result<TrafficReport, ClientError> {
         let path = "/v1/backends";
         let body = serde_json::Value::from(names).to_string();
         match self
             .request(&Method::POST, path, "application/json", body.into(), self.timeouts.read)
             .await?
         {
-            (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
-            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (StatusCode::OK, response) => decode("POST", path, &response).map(TrafficReport::Backends),
+            (StatusCode::GATEWAY_TIMEOUT, _) => Ok(TrafficReport::WorkerUnresponsive),
+            (StatusCode::NOT_FOUND, _) => Ok(TrafficReport::Unsupported),
             (status, response) => Err(unexpected("POST", path, status, &response)),
         }
     }

@@ -34,7 +34,7 @@ pub use checks::{CheckTotals, FailedCheck};
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
 pub use features::{OutdatedAgent, features};
 pub use keys::{KeyExchange, KeyRing, MAX_KEY_EXCHANGE_BYTES, ProviderKeys};
-pub use traffic::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
+pub use traffic::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates, TrafficReport};
 
 /// The version of this API. A version mismatch causes a full file set and a reload, never a rejection.
 pub const API_VERSION: u32 = 1;

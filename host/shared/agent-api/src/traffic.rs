@@ -1,11 +1,25 @@
 //! The health and the traffic of single backends, for the status page.
 
+use std::collections::BTreeMap;
+
+use haptic_model::ServerFault;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of names in the body of `POST /v1/backends`, which is a JSON list.
 pub const MAX_TRAFFIC_BACKENDS: usize = 200;
 
-/// The figures of a backend in the current worker. `POST /v1/backends` lists them for the names that the worker has.
+/// The response to `POST /v1/backends`.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TrafficReport {
+    /// The named backends that the worker has, and the backends that have failing servers.
+    Backends(Vec<BackendTraffic>),
+    /// The worker is stopped or hung. The agent responds with 504.
+    WorkerUnresponsive,
+    /// The agent is too old for the request.
+    Unsupported,
+}
+
+/// The figures of a backend in the current worker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BackendTraffic {
     /// The name of the backend.
@@ -18,6 +32,12 @@ pub struct BackendTraffic {
     pub errors: u64,
     /// `None` until the backend has been read twice within a minute.
     pub rates: Option<TrafficRates>,
+    /// The first of the servers that fail now.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing_servers: BTreeMap<String, ServerFault>,
+    /// Whether it has servers, and each of them fails.
+    #[serde(default)]
+    pub all_servers_fail: bool,
 }
 
 /// The mean rates between two readings.

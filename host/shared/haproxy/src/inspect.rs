@@ -8,7 +8,7 @@ mod files;
 pub(crate) mod servers;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashMap},
     io,
     path::{Path, PathBuf},
     time::Duration,
@@ -19,10 +19,11 @@ use thiserror::Error;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
+    task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
-pub use counters::BackendCounters;
+pub use counters::{BackendCounters, ServerCounters};
 pub use servers::{Backend, Server};
 
 use crate::{inspect::files::MapMatch, runtime::check_token};
@@ -175,10 +176,16 @@ impl Inspector {
         if check_token(name).is_err() || name.starts_with('-') {
             return Ok(None);
         }
-        Ok(counters::parse(
-            &self.query(worker, &format!("show stat {name} 2 -1")).await?,
-            name,
-        ))
+        let statistics = self.query(worker, &format!("show stat {name} 6 -1")).await?;
+        Ok(counters::parse(&statistics).remove(name))
+    }
+
+    /// Returns the counters of all backends. The cost grows with their number, in the worker as well.
+    pub async fn all_backend_counters(&self, worker: u32) -> Result<HashMap<String, BackendCounters>, InspectError> {
+        const COMMAND: &str = "show stat -1 6 -1";
+        let statistics = self.query(worker, COMMAND).await?;
+        let parsed = spawn_blocking(move || counters::parse(&statistics)).await;
+        parsed.map_err(|_| InspectError::Malformed(COMMAND.to_owned()))
     }
 
     async fn has_certificates(&self, worker: u32, leaves: &[(&FilePath, String)]) -> Result<bool, InspectError> {

@@ -12,6 +12,7 @@ pub const IGNORED_KEYS: &str = "IgnoredKeys";
 pub const INGRESS_OVERLAP: &str = "IngressOverlap";
 pub const LITERAL_PATH: &str = "LiteralPath";
 pub const NO_MAIN_INGRESS: &str = "NoMainIngress";
+pub const NO_READY_ENDPOINTS: &str = "NoReadyEndpoints";
 pub const NOT_FOUND: &str = "NotFound";
 pub const PORT_NOT_FOUND: &str = "PortNotFound";
 pub const ROUTE_SKIPPED: &str = "RouteSkipped";

@@ -39,7 +39,7 @@ pub use file_summary::FileSummary;
 pub use finding::{Finding, FindingCode, FindingReference, Severity, SourceLocation};
 pub use guards::{BackendServers, GuardChanges, MapKeys};
 pub use object::ObjectRef;
-pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
+pub use op::{Mode, Op, Reason, ReasonCode, ServerFault, ServerState, Verdict};
 pub use plan::{
     BackendNames, BackendRecord, BindRecord, CHANGED_ROUTES_PATH, CONFIG_PATH, CrtListEntry, Entries, FileRecord,
     Keyword, MapEntry, PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, ROUTES_PATH, SectionKind, SectionRecord,

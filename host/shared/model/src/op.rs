@@ -76,6 +76,18 @@ pub enum ServerState {
     Maint,
 }
 
+/// The way in which a server fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ServerFault {
+    /// A health check or an ejection has taken it out of service.
+    Down,
+    /// Most of its latest attempts got no response.
+    Unreachable,
+    /// Most of its latest responses have a status of 500 to 599.
+    Errors,
+}
+
 /// A typed runtime operation for a worker. Operations must run in the given order. They do not carry the content of
 /// certificates or whole maps, which the agent reads from the files that the same apply wrote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

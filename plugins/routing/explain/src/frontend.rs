@@ -120,6 +120,8 @@ fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
         .as_u64()
         .and_then(|port| port.try_into().ok());
     let stages = StageSettings {
+        // The engine then makes the checks of the syntax that HAProxy otherwise makes itself.
+        admits_raw_urls: true,
         normalizes_paths: normalizes_by_rules || normalizes_by_engine,
         health_path: render.setting("health_path").as_str().unwrap_or_default().to_owned(),
         has_nginx_defaults: !nginx_defaults.is_null(),

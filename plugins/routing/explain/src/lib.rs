@@ -7,6 +7,7 @@ mod environment;
 mod frontend;
 mod ignored;
 mod list;
+mod patterns;
 mod render;
 mod request;
 mod route_list;

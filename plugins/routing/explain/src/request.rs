@@ -10,13 +10,15 @@ use crate::{
     environment::Lookup,
     frontend::{Frontend, SentRequest},
     list::PATH_MAPS,
+    patterns,
     render::{Backend, MapEntry, RenderLookups},
-    tables::{self, ListenerRoutes},
+    tables::{self, GatewayPort, ListenerRoutes},
     words,
 };
 
 const CLOSED: &str = "is closed with 403, because a route of this namespace cannot enforce its access control";
 const NO_ROUTE: &str = "no route: the frontend's default backend handles the request (a 404 in the `base` library)";
+const PATTERN: &str = "is the regular expression of a route; enter a path that it matches for a decision";
 const NO_MAPS: &str = "this configuration has none of the route maps of the `base` library and uses its own routing \
                        rules; search for them by text";
 
@@ -31,7 +33,9 @@ pub(crate) struct Trace {
     pattern: Option<String>,
     policies: Vec<String>,
     backend: Option<Backend>,
-    /// The decision on the ports of the Ingresses. `None` if only listeners have routes.
+    /// The port in the host, if only a Gateway listens on it.
+    port: Option<u16>,
+    /// The decision on `port`, or else on the ports of the Ingresses. `None` if only listeners have routes.
     decision: Option<Decision>,
     listeners: Vec<ListenerRoutes>,
 }
@@ -41,45 +45,95 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crat
     let has_maps = PATH_MAPS.map(|map| render.has_map(map)).contains(&true);
     let frontend = Frontend::new(render, request)?;
     let names = host_names(frontend.sent.host.as_bytes()).map(|name| String::from_utf8_lossy(&name).into_owned());
-    let mut names = crate::translation::distinct(names.collect());
-    let shared_gateway = frontend.find_shared_gateway(render).unwrap_or_default();
-    let listeners = tables::listener_routes(render, &frontend, &names, shared_gateway.as_deref());
-    names.retain(|name| !name.is_empty());
-    let summary = match listeners.len() {
-        _ if !has_maps => NO_MAPS.to_owned(),
-        0 => NO_ROUTE.to_owned(),
-        _ if listeners.iter().all(|listener| {
-            listener
-                .decision
-                .as_ref()
-                .is_some_and(|decision| decision.is_closed_by_namespace)
-        }) =>
-        {
-            CLOSED.to_owned()
-        }
-        1 => "has routes on 1 listener".to_owned(),
-        count => format!("has routes on {count} listeners"),
-    };
+    let names = crate::translation::distinct(names.collect());
     let mut trace = Trace {
         path: frontend.path.clone(),
-        summary,
-        names,
-        listeners,
+        names: names.iter().filter(|name| !name.is_empty()).cloned().collect(),
         ..Trace::default()
     };
-    if has_maps && shared_gateway.is_none() {
-        let protocol = if frontend.sent.is_https {
-            Protocol::Https
-        } else {
-            Protocol::Http
-        };
-        let run = frontend.run(render, Socket { name: None, protocol }, None);
-        trace.add_ingress(render, run);
+    if trace.add_pattern_routes(render, &frontend, &names) {
+        return Ok(trace);
+    }
+
+    let port = tables::gateway_port(render, &frontend);
+    let shared_gateway = frontend.find_shared_gateway(render).unwrap_or_default();
+    trace.port = port.as_ref().map(|port| port.number);
+    trace.listeners = tables::listener_routes(render, &frontend, &names, shared_gateway.as_deref(), trace.port);
+    trace.summary = if has_maps {
+        trace.summarize_listeners()
+    } else {
+        NO_MAPS.to_owned()
+    };
+
+    let protocol = if frontend.sent.is_https {
+        Protocol::Https
+    } else {
+        Protocol::Http
+    };
+    match port {
+        Some(GatewayPort { number, socket }) if trace.listeners.is_empty() => {
+            let name = Some(&*socket);
+            trace.decision = Some(frontend.run(render, Socket { name, protocol }, None).decision);
+            trace.summary = format!("has no route on port {number}, which is a Gateway's and has no Ingresses");
+        }
+        None if has_maps && shared_gateway.is_none() => {
+            let run = frontend.run(render, Socket { name: None, protocol }, None);
+            trace.add_ingress(render, run);
+        }
+        _ => {}
+    }
+
+    if trace.is_invalid() {
+        "gets status 400".clone_into(&mut trace.summary);
     }
     Ok(trace)
 }
 
 impl Trace {
+    /// Adds the routes of a regular expression that was entered as the path, and returns whether there are any.
+    fn add_pattern_routes(&mut self, render: &mut RenderLookups<'_>, frontend: &Frontend, names: &[String]) -> bool {
+        self.listeners = tables::pattern_routes(render, frontend, names);
+        if let Some((entry, regex)) = patterns::find_entry(render, frontend) {
+            if entry.value.starts_with('?') {
+                self.listeners
+                    .insert(0, tables::default_listener_routes(render, &entry));
+            } else if let Some((target, _)) = Target::decode(&tables::expand(render, &entry.value)) {
+                self.policies = words::describe(&target);
+                self.backend = render.backend(&target.backend);
+            }
+            self.entry = Some(entry);
+            self.pattern = Some(regex);
+        }
+        if self.entry.is_none() && self.listeners.is_empty() {
+            return false;
+        }
+
+        self.path.clone_from(&frontend.sent_target);
+        PATTERN.clone_into(&mut self.summary);
+        true
+    }
+
+    fn summarize_listeners(&self) -> String {
+        let is_closed = |listener: &ListenerRoutes| {
+            let decision = listener.decision.as_ref();
+            decision.is_some_and(|decision| decision.is_closed_by_namespace)
+        };
+        match self.listeners.len() {
+            0 => NO_ROUTE.to_owned(),
+            _ if self.listeners.iter().all(is_closed) => CLOSED.to_owned(),
+            1 => "has routes on 1 listener".to_owned(),
+            count => format!("has routes on {count} listeners"),
+        }
+    }
+
+    /// Returns whether the request gets 400 on every port.
+    fn is_invalid(&self) -> bool {
+        let of_listeners = self.listeners.iter().flat_map(|listener| &listener.decision);
+        let mut decisions = self.decision.iter().chain(of_listeners).peekable();
+        decisions.peek().is_some()
+            && decisions.all(|decision| matches!(decision.action, Action::Reply { status: 400, .. }))
+    }
+
     fn add_ingress(
         &mut self,
         render: &mut RenderLookups<'_>,
@@ -102,7 +156,11 @@ impl Trace {
         match &found.target {
             Some(target) => self.summary = self.summarize_target(render, target, &decision),
             None if !self.listeners.is_empty() => return,
-            None => {}
+            // The health check and a redirect of all requests need no route.
+            None => match decision.action {
+                Action::Reply { status, .. } if status != 404 => self.summary = format!("gets status {status}"),
+                _ => {}
+            },
         }
         self.decision = Some(decision);
     }

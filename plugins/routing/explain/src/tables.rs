@@ -8,12 +8,15 @@ use serde::Serialize;
 use crate::{
     decision::{Decision, Protocol, Socket},
     frontend::Frontend,
+    patterns,
     render::{Backend, MapEntry, RenderLookups},
     words,
 };
 
 const LISTENERS: &str = "maps/listeners.map";
 const ROUTES: &str = "maps/routes.map";
+/// The settings with the ports on which clients may reach the Ingresses.
+const INGRESS_PORTS: [&str; 3] = ["http_port", "https_port", "public_https_port"];
 
 #[derive(Serialize)]
 pub(crate) struct ListenerRoutes {
@@ -31,6 +34,16 @@ struct Candidate {
     /// Empty if the candidate only points to a pattern in another entry.
     targets: Vec<WeightedTarget>,
     entry: MapEntry,
+    /// The regular expression that the path must match.
+    #[serde(skip)]
+    pattern: Option<String>,
+}
+
+/// A port on which only a Gateway listens.
+pub(crate) struct GatewayPort {
+    pub(crate) number: u16,
+    /// The name of its bind.
+    pub(crate) socket: String,
 }
 
 #[derive(Serialize)]
@@ -42,14 +55,29 @@ struct WeightedTarget {
     backend: Option<Backend>,
 }
 
-/// Returns the candidate routes of each listener for the request's host. `names` are the host names that match the
-/// request, and `shared_gateway` is the Gateway that owns its host on the ports of the Ingresses.
-pub(crate) fn listener_routes(
-    render: &mut RenderLookups<'_>,
-    frontend: &Frontend,
-    names: &[String],
-    shared_gateway: Option<&str>,
-) -> Vec<ListenerRoutes> {
+/// Returns the port in the request's host, if it is a Gateway's. One with its own address may also use 80 and 443.
+pub(crate) fn gateway_port(render: &mut RenderLookups<'_>, frontend: &Frontend) -> Option<GatewayPort> {
+    let number: u16 = frontend.sent.authority.rsplit_once(':')?.1.parse().ok()?;
+    if matches!(number, 80 | 443) || INGRESS_PORTS.iter().any(|name| render.setting(name) == number) {
+        return None;
+    }
+
+    let entries = render.starting_with(LISTENERS, "routes:");
+    let mut sockets = entries.iter().filter_map(|entry| entry.key.split('|').next());
+    let socket = sockets.find(|socket| socket.ends_with(&format!(":{number}")))?;
+    Some(GatewayPort {
+        number,
+        socket: socket.to_owned(),
+    })
+}
+
+/// Returns the port of a socket such as `routes:NAMESPACE/NAME:PORT/HOP`.
+fn port_of(socket: &str) -> Option<u16> {
+    socket.rsplit_once(':')?.1.split('/').next()?.parse().ok()
+}
+
+/// Returns the listener of each bind that takes one of the host's names, with the most specific of those.
+fn find_listeners<'a>(render: &mut RenderLookups<'_>, names: &'a [String]) -> BTreeMap<String, (&'a String, String)> {
     let mut sockets = BTreeMap::new();
     for name in names {
         for entry in render.ending_with(LISTENERS, &format!("|{name}")) {
@@ -57,10 +85,58 @@ pub(crate) fn listener_routes(
             sockets.entry(socket.to_owned()).or_insert((name, entry.value));
         }
     }
+    sockets
+}
+
+/// Returns the routes whose regular expression was entered in place of a path.
+pub(crate) fn pattern_routes(
+    render: &mut RenderLookups<'_>,
+    frontend: &Frontend,
+    names: &[String],
+) -> Vec<ListenerRoutes> {
+    let mut routes = Vec::new();
+    for (bind, (_, listener)) in find_listeners(render, names) {
+        let mut candidates = Vec::new();
+        for name in names {
+            if let Some(root) = render.entry(ROUTES, &format!("{listener}|{name}|/")) {
+                candidates.extend(parse_candidates(render, &root));
+            }
+        }
+        candidates.retain(|candidate| {
+            let pattern = candidate.pattern.as_deref();
+            pattern.is_some_and(|pattern| patterns::is_entered(render, frontend, pattern))
+        });
+
+        if !candidates.is_empty() {
+            routes.push(ListenerRoutes {
+                listener,
+                socket: bind.trim_start_matches("routes:").to_owned(),
+                candidates,
+                decision: None,
+            });
+        }
+    }
+    routes
+}
+
+/// Returns the candidate routes of each listener for the request's host. `names` are the host names that match the
+/// request, and `shared_gateway` is the Gateway that owns its host on the ports of the Ingresses. With a `port`,
+/// only the listeners on it count.
+pub(crate) fn listener_routes(
+    render: &mut RenderLookups<'_>,
+    frontend: &Frontend,
+    names: &[String],
+    shared_gateway: Option<&str>,
+    port: Option<u16>,
+) -> Vec<ListenerRoutes> {
+    let mut sockets = find_listeners(render, names);
+    sockets.retain(|bind, _| port.is_none() || port_of(bind) == port);
     let routes = |(bind, (name, listener)): (String, (&String, String))| {
         let mut candidates = candidates(render, &listener, names, &frontend.path);
         // A TCP route without host names would otherwise be part of every result.
-        candidates.retain(|candidate| !(name.is_empty() && candidate.entry.key.contains("||") && candidate.is_tcp()));
+        if port.is_none() && name.is_empty() {
+            candidates.retain(|candidate| !(candidate.entry.key.contains("||") && candidate.is_tcp()));
+        }
         candidates.first()?;
         let socket = bind.trim_start_matches("routes:").to_owned();
         // The socket of a Gateway is `NAMESPACE/NAME:PORT`. That of a shared one has the scheme in place of the port.
@@ -217,6 +293,13 @@ fn describe_test(test: &str) -> String {
     words.join(" ")
 }
 
+fn path_pattern(test: &str) -> Option<String> {
+    match test.split(':').collect::<Vec<_>>()[..] {
+        ["path", _, "matches", pattern, ..] => text::decode(pattern),
+        _ => None,
+    }
+}
+
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
@@ -241,13 +324,11 @@ impl Candidate {
             .filter(|text| !text.starts_with('|'))
             .map(weighted)
             .collect();
+        let tests: Vec<_> = tests.split('&').skip(1).map(|test| expand(render, test)).collect();
         Some(Self {
             route,
-            conditions: tests
-                .split('&')
-                .skip(1)
-                .map(|test| describe_test(&expand(render, test)))
-                .collect(),
+            conditions: tests.iter().map(|test| describe_test(test)).collect(),
+            pattern: tests.iter().find_map(|test| path_pattern(test)),
             targets,
             entry: MapEntry {
                 map: entry.map.clone(),

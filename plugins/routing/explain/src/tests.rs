@@ -74,7 +74,9 @@ fn trace_entries(entries: &Entries, request: &Value) -> Value {
             let text = query[2][0].as_str().unwrap_or_default();
             let matches = entries.iter().filter(|((map, key), _)| {
                 let is_end = query[0] == "key-ends-with" && key.ends_with(text);
-                query[1] == *map && (key == text || is_end || query[0] == "key-begins" && text.starts_with(key))
+                let is_start = query[0] == "key-starts-with" && key.starts_with(text);
+                query[1] == *map
+                    && (key == text || is_end || is_start || query[0] == "key-begins" && text.starts_with(key))
             });
             let result = match query[0].as_str().unwrap() {
                 "has-map" | "config-contains" => json!(true),
@@ -397,4 +399,70 @@ fn a_moved_path_continues_on_the_listener_in_every_spelling() {
             "{path}"
         );
     }
+}
+
+#[test]
+fn an_invalid_request_gets_400_whether_or_not_its_host_has_a_route() {
+    let ingress = entries_of_lines(&[("path-prefix.map", "shop.example/", "shop_web")]);
+    let gateway = entries_of_lines(&[
+        ("listeners.map", "routes:s|shop.example", "l"),
+        ("routes.map", "l|shop.example|/", "web|K/a/web|"),
+    ]);
+    let requests = [
+        json!({ "path": "/a b" }),
+        json!({ "query": "?a\tb" }),
+        json!({ "method": "CONNECT" }),
+    ];
+    for entries in [ingress, gateway, Entries::new()] {
+        for request in &requests {
+            let trace = trace_with(&entries, request.clone());
+            assert_eq!(trace["summary"], "gets status 400", "{request}: {trace}");
+        }
+    }
+}
+
+#[test]
+fn a_port_of_a_gateway_has_only_its_own_routes() {
+    let entries = entries_of_lines(&[
+        ("path-prefix.map", "shop.example/", "shop_web"),
+        ("listeners.map", "routes:a/edge:8000|", "empty"),
+        ("listeners.map", "routes:a/edge:9000|", "l"),
+        ("routes.map", "l|shop.example|/", "web|K/a/web|"),
+    ]);
+    let on_port = |port: u16| trace_with(&entries, json!({ "authority": format!("shop.example:{port}") }));
+
+    let empty = on_port(8000);
+    assert_eq!(
+        (&empty["decision"]["status"], &empty["listeners"]),
+        (&json!(404), &json!([]))
+    );
+    let routed = on_port(9000);
+    assert_eq!(
+        (&routed["decision"], &routed["listeners"][0]["decision"]["backend"]),
+        (&Value::Null, &json!("web"))
+    );
+    assert_eq!(on_port(8080)["decision"]["backend"], "shop_web");
+}
+
+#[test]
+fn a_regular_expression_in_place_of_a_path_shows_its_route() {
+    let routes = json!([
+        route("a/root", "prefix", "/", json!({ "backend": "root" })),
+        route(
+            "a/items",
+            "regex",
+            "/items/(?!new)[0-9]+",
+            json!({ "backend": "items" })
+        ),
+        route("a/docs", "regex", "/docs/.*", json!({ "backend": "docs" })),
+    ]);
+    let entries = declare_entries(&routes);
+    let items = trace_with(&entries, json!({ "path": "/items/(", "query": "?!new)[0-9]+" }));
+    assert_eq!(
+        (&items["backend"]["name"], &items["decision"]),
+        (&json!("items"), &Value::Null)
+    );
+
+    let matches_itself = trace_with(&entries, json!({ "path": "/docs/.*" }));
+    assert_eq!(matches_itself["decision"]["backend"], "docs");
 }

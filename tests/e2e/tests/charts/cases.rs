@@ -10,7 +10,6 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{artifacts::expect, binary, builds};
 use haptic_test_support::repository_path;
-use haptic_test_support::tools;
 use serde_json::Value;
 use similar::TextDiff;
 
@@ -216,18 +215,7 @@ fn alerts_fire_as_their_cases_expect() -> Result<()> {
     fs::write(directory.path().join("rules.yaml"), rule["spec"].to_string()).context("write the rules")?;
     let cases = directory.path().join("alerts.yaml");
     fs::copy(root().join("tests/e2e/tests/charts/queries/alerts.yaml"), &cases).context("copy the cases")?;
-    let promtool = tools::program("promtool", "promtool");
-    let output = Command::new(promtool)
-        .args(["test", "rules"])
-        .arg(cases)
-        .output()
-        .context("run promtool")?;
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
-    );
-    Ok(())
+    crate::queries::promtool(&["test", "rules"], &cases)
 }
 
 #[test]

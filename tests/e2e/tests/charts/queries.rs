@@ -1,10 +1,11 @@
-//! Checks that the queries of the dashboards and alerts are valid PromQL, and keeps `queries/selectors.json` up to date.
+//! Checks that the queries of the dashboards, alerts and recipes are valid PromQL, and keeps `queries/selectors.json` up to date.
 //!
 //! Other tests read that file to check that the metrics and labels exist.
 
+mod canary_analysis;
 mod selectors;
 
-use std::{collections::BTreeSet, fs, process::Command};
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::artifacts::{self, SELECTORS_FILE, expect, read};
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 const DASHBOARDS: [&str; 2] = ["haptic.json", "haptic-traffic.json"];
 
-/// A query from a dashboard or an alert.
+/// A query from a dashboard, an alert or a recipe.
 struct WrittenQuery {
     /// The file and panel, or the alert name.
     place: String,
@@ -91,10 +92,13 @@ fn validate(queries: &[WrittenQuery]) -> Result<()> {
         &file,
         json!({ "groups": [{ "name": "queries", "rules": rules }] }).to_string(),
     )?;
-    let mut promtool = Command::new(tools::program("promtool", "promtool"));
-    let output = promtool
-        .args(["check", "rules", "--lint=none"])
-        .arg(file.path())
+    promtool(&["check", "rules", "--lint=none"], file.path())
+}
+
+pub(crate) fn promtool(arguments: &[&str], file: &Path) -> Result<()> {
+    let output = Command::new(tools::program("promtool", "promtool"))
+        .args(arguments)
+        .arg(file)
         .output()
         .context("run promtool")?;
     ensure!(
@@ -111,6 +115,7 @@ fn all_queries() -> Result<Vec<WrittenQuery>> {
         all.extend(dashboard_queries(name).with_context(|| format!("read the dashboard {name}"))?);
     }
     all.extend(alert_queries()?);
+    all.extend(canary_analysis::queries()?);
     Ok(all)
 }
 

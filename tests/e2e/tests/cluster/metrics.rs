@@ -30,7 +30,7 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 ";
 /// Metrics that may stay at zero, because their event must not occur, is not part of this scenario, or needs another
 /// setup.
-const MAY_BE_ZERO: [&str; 28] = [
+const MAY_BE_ZERO: [&str; 30] = [
     // These templates fetch nothing. Tested in `fetch`.
     "haptic_http_fetches_total",
     "haptic_http_urls",
@@ -49,6 +49,10 @@ const MAY_BE_ZERO: [&str; 28] = [
     "haptic_certificate_expiry_timestamp_seconds",
     // Request tracing is off. Tested in standalone mode.
     "haptic_request_spans_total",
+    // The example has no route rules. Tested in the crate `stages`.
+    "haptic_rule_violations",
+    // No route is closed. Tested in standalone mode.
+    "haptic_closed_routes",
     // No route has a check. Tested in standalone mode.
     "haptic_request_host_up",
     "haptic_request_host_restarts_total",

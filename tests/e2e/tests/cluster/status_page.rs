@@ -4,12 +4,15 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    cluster::stack::{DEBUG, HAPROXY, HAPTIC, LEASE_NAME, Stack},
+    cluster::stack::{DEBUG, HAPROXY, HAPTIC, HTTP, LEASE_NAME, Stack},
     eventually, get, ingress,
 };
 use serde_json::Value;
 
-use crate::leader::with_steady_leader;
+use crate::{
+    leader::with_steady_leader,
+    versions::{UNSUPPORTED, another_deployment},
+};
 
 async fn json(address: SocketAddr, path: &str) -> Option<Value> {
     serde_json::from_str(&get(address, "localhost", path).await.ok()?.body).ok()
@@ -139,6 +142,9 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         "{routes}"
     );
 
+    check_sums(&stack, leader.address()).await?;
+    check_headers(&stack, leader.address(), follower.address()).await?;
+
     // The leader's page lists a rejected object with a next step.
     let annotations = [("haptic.rs/backend-protocol", "dice")];
     stack
@@ -166,4 +172,58 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         );
     }
     stack.env.close().await
+}
+
+/// Sends a different number of requests through each pod, so that only their sum gives the expected figure.
+async fn check_sums(stack: &Stack, leader: SocketAddr) -> Result<()> {
+    let requests = async || {
+        let routes = json(leader, "/debug/routes?routes=found.localhost").await?;
+        routes["shown"][0]["targets"][0]["figures"]["requests"].as_u64()
+    };
+    let before = eventually("the figures of the route", requests).await;
+
+    for ((_, tunnel), count) in stack.tunnels(HTTP).await?.iter().zip([3, 7]) {
+        for _ in 0..count {
+            ensure!(get(tunnel.address(), "found.localhost", "/").await?.status == 200);
+        }
+    }
+    eventually("the requests of both pods", async || {
+        requests().await.filter(|now| *now == before + 10)
+    })
+    .await;
+    Ok(())
+}
+
+/// Both replicas know a failing route. Only the leader observes the pods, and a rejected one makes its sums unknown.
+async fn check_headers(stack: &Stack, leader: SocketAddr, follower: SocketAddr) -> Result<()> {
+    shows(leader, &[">healthy<"]).await;
+    let page = shows(follower, &["only the leader observes the pods"]).await;
+    ensure!(!page.contains(">healthy<"), "{page}");
+
+    let lost = ingress("lost", "lost.localhost", "/", &[], "gone");
+    stack.env.apply_text(&lost).await?;
+    for address in [leader, follower] {
+        shows(address, &["1 route failing", "MissingService"]).await;
+    }
+
+    stack.env.apply(&[another_deployment(stack, UNSUPPORTED)?]).await?;
+    let page = shows(
+        leader,
+        &["1 pod rejected", "haproxy-next-", "receives no configuration"],
+    )
+    .await;
+    ensure!(
+        !page.contains(" in all<"),
+        "a sum without the rejected pod would be too low: {page}"
+    );
+    Ok(())
+}
+
+/// Waits until the page has all of `expected`, and returns it.
+async fn shows(address: SocketAddr, expected: &[&str]) -> String {
+    eventually(&format!("the page to contain {expected:?}"), async || {
+        let page = get(address, "localhost", "/").await.ok()?.body;
+        expected.iter().all(|part| page.contains(part)).then_some(page)
+    })
+    .await
 }

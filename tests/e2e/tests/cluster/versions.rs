@@ -12,7 +12,7 @@ use haptic_e2e::{
 use serde_json::{Value, json};
 
 /// The bundled libraries do not run on it.
-const UNSUPPORTED: &str = "haptic-haproxy:3.0";
+pub(crate) const UNSUPPORTED: &str = "haptic-haproxy:3.0";
 const OLD: &str = "haptic-haproxy:3.2";
 const NEW: &str = "haptic-haproxy:3.4";
 
@@ -146,7 +146,7 @@ async fn pod_that_is_too_old_for_the_libraries_is_rejected_alone() -> Result<()>
 }
 
 /// Returns a copy of the example's HAProxy Deployment with another image and one replica.
-fn another_deployment(stack: &Stack, image: &str) -> Result<Value> {
+pub(crate) fn another_deployment(stack: &Stack, image: &str) -> Result<Value> {
     let objects = stack.env.example("cluster/haproxy.yaml")?;
     let mut next = objects
         .into_iter()

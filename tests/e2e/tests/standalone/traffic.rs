@@ -9,6 +9,7 @@ mod limits;
 mod listeners;
 mod plain_route;
 mod policy_cost;
+mod reasons;
 mod responses;
 mod settings;
 mod tcp;

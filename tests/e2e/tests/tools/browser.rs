@@ -5,9 +5,12 @@
 mod accessibility;
 mod hostile;
 mod objects;
+mod outages;
 mod overview;
+mod refresh;
 mod routes;
 mod search;
+mod trace;
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{Browser, Haptic, RunOptions, Scripts, Shop, builds};
@@ -63,6 +66,15 @@ impl Fixture {
         self.browser.click(&format!("form:has(#{last}) button")).await?;
         // A click does not always wait for the navigation that it triggers.
         Ok(haptic_e2e::eventually("the search result", async || self.browser.text("#answer").await.ok()).await)
+    }
+
+    /// Waits until the open page, without a reload, has all of `expected` in the selected element. Returns its text.
+    async fn shows(&self, selector: &str, expected: &[&str]) -> String {
+        haptic_e2e::eventually(&format!("{selector} to contain {expected:?}"), async || {
+            let text = self.browser.text(selector).await.ok()?;
+            expected.iter().all(|part| text.contains(part)).then_some(text)
+        })
+        .await
     }
 
     /// Reloads the page until the selected element contains `expected`, and returns the element's text.

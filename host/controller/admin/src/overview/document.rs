@@ -5,7 +5,7 @@ pub(super) mod findings;
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_kubernetes::Leadership;
-use haptic_model::PlanId;
+use haptic_model::{Finding, PlanId};
 use haptic_pipeline::{clock::Timestamp, execute::Phase};
 use haptic_stages::events::Render;
 use haptic_status::{plugins::PluginStatus, pod::PodStatus};
@@ -258,10 +258,17 @@ impl Role {
 impl Config {
     fn new(process: Option<&ProcessInfo>, iteration: Option<&IterationInfo>, record: &Record) -> Self {
         let name = iteration.map(|iteration| iteration.compiled.get().name.to_string());
+        let current = |of_load_gate: &[Finding]| match iteration.zip(record.newest.as_ref().or(record.warm.as_ref())) {
+            Some((iteration, newest)) => {
+                let compiled = iteration.compiled.get();
+                entries(&compiled.current_warnings(of_load_gate, &newest.output.rendered))
+            }
+            None => entries(of_load_gate),
+        };
         let Some(state) = process.and_then(|process| process.config_state.as_ref()) else {
             return Self {
                 name,
-                warnings: entries(record.config.warnings.as_deref().unwrap_or_default()),
+                warnings: current(record.config.warnings.as_deref().unwrap_or_default()),
                 refused: record.config.rejected.as_ref().map(|(findings, since)| RejectedConfig {
                     since: Some(*since),
                     generation: None,
@@ -279,7 +286,7 @@ impl Config {
             warnings: state
                 .active
                 .as_ref()
-                .map(|served| entries(&served.warnings))
+                .map(|served| current(&served.warnings))
                 .unwrap_or_default(),
             refused: state.rejected.as_ref().map(|rejected| RejectedConfig {
                 since: None,

@@ -15,15 +15,13 @@ use haptic_stages::{
     checks::has_checks,
     events::{Correlation, Event, GateOutcome, GateVerdict, Render, Trigger},
     pod::{Pod, PodOutcome, PodReport},
-    telemetry::commentator::describe_result,
+    telemetry::commentator::describe_action,
 };
 use haptic_status::pod::PodStatus;
 use serde::Serialize;
 
 /// Maximum number of reconciliations kept.
 const MAX_RECONCILIATIONS: usize = 50;
-/// Maximum number of deployments kept until their reconciliation completes.
-const MAX_IN_FLIGHT: usize = 64;
 /// Maximum number of reasons kept per reconciliation.
 const MAX_REASONS: usize = 8;
 
@@ -42,7 +40,6 @@ pub(super) struct Record {
     pub(super) pods: BTreeMap<Arc<str>, PodRecord>,
     /// Newest first.
     pub(super) reconciliations: VecDeque<Reconciliation>,
-    in_flight: BTreeMap<Correlation, Arc<[PodReport]>>,
 }
 
 /// The configuration's state in standalone mode. Cluster mode uses the more detailed `ConfigState`.
@@ -130,11 +127,7 @@ impl Record {
                 self.push_reconciliation(Reconciliation::failed(correlation, &error, &trigger, now));
             }
             Event::RenderGateCompleted { outcome, .. } => self.gate = Some((outcome, now)),
-            Event::DeploymentCompleted {
-                correlation,
-                render,
-                reports,
-            } => {
+            Event::DeploymentCompleted { render, reports, .. } => {
                 reports.iter().for_each(|report| self.reported(report, now));
                 // A scheduled reload has not happened yet, and coalesced reports may be about an older render.
                 if reports
@@ -148,18 +141,16 @@ impl Record {
                     let since = since.map_or(now, |(_, since)| *since);
                     self.deployed = Some((render, since));
                 }
-                if self.in_flight.len() == MAX_IN_FLIGHT {
-                    self.in_flight.pop_first();
-                }
-                self.in_flight.insert(correlation, reports);
             }
             Event::ReconciliationCompleted {
                 correlation,
                 duration,
                 render,
-            } => {
-                let reports = self.in_flight.remove(&correlation).unwrap_or_else(|| [].into());
-                self.push_reconciliation(Reconciliation::completed(correlation, duration, &render, &reports, now));
+                trigger,
+                reports,
+            } if !trigger.is_repetition(&reports) => {
+                let row = Reconciliation::completed(correlation, duration, &render, &trigger, &reports, now);
+                self.push_reconciliation(row);
             }
             _ => {}
         }
@@ -273,6 +264,7 @@ impl Reconciliation {
         correlation: Correlation,
         duration: Duration,
         render: &Render,
+        trigger: &Trigger,
         reports: &[PodReport],
         at: Timestamp,
     ) -> Self {
@@ -291,18 +283,16 @@ impl Reconciliation {
         reasons.dedup();
         reasons.truncate(MAX_REASONS);
         let failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
-        let result = describe_result(reports);
         Self {
             correlation,
             at,
-            cause: render.trigger.to_string(),
+            cause: trigger.to_string(),
             outcome: if failed {
                 ReconciliationOutcome::Failed
             } else {
                 ReconciliationOutcome::Completed
             },
-            // The reasons have their own field.
-            verdict: result.split(" because ").next().unwrap_or_default().to_owned(),
+            verdict: describe_action(reports),
             reasons,
             plan: Some(render.plan()),
             milliseconds: Some(millis(duration)),

@@ -1,13 +1,13 @@
 //! One page of the route list. The list is built for the first view after a change, so no change waits for it.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use haptic_explain::{ListedRoute, ListedTarget, RouteList, RouteTracer};
+use haptic_explain::{CurrentFacts, ListedRoute, ListedTarget, RouteList, RouteState, RouteStatus, RouteTracer};
 use haptic_model::{Finding, Plan, PlanId, SectionKind, ServerRecord, Severity};
-use haptic_pipeline::clock::Timestamp;
 use haptic_stages::events::Render;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -17,13 +17,11 @@ use crate::overview::{
         TruncatedList,
         findings::{FindingEntry, entries},
     },
-    traffic::{FleetTraffic, TrafficFigures},
+    traffic::{FleetTraffic, SilentPod, TrafficFigures},
 };
 
 /// Number of routes on a page. Each costs a query in every pod.
 const PAGE_SIZE: usize = 25;
-/// Time before its expiry from which a certificate is marked, in seconds.
-const EXPIRY_NOTICE: u64 = 14 * 24 * 3600;
 /// Time without a view after which the next event frees the list.
 const KEPT_FOR: Duration = Duration::from_mins(10);
 
@@ -54,8 +52,12 @@ pub struct RoutePage {
     /// The number of pods that the figures are summed over.
     pods: usize,
     /// Why figures are unknown.
-    unknown: Vec<String>,
-    /// The number of listed routes with a backend that fails its requests.
+    pub(super) unknown: Vec<String>,
+    /// The pods whose worker or agent does not respond.
+    unresponsive_pods: Vec<SilentPod>,
+    /// The number of routes in each state, whether or not they match.
+    states: BTreeMap<RouteState, usize>,
+    /// The same for the state `failing`.
     failing: usize,
     /// Whether a rate needs a second reading.
     pub measuring: bool,
@@ -67,18 +69,11 @@ struct RouteEntry {
     #[serde(flatten)]
     route: ListedRoute,
     object: Option<String>,
-    certificate_state: Option<CertificateState>,
+    #[serde(flatten)]
+    status: RouteStatus,
     targets: Vec<TargetEntry>,
     /// The findings of the object, with errors first.
     findings: TruncatedList<FindingEntry>,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum CertificateState {
-    Valid,
-    Expiring,
-    Expired,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,7 +86,7 @@ struct TargetEntry {
     endpoints: Option<usize>,
     /// `None` if they are unknown.
     figures: Option<TrafficFigures>,
-    /// Whether most of the backend's requests fail.
+    /// Whether all servers of the backend fail in a pod.
     failing: bool,
 }
 
@@ -134,35 +129,38 @@ impl RoutePage {
         render: &Render,
         (query, page): (&str, usize),
         pod_findings: &[Finding],
-        now: Timestamp,
+        facts: CurrentFacts<'_>,
     ) -> Self {
-        let matches = list.search(query);
+        let found = list.search(query, &render.snapshot, facts);
+        let matches = found.routes.len();
         let backends = if list.total() == 0 {
             backend_names(&render.output.rendered.plan, query)
         } else {
             Vec::new()
         };
-        let pages = matches.len().max(backends.len()).div_ceil(PAGE_SIZE).max(1);
+        let pages = matches.max(backends.len()).div_ceil(PAGE_SIZE).max(1);
         let page = page.clamp(1, pages);
-        let shown = matches.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
+        let shown = found.routes.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         let backends = backends.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         Self {
             backends: backends
-                .map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, render))
+                .map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, facts))
                 .collect(),
             query: query.to_owned(),
             plan: render.plan(),
             deployed: false,
             total: list.total(),
-            matches: matches.len(),
+            matches,
             page,
             pages,
             shown: shown
-                .map(|route| RouteEntry::new(route, list, render, pod_findings, now))
+                .map(|(route, status)| RouteEntry::new(route, status, list, pod_findings, facts))
                 .collect(),
             error: list.error.clone(),
             pods: 0,
-            failing: 0,
+            failing: found.states.get(&RouteState::Failing).copied().unwrap_or(0),
+            states: found.states,
+            unresponsive_pods: Vec::new(),
             unknown: Vec::new(),
             measuring: false,
         }
@@ -176,7 +174,7 @@ impl RoutePage {
             .map(|entry| &entry.target)
     }
 
-    pub(super) fn set_traffic(&mut self, traffic: FleetTraffic) {
+    pub(super) fn set_traffic(&mut self, traffic: &FleetTraffic) {
         for entry in self
             .shown
             .iter_mut()
@@ -185,22 +183,28 @@ impl RoutePage {
         {
             entry.figures = traffic.figures(&entry.target);
             self.measuring |= entry.figures.as_ref().is_some_and(TrafficFigures::is_measuring);
-            entry.failing = entry.figures.as_ref().is_some_and(TrafficFigures::is_failing);
         }
-        self.failing = self
-            .shown
-            .iter()
-            .filter(|route| route.targets.iter().any(|target| target.failing))
-            .count();
         self.pods = traffic.pods();
-        self.unknown = traffic.unknown;
+        self.unknown.clone_from(&traffic.unknown);
+        self.unresponsive_pods = traffic
+            .silent_pods
+            .iter()
+            .filter(|pod| pod.is_outage())
+            .cloned()
+            .collect();
     }
 }
 
 // === impl RouteEntry ===
 
 impl RouteEntry {
-    fn new(route: &ListedRoute, list: &RouteList, render: &Render, pod_findings: &[Finding], now: Timestamp) -> Self {
+    fn new(
+        route: &ListedRoute,
+        status: RouteStatus,
+        list: &RouteList,
+        pod_findings: &[Finding],
+        facts: CurrentFacts<'_>,
+    ) -> Self {
         let mut findings = list.findings(route).to_vec();
         findings.extend(
             pod_findings
@@ -209,19 +213,14 @@ impl RouteEntry {
                 .cloned(),
         );
         findings.sort_by_key(|finding| finding.severity != Severity::Error);
-        let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);
         Self {
             route: route.clone(),
             object: route.object.as_ref().map(ToString::to_string),
-            certificate_state: expires.map(|expires| match expires.0.checked_sub(now.0) {
-                None => CertificateState::Expired,
-                Some(..EXPIRY_NOTICE) => CertificateState::Expiring,
-                Some(_) => CertificateState::Valid,
-            }),
+            status,
             targets: route
                 .targets
                 .iter()
-                .map(|target| TargetEntry::new(target.clone(), list, render))
+                .map(|target| TargetEntry::new(target.clone(), list, facts))
                 .collect(),
             findings: TruncatedList {
                 total: findings.len(),
@@ -234,15 +233,15 @@ impl RouteEntry {
 // === impl TargetEntry ===
 
 impl TargetEntry {
-    fn new(target: ListedTarget, list: &RouteList, render: &Render) -> Self {
+    fn new(target: ListedTarget, list: &RouteList, facts: CurrentFacts<'_>) -> Self {
         let name = target.backend.as_deref().unwrap_or_default();
-        let backend = render.output.rendered.plan.backends.get(name);
+        let backend = facts.plan.backends.get(name);
         Self {
             routes: list.users(name),
             endpoints: backend.map(|backend| backend.servers.iter().filter(|server| is_endpoint(server)).count()),
+            failing: facts.faults.get(name).is_some_and(|faults| faults.is_total),
             target,
             figures: None,
-            failing: false,
         }
     }
 }
@@ -264,5 +263,5 @@ fn backend_names<'a>(plan: &'a Plan, query: &str) -> Vec<&'a str> {
 
 /// Returns false for the servers that HAProxy never counts as active.
 fn is_endpoint(server: &ServerRecord) -> bool {
-    server.weight > 0 && server.keywords.iter().all(|keyword| &*keyword.name != "backup")
+    !server.disabled && server.weight > 0 && server.keywords.iter().all(|keyword| &*keyword.name != "backup")
 }

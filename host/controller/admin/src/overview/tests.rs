@@ -57,7 +57,7 @@ fn deployed(overview: &Overview, seq: u64, text: &str, outcome: PodOutcome, seco
     let clock = WallClock::fixed(seconds);
     let correlation = Correlation(seq);
     let render = render(seq, text);
-    let reports = [report(&render, outcome)].into();
+    let reports: Arc<[PodReport]> = [report(&render, outcome)].into();
     overview.record_event(
         Event::TemplateRendered {
             correlation,
@@ -69,7 +69,7 @@ fn deployed(overview: &Overview, seq: u64, text: &str, outcome: PodOutcome, seco
         Event::DeploymentCompleted {
             correlation,
             render: render.clone(),
-            reports,
+            reports: reports.clone(),
         },
         &clock,
     );
@@ -78,7 +78,9 @@ fn deployed(overview: &Overview, seq: u64, text: &str, outcome: PodOutcome, seco
         Event::ReconciliationCompleted {
             correlation,
             duration,
+            trigger: render.trigger.clone(),
             render,
+            reports,
         },
         &clock,
     );

@@ -1,12 +1,15 @@
-//! The health and the traffic of the backends on one page, read from every pod for each view.
+//! The failing servers of all backends, and the traffic of those on one page. Each view reads them from every pod.
 //!
 //! A sum that lacks a pod would be too low, so a figure is unknown unless every pod has reported it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
-use haptic_explain::ListedTarget;
+use haptic_explain::{FaultsByBackend, ListedTarget};
 use haptic_stages::{
-    agent::{BackendTraffic, Connect, MAX_TRAFFIC_BACKENDS},
+    agent::{Agent, BackendTraffic, Connect, MAX_TRAFFIC_BACKENDS, TrafficReport},
     pod::Pod,
 };
 use haptic_util::truncate;
@@ -19,11 +22,31 @@ use crate::overview::{checks::READ_TIMEOUT, document::findings::MAX_TEXT_BYTES};
 const MAX_REASONS: usize = 5;
 
 #[derive(Default)]
-pub(super) struct FleetTraffic {
-    /// The backends of each pod. Empty unless all pods have responded.
+pub struct FleetTraffic {
+    /// The backends of each pod that has responded.
     by_pod: Vec<HashMap<String, BackendTraffic>>,
+    /// The servers that fail in those pods.
+    pub faults: FaultsByBackend,
+    /// Sorted by name.
+    pub(super) silent_pods: Vec<SilentPod>,
     /// Why figures are unknown.
     pub(super) unknown: Vec<String>,
+}
+
+/// A pod that has reported no figures.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct SilentPod {
+    name: String,
+    cause: SilenceCause,
+    message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+enum SilenceCause {
+    WorkerUnresponsive,
+    /// The agent is unreachable, has no worker, or cannot query it.
+    AgentFailed,
+    AgentTooOld,
 }
 
 /// The figures of a backend in all pods.
@@ -70,66 +93,98 @@ pub(super) fn backend_names<'a>(targets: impl Iterator<Item = &'a ListedTarget>)
     (names.into_iter().cloned().collect(), is_complete)
 }
 
+async fn read_pod(
+    name: String,
+    agent: Arc<dyn Agent>,
+    backends: Vec<String>,
+) -> Result<Vec<BackendTraffic>, SilentPod> {
+    let (cause, message) = match timeout(READ_TIMEOUT, agent.backend_traffic(backends)).await {
+        Ok(Ok(TrafficReport::Backends(backends))) => return Ok(backends),
+        Ok(Ok(TrafficReport::WorkerUnresponsive)) => (
+            SilenceCause::WorkerUnresponsive,
+            format!("HAProxy's worker in pod {name} does not respond"),
+        ),
+        Ok(Ok(TrafficReport::Unsupported)) => (
+            SilenceCause::AgentTooOld,
+            format!("the agent of pod {name} is too old to report figures; upgrade it"),
+        ),
+        Ok(Err(error)) => (
+            SilenceCause::AgentFailed,
+            truncate(&format!("pod {name}: {}", error.source), MAX_TEXT_BYTES),
+        ),
+        Err(_) => (
+            SilenceCause::AgentFailed,
+            format!("pod {name} did not respond within {} s", READ_TIMEOUT.as_secs()),
+        ),
+    };
+    Err(SilentPod { name, cause, message })
+}
+
+// === impl SilentPod ===
+
+impl SilentPod {
+    /// Returns whether the pod may be failing its requests.
+    pub(super) fn is_outage(&self) -> bool {
+        self.cause != SilenceCause::AgentTooOld
+    }
+}
+
 // === impl FleetTraffic ===
 
 impl FleetTraffic {
     pub(super) fn unknown(reason: String) -> Self {
         Self {
-            by_pod: Vec::new(),
             unknown: vec![reason],
+            ..Self::default()
         }
     }
 
     pub(super) async fn read(pods: &[Pod], connect: &Connect, names: &[String]) -> Self {
         let mut reads = JoinSet::new();
         for pod in pods {
-            let agent = connect(&pod.endpoint);
-            let pod = pod.name.clone();
-            let names = names.to_vec();
-            reads.spawn(async move {
-                match timeout(READ_TIMEOUT, agent.backend_traffic(names)).await {
-                    Ok(Ok(Some(backends))) => Ok(backends),
-                    Ok(Ok(None)) => Err(format!("the agent of pod {pod} is too old to report them; upgrade it")),
-                    Ok(Err(error)) => Err(truncate(&format!("pod {pod}: {}", error.source), MAX_TEXT_BYTES)),
-                    Err(_) => Err(format!("pod {pod} did not respond within {} s", READ_TIMEOUT.as_secs())),
-                }
-            });
+            reads.spawn(read_pod(pod.name.to_string(), connect(&pod.endpoint), names.to_vec()));
         }
         Self::from_responses(reads.join_all().await)
     }
 
-    fn from_responses(responses: Vec<Result<Vec<BackendTraffic>, String>>) -> Self {
-        let mut unknown: Vec<_> = responses
-            .iter()
-            .filter_map(|response| response.as_ref().err().cloned())
-            .collect();
-        unknown.sort();
-        if unknown.len() > MAX_REASONS {
-            let others = unknown.split_off(MAX_REASONS).len();
-            unknown.push(format!("{others} more pods did not report them"));
+    fn from_responses(responses: Vec<Result<Vec<BackendTraffic>, SilentPod>>) -> Self {
+        let mut traffic = Self::default();
+        for response in responses {
+            match response {
+                Ok(backends) => traffic.add_pod(backends),
+                Err(pod) => traffic.silent_pods.push(pod),
+            }
         }
-        let by_name = |backends: Vec<BackendTraffic>| {
-            backends
-                .into_iter()
-                .map(|backend| (backend.name.clone(), backend))
-                .collect()
-        };
-        let by_pod = responses
-            .into_iter()
-            .flatten()
-            .filter(|_| unknown.is_empty())
-            .map(by_name)
-            .collect();
-        Self { by_pod, unknown }
+        traffic.silent_pods.sort();
+
+        let named = traffic.silent_pods.iter().take(MAX_REASONS);
+        traffic.unknown = named.map(|pod| pod.message.clone()).collect();
+        let others = traffic.silent_pods.len().saturating_sub(MAX_REASONS);
+        if others > 0 {
+            traffic.unknown.push(format!("{others} more pods did not report them"));
+        }
+        traffic
     }
 
+    fn add_pod(&mut self, backends: Vec<BackendTraffic>) {
+        for backend in backends.iter().filter(|backend| !backend.failing_servers.is_empty()) {
+            let faults = self.faults.entry(backend.name.clone()).or_default();
+            faults.servers.extend(backend.failing_servers.clone());
+            faults.is_total |= backend.all_servers_fail;
+        }
+
+        let by_name = backends.into_iter().map(|backend| (backend.name.clone(), backend));
+        self.by_pod.push(by_name.collect());
+    }
+
+    /// Returns the number of pods that the figures are summed over, which is all or none.
     pub(super) fn pods(&self) -> usize {
-        self.by_pod.len()
+        if self.unknown.is_empty() { self.by_pod.len() } else { 0 }
     }
 
     /// Sums the figures of a backend and its copies. Returns `None` if a pod lacks one of them.
     pub(super) fn figures(&self, target: &ListedTarget) -> Option<TrafficFigures> {
-        let backend = target.backend.as_ref()?;
+        let backend = target.backend.as_ref().filter(|_| self.pods() > 0)?;
         let healthy: Vec<_> = self
             .by_pod
             .iter()
@@ -163,14 +218,6 @@ impl FleetTraffic {
 // === impl TrafficFigures ===
 
 impl TrafficFigures {
-    /// Returns whether over half of the requests fail: the recent ones, or without any all since the last reload.
-    pub(super) fn is_failing(&self) -> bool {
-        match self.rates.as_ref().filter(|rates| rates.requests_per_second > 0.0) {
-            Some(rates) => 2.0 * rates.errors_per_second > rates.requests_per_second,
-            None => self.errors > self.requests / 2,
-        }
-    }
-
     pub(super) fn is_measuring(&self) -> bool {
         self.rates.is_none()
     }
@@ -178,6 +225,7 @@ impl TrafficFigures {
 
 #[cfg(test)]
 mod tests {
+    use haptic_model::ServerFault;
     use haptic_stages::agent::TrafficRates;
 
     use super::*;
@@ -185,10 +233,8 @@ mod tests {
     fn target(backend: &str, copies: &[&str]) -> ListedTarget {
         let copies = copies.iter().map(|name| (*name).to_owned()).collect();
         ListedTarget {
-            backend: Some(backend.to_owned()),
-            status: None,
-            weight: None,
             copies,
+            ..ListedTarget::from_backend(backend)
         }
     }
 
@@ -204,7 +250,39 @@ mod tests {
             requests: 10,
             errors: 1,
             rates,
+            ..BackendTraffic::default()
         }
+    }
+
+    fn hung_pod() -> Result<Vec<BackendTraffic>, SilentPod> {
+        Err(SilentPod {
+            name: "hung".to_owned(),
+            cause: SilenceCause::WorkerUnresponsive,
+            message: "no response".to_owned(),
+        })
+    }
+
+    #[test]
+    fn server_that_fails_in_one_pod_is_reported_beside_a_silent_pod() {
+        let failing = BackendTraffic {
+            failing_servers: [("web-1".to_owned(), ServerFault::Down)].into(),
+            all_servers_fail: true,
+            ..backend("web", 0, None)
+        };
+        let healthy = vec![backend("web", 1, None), backend("api", 1, None)];
+        let traffic = FleetTraffic::from_responses(vec![Ok(vec![failing]), hung_pod(), Ok(healthy)]);
+
+        assert_eq!(traffic.faults.keys().collect::<Vec<_>>(), ["web"]);
+        assert!(traffic.faults["web"].is_total);
+        assert_eq!((traffic.silent_pods.len(), traffic.pods()), (1, 0));
+    }
+
+    #[test]
+    fn response_of_an_older_agent_has_no_faults() {
+        let response = r#"[{"name": "web", "healthy": 2, "requests": 9, "errors": 9, "rates": null}]"#;
+        let traffic = FleetTraffic::from_responses(vec![Ok(serde_json::from_str(response).unwrap())]);
+        assert!(traffic.faults.is_empty());
+        assert_eq!(traffic.figures(&target("web", &[])).unwrap().healthy, 2);
     }
 
     #[test]
@@ -237,11 +315,7 @@ mod tests {
     fn figure_is_unknown_unless_every_pod_reports_it() {
         let web = target("web", &[]);
         let good = || Ok(vec![backend("web", 2, Some(1.0))]);
-        for pods in [
-            vec![],
-            vec![good(), Err("no response".to_owned())],
-            vec![good(), Ok(Vec::new())],
-        ] {
+        for pods in [vec![], vec![good(), hung_pod()], vec![good(), Ok(Vec::new())]] {
             assert_eq!(FleetTraffic::from_responses(pods).figures(&web), None);
         }
         let restarted = FleetTraffic::from_responses(vec![good(), Ok(vec![backend("web", 2, None)])]);

@@ -253,6 +253,24 @@ async fn serves_the_same_data_as_json() {
 }
 
 #[tokio::test]
+async fn no_parameter_turns_the_page_into_an_error() {
+    let fixture = Fixture::new("global\n", invalid_ingress("web", "bad")).await;
+    for query in [
+        "page=abc",
+        "page=-1",
+        "page=",
+        "page=99999999999999999999999",
+        "page=1&page=2",
+        "routes=a&routes=b",
+        "host=a&host=%ff%zz",
+    ] {
+        let (status, _, body) = fixture.get(&format!("/?{query}")).await;
+        assert!(status == 200 && body.contains("<main"), "{query}: {body}");
+        assert_eq!(fixture.get(&format!("/debug/routes?{query}")).await.0, 200, "{query}");
+    }
+}
+
+#[tokio::test]
 async fn page_works_before_the_first_render() {
     let fixture = Fixture::serve(DebugState::default()).await;
     let (status, _, body) = fixture.get("/").await;

@@ -35,6 +35,8 @@ use crate::standalone::status::{
 
 /// Changes within this window are written together.
 const BATCH_WINDOW: Duration = Duration::from_millis(100);
+/// The delay before a file that could not be written is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) struct StatusApplier {
     events: Subscription,
@@ -55,6 +57,8 @@ pub(super) struct StatusApplier {
     /// The plan that the pod serves, if its last report confirmed one.
     serving: Option<PlanId>,
     config: ConfigStatus,
+    /// The warnings of the load gate, or `None` if it has rejected the newest configuration.
+    load_warnings: Option<Arc<[Finding]>>,
     pods: BTreeMap<Arc<str>, PodStatus>,
     render_findings: Vec<Finding>,
     gate_findings: Vec<Finding>,
@@ -100,6 +104,7 @@ impl StatusApplier {
             deferred: None,
             serving: None,
             config,
+            load_warnings: Some(Arc::default()),
             pods: BTreeMap::new(),
             render_findings: Vec::new(),
             written_findings: None,
@@ -126,7 +131,8 @@ impl StatusApplier {
                     continue;
                 }
             }
-            self.due.get_or_insert_with(|| Instant::now() + BATCH_WINDOW);
+            let batch_end = Instant::now() + BATCH_WINDOW;
+            self.due = Some(self.due.map_or(batch_end, |due| due.min(batch_end)));
         }
         self.write().await;
     }
@@ -137,9 +143,11 @@ impl StatusApplier {
             Event::ConfigValidated { name, warnings, .. } => {
                 self.config.config = name;
                 self.config.accepted = Condition::accepted(&warnings, &self.config.accepted, now);
+                self.load_warnings = Some(warnings);
             }
             Event::ConfigInvalid { findings, .. } => {
                 self.config.accepted = Condition::rejected(&findings, &self.config.accepted, now);
+                self.load_warnings = None;
             }
             Event::TemplateRendered { render, .. } => {
                 if self
@@ -149,6 +157,10 @@ impl StatusApplier {
                     .is_some_and(|before| before != render.plan())
                 {
                     self.config.validated = self.config.validated.unchecked(now);
+                }
+                if let Some(warnings) = &self.load_warnings {
+                    let warnings = self.compiled.get().current_warnings(warnings, &render.output.rendered);
+                    self.config.accepted = Condition::accepted(&warnings, &self.config.accepted, now);
                 }
                 self.render_findings.clone_from(&render.output.findings);
                 self.config.render_error = None;
@@ -173,10 +185,12 @@ impl StatusApplier {
             Event::ReconciliationCompleted {
                 correlation,
                 duration,
-                render,
-            } => {
-                self.config.last_reconciliation =
-                    Some(LastReconciliation::completed(correlation, &render, duration, now));
+                trigger,
+                reports,
+                ..
+            } if !trigger.is_repetition(&reports) => {
+                let completed = LastReconciliation::completed(correlation, &trigger, &reports, duration, now);
+                self.config.last_reconciliation = Some(completed);
             }
             Event::RenderGateCompleted { outcome, .. } => {
                 self.gate_findings = match &outcome.verdict {
@@ -266,6 +280,9 @@ impl StatusApplier {
         self.files.write("plugins.yaml", &plugins).await;
         if let Some(progress) = self.progress.clone() {
             self.declared_files.write(progress, self.clock.timestamp()).await;
+        }
+        if self.files.has_failures() || self.declared_files.has_failed() {
+            self.due = Some(Instant::now() + RETRY_DELAY);
         }
     }
 }

@@ -461,6 +461,7 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
         settings: candidate.settings,
         reporting: candidate.reporting,
         sources: candidate.sources,
+        template_warnings: Vec::new(),
     })
 }
 

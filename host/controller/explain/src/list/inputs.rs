@@ -5,6 +5,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use haptic_model::{BindRecord, Digest, FileKind, FilePath, Finding, Rendered, SourceSpans};
 use haptic_store::{Object, Snapshot};
 
+use super::classes::{self, ClassReference, ClasslessObject};
+
 pub(super) struct Inputs {
     /// The maps, crt-lists and certificates.
     files: Vec<(FilePath, Digest)>,
@@ -14,10 +16,17 @@ pub(super) struct Inputs {
     findings: Vec<Finding>,
     /// The objects that have findings.
     pub(super) faulty: Vec<Arc<Object>>,
+    pub(super) classes: Vec<ClassReference>,
+    pub(super) classless: Vec<ClasslessObject>,
 }
 
 impl Inputs {
-    pub(super) fn new(rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
+    pub(super) fn new(
+        rendered: &Rendered,
+        snapshot: &Snapshot,
+        findings: &[Finding],
+        classes: Vec<ClassReference>,
+    ) -> Self {
         let files = || rendered.plan.files.iter();
         let read = files().filter(|(_, file)| matches!(file.kind, FileKind::Map | FileKind::CrtList | FileKind::Cert));
         let maps = files().filter(|(_, file)| file.kind == FileKind::Map);
@@ -35,6 +44,8 @@ impl Inputs {
                 .filter(|object| named.remove(object.reference()))
                 .cloned()
                 .collect(),
+            classless: classes::find(&classes, rendered, snapshot),
+            classes,
         }
     }
 }
@@ -43,6 +54,7 @@ impl PartialEq for Inputs {
     fn eq(&self, other: &Self) -> bool {
         (&self.files, &self.origins, &self.binds, &self.findings)
             == (&other.files, &other.origins, &other.binds, &other.findings)
+            && self.classless == other.classless
             && self
                 .faulty
                 .iter()

@@ -19,6 +19,10 @@ use haptic_util::truncate;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
+use super::{
+    classes::{ClassReference, ClasslessObject},
+    inputs::Inputs,
+};
 use crate::{ListedRoute, RouteState, RouteTracer};
 
 /// Maximum length of a host, a path or a condition.
@@ -27,13 +31,16 @@ const MAX_TEXT_BYTES: usize = 600;
 pub(super) struct Reader<'a> {
     lookups: Lookups<'a>,
     rendered: &'a Rendered,
-    error: Option<String>,
+    /// Why routes are missing.
+    pub(super) error: Option<String>,
 }
 
 #[derive(Deserialize)]
-struct Sources {
+pub(super) struct Sources {
     maps: Vec<FilePath>,
+    /// The routes that are in no map.
     routes: Vec<ListedRoute>,
+    pub(super) classes: Vec<ClassReference>,
 }
 
 struct FaultyObject<'a> {
@@ -54,19 +61,21 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns the routes, and why any are missing.
-    pub(super) fn read(
-        mut self,
-        faulty: &[Arc<Object>],
+    pub(super) fn sources(&mut self) -> Option<Sources> {
+        let sources = self.lookups.call("haptic_explain_sources", Value::Null);
+        sources.inspect_err(|error| self.error = Some(error.to_string())).ok()
+    }
+
+    pub(super) fn read_all(
+        &mut self,
+        Sources { maps, mut routes, .. }: Sources,
+        inputs: &Inputs,
         findings: &BTreeMap<ObjectRef, Vec<Finding>>,
-    ) -> (Vec<ListedRoute>, Option<String>) {
-        let Sources { maps, mut routes } = match self.lookups.call("haptic_explain_sources", Value::Null) {
-            Ok(sources) => sources,
-            Err(error) => return (Vec::new(), Some(error.to_string())),
-        };
-        routes.extend(self.declared(&maps));
-        let skipped = self.skipped(faulty, findings, &routes);
+    ) -> Vec<ListedRoute> {
+        routes.extend(self.declared(InputEntry::read_all(&maps, self.rendered)));
+        let skipped = self.skipped(&inputs.faulty, findings, &routes);
         routes.extend(skipped);
+        routes.extend(self.classless(&inputs.classless));
 
         for route in &mut routes {
             for text in [&mut route.host, &mut route.path]
@@ -76,24 +85,35 @@ impl<'a> Reader<'a> {
                 *text = truncate(text, MAX_TEXT_BYTES);
             }
         }
-        (routes, self.error)
+        routes
     }
 
-    /// Returns the routes in the maps. Those of one entry are in the order in which HAProxy tries them.
-    fn declared(&mut self, maps: &[FilePath]) -> Vec<ListedRoute> {
-        let mut entries = InputEntry::read_all(maps, self.rendered);
+    /// Returns only the routes in the selected entries.
+    pub(super) fn read_some(&mut self, is_selected: impl Fn(&InputEntry) -> bool) -> Vec<ListedRoute> {
+        let Some(sources) = self.sources() else {
+            return Vec::new();
+        };
+
+        let mut entries = InputEntry::read_all(&sources.maps, self.rendered);
+        entries.retain(is_selected);
+        self.declared(entries)
+    }
+
+    /// Returns the routes in the entries. Those of one entry are in the order in which HAProxy tries them.
+    fn declared(&mut self, mut entries: Vec<InputEntry>) -> Vec<ListedRoute> {
         let mut routes: Vec<ListedRoute> = self.call("haptic_explain_routes", &entries);
         entries.sort_by_key(|entry| entry.number);
         routes.sort_by_key(|route| route.entry);
 
         let mut final_part = None;
         for route in &mut routes {
-            let Some(entry) = entries.get(route.entry) else {
+            let Ok(index) = entries.binary_search_by_key(&route.entry, |entry| entry.number) else {
                 continue;
             };
+            let entry = &entries[index];
             route.object = entry.object().cloned();
             if final_part.is_some_and(|part| entry.follows(part)) {
-                route.state = RouteState::Shadowed;
+                route.declared_state = RouteState::Shadowed;
             } else if route.is_final {
                 final_part = Some(entry);
             }
@@ -119,22 +139,14 @@ impl<'a> Reader<'a> {
         for object in faulty {
             let reference = object.reference();
             let own = findings.get(reference).map_or(&[][..], Vec::as_slice);
-            let has_error = own.iter().any(|finding| finding.severity == Severity::Error);
+            let worst = own
+                .iter()
+                .map(|finding| finding.severity)
+                .max()
+                .unwrap_or(Severity::Warning);
             let has_conflict = own.iter().any(|finding| finding.code == FindingCode::RouteConflict);
-            if has_error || has_conflict || !served.contains_key(reference) {
-                let number = objects.len();
-                let annotations = field(object, &["metadata", "annotations"]);
-                let keys: Vec<_> = annotations.as_object().into_iter().flat_map(|all| all.keys()).collect();
-                let kind = &*reference.kind;
-                let spec = field(object, &["spec"]);
-                let json =
-                    json!({ "owner": number, "kind": kind, "spec": spec, "annotations": keys, "has_error": has_error });
-                objects.push(FaultyObject {
-                    number,
-                    reference,
-                    bytes: json.to_string().len(),
-                    json,
-                });
+            if worst == Severity::Error || has_conflict || !served.contains_key(reference) {
+                objects.push(FaultyObject::new(objects.len(), object, worst));
             }
         }
 
@@ -144,14 +156,32 @@ impl<'a> Reader<'a> {
             let Some(object) = objects.get(number) else { continue };
             let served = served.entry(object.reference).or_default();
             for host in hosts.into_iter().filter(|host| !is_served(host, served)) {
-                let object = Some(object.reference.clone());
-                rows.push(ListedRoute {
-                    host,
-                    object,
-                    state: RouteState::Skipped,
-                    ..ListedRoute::default()
-                });
+                rows.push(skipped_row(host, object.reference));
             }
+        }
+        rows
+    }
+
+    /// Returns a row for each host of the objects, or one without a host.
+    fn classless(&mut self, classless: &[ClasslessObject]) -> Vec<ListedRoute> {
+        let numbered = classless.iter().enumerate();
+        let objects: Vec<_> = numbered
+            .map(|(number, classless)| FaultyObject::new(number, &classless.object, Severity::Error))
+            .collect();
+
+        let named: Vec<(usize, Vec<String>)> = self.call("haptic_explain_skipped", &objects);
+        let mut rows = Vec::new();
+        for (number, mut hosts) in named {
+            let Some(ClasslessObject { object, class }) = classless.get(number) else {
+                continue;
+            };
+            if hosts.is_empty() {
+                hosts.push(String::new());
+            }
+            rows.extend(hosts.into_iter().map(|host| ListedRoute {
+                missing_class: Some(class.clone()),
+                ..skipped_row(host, object.reference())
+            }));
         }
         rows
     }
@@ -169,6 +199,16 @@ impl<'a> Reader<'a> {
     }
 }
 
+fn skipped_row(host: String, object: &ObjectRef) -> ListedRoute {
+    ListedRoute {
+        host,
+        prefix: Some(String::new()),
+        object: Some(object.clone()),
+        declared_state: RouteState::Skipped,
+        ..ListedRoute::default()
+    }
+}
+
 fn is_served(host: &str, served: &BTreeSet<&str>) -> bool {
     // A listener narrows a wildcard, or the lack of a host, to its own name.
     if host.is_empty() || host.starts_with('*') {
@@ -179,6 +219,27 @@ fn is_served(host: &str, served: &BTreeSet<&str>) -> bool {
 }
 
 // === impl FaultyObject ===
+
+impl<'a> FaultyObject<'a> {
+    fn new(number: usize, object: &'a Arc<Object>, worst: Severity) -> Self {
+        let reference = object.reference();
+        let annotations = field(object, &["metadata", "annotations"]);
+        let keys: Vec<_> = annotations.as_object().into_iter().flat_map(|all| all.keys()).collect();
+        let json = json!({
+            "owner": number,
+            "kind": &*reference.kind,
+            "spec": field(object, &["spec"]),
+            "annotations": keys,
+            "has_error": worst == Severity::Error,
+        });
+        Self {
+            number,
+            reference,
+            bytes: json.to_string().len(),
+            json,
+        }
+    }
+}
 
 impl BatchItem for FaultyObject<'_> {
     fn owner(&self) -> usize {

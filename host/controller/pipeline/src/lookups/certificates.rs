@@ -1,6 +1,6 @@
-//! Finds the certificate that HAProxy presents for a host name.
+//! Finds the certificate that HAProxy presents for a host name, and when certificates expire.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use haptic_agent_api::tls::LeafSummary;
 use haptic_model::{CrtListEntry, Digest, Entries, FileKind, FilePath, Rendered};
@@ -31,6 +31,12 @@ pub struct Selection<'a> {
     files: Vec<&'a FilePath>,
     pub is_default: bool,
 }
+
+/// The expiry of each certificate in a sequence of renders. Each version of a file is parsed once.
+#[derive(Default)]
+pub struct Expiries(BTreeMap<FilePath, (Digest, Option<Timestamp>)>);
+
+// === impl Certificates ===
 
 impl<'a> Certificates<'a> {
     pub fn new(rendered: &'a Rendered) -> Self {
@@ -130,6 +136,27 @@ impl<'a> Certificates<'a> {
             .entry(file)
             .or_insert_with(|| leaf(self.rendered, file))
             .as_ref()
+    }
+}
+
+// === impl Expiries ===
+
+impl Expiries {
+    /// Replaces the certificates with those of a render.
+    pub fn update(&mut self, rendered: &Rendered) {
+        let known = std::mem::take(&mut self.0);
+        for file in rendered.files.values().filter(|file| file.kind == FileKind::Cert) {
+            let expiry = match known.get(&file.path) {
+                Some((digest, expiry)) if *digest == file.digest => *expiry,
+                _ => leaf(rendered, &file.path).map(|leaf| Timestamp(leaf.not_after.as_secs())),
+            };
+            self.0.insert(file.path.clone(), (file.digest, expiry));
+        }
+    }
+
+    /// Returns the files that have a readable certificate.
+    pub fn iter(&self) -> impl Iterator<Item = (&FilePath, Timestamp)> {
+        self.0.iter().filter_map(|(file, (_, expiry))| Some((file, (*expiry)?)))
     }
 }
 

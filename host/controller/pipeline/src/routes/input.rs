@@ -43,6 +43,11 @@ impl InputEntry {
         entries
     }
 
+    /// Returns whether this is the entry with this key in this map, or a part of it.
+    pub fn is_at(&self, map: &str, key: &str) -> bool {
+        self.declaration.map.as_str() == map && *self.declaration.key == *key
+    }
+
     /// Returns whether this is a later part of the same joined entry.
     pub fn follows(&self, other: &Self) -> bool {
         self.number > other.number

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod commits;
+mod dependencies;
 mod ingress;
 mod overrides;
 mod own_sections;

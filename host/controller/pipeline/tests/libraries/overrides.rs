@@ -161,6 +161,35 @@ fn a_frontend_has_few_rules_and_only_the_log_and_the_facts_are_long() {
 }
 
 #[test]
+fn the_documented_variables_are_set_if_any_text_of_the_users_can_read_them() {
+    let sets = |own: serde_json::Value, variable: &str| {
+        let mut spec = json!({ "libraryRefs": [{ "name": "annotations", "bundled": true }] });
+        spec.as_object_mut().unwrap().extend(own.as_object().unwrap().clone());
+        let setter = format!("http-request set-var(txn.{variable},");
+        rules_of_http(&Fixture(spec))
+            .iter()
+            .any(|rule| rule.starts_with(&setter))
+    };
+
+    for variable in ["scheme", "host", "path"] {
+        assert!(!sets(json!({}), variable), "{variable}");
+        for own in [
+            json!({ "templateSnippets": { "backends/own": { "template": "backend own" } } }),
+            json!({ "files": { "own.lua": { "template": "" } } }),
+            json!({ "templating": { "rawText": "Allowed" } }),
+            json!({ "extraContext": { "access_log": { "log_format": "%[var(txn.path)]" } } }),
+        ] {
+            assert!(sets(own.clone(), variable), "{variable} with {own}");
+        }
+    }
+    assert!(sets(json!({}), "request_id"));
+    assert!(sets(
+        json!({ "extraContext": { "trusted_proxies": ["10.0.0.0/8"] } }),
+        "scheme"
+    ));
+}
+
+#[test]
 fn spare_profiles_come_last_and_name_their_purpose() {
     let route = ingress("web", &rule("shop.localhost", "/", "Prefix"));
     let config = text(

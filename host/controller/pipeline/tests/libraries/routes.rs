@@ -122,6 +122,7 @@ impl Installation {
             first_fetches: FirstFetches::default(),
             settings: candidate.settings,
             reporting: candidate.reporting.clone(),
+            template_warnings: Vec::new(),
             sources: candidate.sources.clone(),
         }));
         installation.apply(serde_norway::from_str::<Vec<Value>>(INSTALLATION).unwrap());

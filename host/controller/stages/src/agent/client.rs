@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use haptic_agent_api::{
-    AgentClient, AgentState, ApplyError, ApplyManifest, BackendTraffic, CheckTotals, Serving, tls::ClientIdentity,
+    AgentClient, AgentState, ApplyError, ApplyManifest, CheckTotals, Serving, TrafficReport, tls::ClientIdentity,
 };
 use haptic_model::{Digest, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
@@ -216,7 +216,7 @@ impl Agent for WireAgent {
         })
     }
 
-    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
+    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<TrafficReport, AgentError>> {
         const OPERATION: &str = "reading the traffic of backends";
         Box::pin(async move {
             self.clients(OPERATION)?

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_model::{CONFIG_PATH, MinorVersion};
+use haptic_model::{CONFIG_PATH, MinorVersion, Mode, Reason, ReasonCode};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
@@ -19,7 +19,9 @@ use crate::{
     bus::{EventBus, Subscription},
     coordinator::Coordinator,
     events::{Cause, Correlation, Event, EventKind, Render, Trigger},
-    testing::{change, next, trigger},
+    pod::{PodOutcome, PodReport},
+    telemetry::commentator::describe_result,
+    testing::{change, next, pod_report, trigger},
 };
 
 const COUNT: &str = "# {{ resources.services.list() | length }} services\nglobal\n";
@@ -113,6 +115,60 @@ async fn completes_once_for_deployment_and_superseded_renders() {
 }
 
 #[tokio::test]
+async fn a_reload_is_reported_with_all_of_its_objects_although_a_no_op_follows_at_once() {
+    let (bus, mut events, compiled) = fixture(COUNT);
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(1),
+        epoch: 1,
+    });
+    let mut render_for = async |trigger: Trigger| {
+        bus.publish(triggered(2, trigger));
+        assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
+        let Event::TemplateRendered { render, .. } = next(&mut events).await else {
+            panic!()
+        };
+        render
+    };
+    render_for(trigger()).await;
+
+    // One save changes both objects in the store, and then each has its own event.
+    let services = ["a", "b"].map(|name| {
+        let metadata = json!({ "namespace": "shop", "name": name });
+        RawChange::Upsert(raw(
+            &json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata }),
+        ))
+    });
+    compiled.get().store.lock().sync(&services);
+    let event_about = |name| Trigger::new(Cause::Resource(change("services", name)), trigger().since);
+    let first = render_for(event_about("a")).await;
+    let second = render_for(event_about("b")).await;
+    assert!(second.trigger.causes.is_empty(), "{}", second.trigger);
+
+    // The Coordinator does not run in between, so its mailbox coalesces the two events.
+    let reason = Reason::new(ReasonCode::ProfileAdded, "profile `p1` is new");
+    for (render, mode, reasons) in [(first, Mode::Reload, vec![reason]), (second, Mode::Noop, Vec::new())] {
+        let report = PodReport {
+            mode: Some(mode),
+            reasons,
+            ..pod_report("one", render.plan(), PodOutcome::Serving)
+        };
+        bus.publish(Event::DeploymentCompleted {
+            correlation: render.correlation,
+            render,
+            reports: [report].into(),
+        });
+    }
+    let Event::ReconciliationCompleted { trigger, reports, .. } = next(&mut events).await else {
+        panic!()
+    };
+    assert_eq!(describe_result(&reports), "reload because profile `p1` is new");
+    assert_eq!(
+        trigger.to_string(),
+        "initial sync completed, Service shop/b added and 1 more of services"
+    );
+}
+
+#[tokio::test]
 async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
     let mut candidate = candidate("global\n{{ hook('units') }}");
     for (name, source) in [
@@ -191,14 +247,20 @@ async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
         ("a 2, b 2, x 2", 1)
     );
     assert_eq!(render.deferred.join(" "), "shop");
-    assert_eq!(render.trigger.to_string(), "deferral of namespace shop");
+    assert_eq!(
+        render.trigger.to_string(),
+        "Service web/x changed, deferral of namespace shop"
+    );
     let (text, render) = rendered().await;
     assert_eq!(
         (text.as_str(), render.output.timing.units_rendered),
         ("a 3, b 3, c 3, x 2", 0)
     );
     assert!(render.deferred.is_empty());
-    assert_eq!(render.trigger.to_string(), "deferred changes of namespace shop");
+    assert_eq!(
+        render.trigger.to_string(),
+        "Service shop/c added and 1 more of services, deferred changes of namespace shop"
+    );
 }
 
 fn fixture(text: &str) -> (Arc<EventBus>, Subscription, ActiveConfig) {

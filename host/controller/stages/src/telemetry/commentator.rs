@@ -4,7 +4,7 @@
 //! Each line is a `tracing` event that repeats its values as fields, for both text and JSON logs.
 
 use std::{
-    collections::{BTreeMap, HashSet, VecDeque},
+    collections::{HashSet, VecDeque},
     fmt::Write as _,
     hash::BuildHasher as _,
     sync::Arc,
@@ -25,8 +25,6 @@ use crate::{
 
 /// Number of events kept in the history.
 pub const HISTORY_CAPACITY: usize = 1_000;
-/// Maximum number of unfinished reconciliations whose pod reports are kept.
-const MAX_IN_FLIGHT: usize = 64;
 /// Maximum length in bytes of a history entry's detail.
 const MAX_DETAIL_BYTES: usize = 500;
 /// Maximum number of reload reasons listed in one line.
@@ -51,7 +49,6 @@ pub struct Commentator {
     events: Subscription,
     clock: WallClock,
     history: History,
-    deployed: BTreeMap<Correlation, Arc<[PodReport]>>,
     /// The hashes of the warnings of the last completed reconciliation.
     warnings: HashSet<u64>,
 }
@@ -65,7 +62,6 @@ impl Commentator {
             events,
             clock,
             history,
-            deployed: BTreeMap::new(),
             warnings: HashSet::new(),
         }
     }
@@ -86,25 +82,14 @@ impl Commentator {
     fn comment(&mut self, event: Event) {
         let correlation = event.correlation();
         match event {
-            Event::DeploymentCompleted { reports, .. } => {
-                if self.deployed.len() == MAX_IN_FLIGHT {
-                    self.deployed.pop_first();
-                }
-                // A pod that becomes ready gets the same render again, and that no-op must not hide its reload.
-                let mode = |reports: &[PodReport]| reports.iter().filter_map(|report| report.mode).max();
-                let failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
-                if failed
-                    || self
-                        .deployed
-                        .get(&correlation)
-                        .is_none_or(|earlier| mode(earlier) <= mode(&reports))
-                {
-                    self.deployed.insert(correlation, reports);
-                }
-            }
-            Event::ReconciliationCompleted { duration, render, .. } => {
-                let reports = self.deployed.remove(&correlation).unwrap_or_else(|| [].into());
-                log_completed(correlation, duration, &render, &reports);
+            Event::ReconciliationCompleted {
+                duration,
+                render,
+                trigger,
+                reports,
+                ..
+            } => {
+                log_completed(correlation, duration, &render, &trigger, &reports);
                 self.log_findings(correlation, &render.output.findings);
             }
             Event::ReconciliationFailed { error, trigger, .. } => {
@@ -187,8 +172,14 @@ impl History {
     }
 }
 
-fn log_completed(correlation: Correlation, duration: Duration, render: &Render, reports: &[PodReport]) {
-    let line = line(duration, render, reports);
+fn log_completed(
+    correlation: Correlation,
+    duration: Duration,
+    render: &Render,
+    trigger: &Trigger,
+    reports: &[PodReport],
+) {
+    let line = line(duration, render, trigger, reports);
     let verdict = reports.iter().filter_map(|report| report.mode).max();
     let findings = &render.output.findings;
     let failed = reports
@@ -205,7 +196,7 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,
             findings = findings.len(), failed, "{line}"
         );
-    } else if is_irrelevant_change(&render.trigger, reports) {
+    } else if is_irrelevant_change(trigger, reports) {
         tracing::debug!(target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms, "{line}");
     } else {
         tracing::info!(
@@ -225,8 +216,8 @@ fn is_irrelevant_change(trigger: &Trigger, reports: &[PodReport]) -> bool {
 
 /// Formats the summary line, such as `reconciled: EndpointSlice shop/web changed → runtime (2 ops) in 6.1 ms (render
 /// 1.2, check async, apply 2.4), 0 findings`.
-fn line(duration: Duration, render: &Render, reports: &[PodReport]) -> String {
-    let mut line = format!("reconciled: {} → {}", cause(&render.trigger), describe_result(reports));
+fn line(duration: Duration, render: &Render, trigger: &Trigger, reports: &[PodReport]) -> String {
+    let mut line = format!("reconciled: {trigger} → {}", describe_result(reports));
     let timing = &render.output.timing;
     let apply = reports.iter().map(|report| report.apply).max().unwrap_or_default();
     let _ = write!(line, " in {} ms (render {}", tenths(duration), tenths(timing.render));
@@ -249,16 +240,24 @@ fn line(duration: Duration, render: &Render, reports: &[PodReport]) -> String {
     line
 }
 
-fn cause(trigger: &Trigger) -> String {
-    trigger.to_string()
+/// Describes the most disruptive outcome among the pods, with the reasons for a reload.
+pub(crate) fn describe_result(reports: &[PodReport]) -> String {
+    let mut text = describe_action(reports);
+    let reload = most_disruptive(reports).filter(|worst| matches!(worst.mode, Some(Mode::Reload | Mode::Scheduled)));
+    let reasons = reload.map_or(&[][..], |report| &report.reasons);
+    if !reasons.is_empty() {
+        let listed = haptic_util::join(reasons.iter().take(MAX_LISTED_REASONS), "; ");
+        let _ = write!(text, " because {listed}");
+    }
+    if reasons.len() > MAX_LISTED_REASONS {
+        let _ = write!(text, " and {} more reasons", reasons.len() - MAX_LISTED_REASONS);
+    }
+    text
 }
 
-/// Describes the most disruptive outcome among the pods, with its reasons.
-pub fn describe_result(reports: &[PodReport]) -> String {
-    let Some(worst) = reports
-        .iter()
-        .max_by_key(|report| (report.outcome == PodOutcome::Failed, report.mode))
-    else {
+/// Describes the most disruptive outcome among the pods.
+pub fn describe_action(reports: &[PodReport]) -> String {
+    let Some(worst) = most_disruptive(reports) else {
         return "no pod".to_owned();
     };
     let mut text = match (worst.outcome, worst.mode) {
@@ -269,22 +268,15 @@ pub fn describe_result(reports: &[PodReport]) -> String {
         (_, Some(mode)) => mode.to_string(),
         (_, None) => "nothing".to_owned(),
     };
-    if matches!(worst.mode, Some(Mode::Reload | Mode::Scheduled)) && !worst.reasons.is_empty() {
-        let listed: Vec<_> = worst
-            .reasons
-            .iter()
-            .take(MAX_LISTED_REASONS)
-            .map(ToString::to_string)
-            .collect();
-        let _ = write!(text, " because {}", listed.join("; "));
-        if worst.reasons.len() > MAX_LISTED_REASONS {
-            let _ = write!(text, " and {} more reasons", worst.reasons.len() - MAX_LISTED_REASONS);
-        }
-    }
     if reports.len() > 1 {
         let _ = write!(text, " on {} pods", reports.len());
     }
     text
+}
+
+fn most_disruptive(reports: &[PodReport]) -> Option<&PodReport> {
+    let disruption = |report: &&PodReport| (report.outcome == PodOutcome::Failed, report.mode);
+    reports.iter().max_by_key(disruption)
 }
 
 fn detail(event: &Event) -> String {

@@ -8,8 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, BackendTraffic, CheckTotals, Conflict,
-    ConflictReason, FailedCheck, HaproxyState, Inventory, RequestEngine, Serving, Timing, Token, WorkerIdentity,
+    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, CheckTotals, Conflict, ConflictReason, FailedCheck,
+    HaproxyState, Inventory, RequestEngine, Serving, Timing, Token, TrafficReport, WorkerIdentity,
 };
 use haptic_model::{Digest, MinorVersion, Mode, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
@@ -298,8 +298,8 @@ impl Agent for FakeAgent {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    fn backend_traffic(&self, _: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
-        Box::pin(async { Ok(None) })
+    fn backend_traffic(&self, _: Vec<String>) -> BoxFuture<'_, Result<TrafficReport, AgentError>> {
+        Box::pin(async { Ok(TrafficReport::Unsupported) })
     }
 
     fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {

@@ -200,18 +200,9 @@ impl Pass for ConfigPass {
 fn with_current_warnings(inputs: &StatusInputs, compiled: &ActiveConfig) -> ConfigState {
     let mut state = ConfigState::clone(&inputs.config_state);
     if let Some((active, newest)) = state.active.as_mut().zip(inputs.newest.as_ref()) {
-        let lasting = active
-            .warnings
-            .iter()
-            .filter(|warning| !active.template_warnings.contains(warning));
-        let general = newest
-            .output
-            .rendered
-            .findings
-            .iter()
-            .filter(|finding| finding.object.is_none());
-        let mut warnings = compiled.get().sources.all_in_manifests(general.cloned().collect());
-        warnings.extend(lasting.cloned());
+        let mut warnings = compiled
+            .get()
+            .current_warnings(&active.warnings, &newest.output.rendered);
         warnings.splice(..0, inputs.config_state.retention.iter().cloned());
         active.warnings = warnings.into();
     }

@@ -13,6 +13,7 @@ use crate::{
         config_maps::{self, Loader},
     },
     checks::CheckFamily,
+    dependencies::{self, Dependency, Dependent},
     ingress::{access, references::References},
     options::{Options, Role, option_role},
 };
@@ -32,6 +33,8 @@ pub(crate) struct DefaultAccess {
     pub(crate) needs_host: bool,
     pub(crate) has_checks: bool,
     pub(crate) policy: Policy,
+    /// The Service of the authentication server.
+    pub(crate) auth_service: Option<Dependency>,
 }
 
 /// Returns whether the defaults give an option this value, or a list with it.
@@ -109,6 +112,7 @@ pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
             .filter(Policy::restricts_access)
             .unwrap_or_default()
     };
+    dependencies::publish(translation, &Dependent::Defaults, resolved.dependencies());
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca || !has_lists;
     let access = DefaultAccess {
@@ -116,6 +120,7 @@ pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
         needs_host,
         has_checks,
         policy,
+        auth_service: resolved.services.auth,
     };
     DEFAULT_ACCESS.emit(translation, (default_auth.to_string(),), &access);
     Ok(())

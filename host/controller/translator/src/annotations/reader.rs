@@ -19,7 +19,7 @@ const MAX_COMPILED_PATTERNS: usize = 256;
 /// The number of characters of a value that a finding quotes.
 const EXCERPT_CHARACTERS: usize = 200;
 /// The ends of the names of the options that refer to another object.
-const REFERRING_SUFFIXES: [&str; 4] = ["-secret", "-service", "-url", "-config-map"];
+const REFERRING_SUFFIXES: [&str; 6] = ["-secret", "-service", "-url", "-config-map", "-issuer", "firewall"];
 
 pub(super) struct TableReader<'a> {
     pub(super) input: &'a AnnotationInput,
@@ -249,6 +249,8 @@ impl<'a> TableReader<'a> {
 
     /// Records where an option that refers to another object is set, because a later step resolves the reference.
     fn record_field(&mut self, option: &str, key: &str) {
+        // The key of haproxy-ingress becomes this option later.
+        let option = if option == "ingress-auth" { "auth-url" } else { option };
         if !REFERRING_SUFFIXES.iter().any(|suffix| option.ends_with(suffix)) {
             return;
         }

@@ -2,9 +2,14 @@
 
 use crate::translation::{Finding, Query, Reason, Result, Translation, to_text};
 use route_model::Check;
+use serde_json::Value;
 
 use super::{CheckStage, DeclaredCheck};
-use crate::options::OptionMap;
+use crate::{
+    dependencies::{Dependency, Purpose},
+    gateway::objects::items,
+    options::OptionMap,
+};
 
 /// Returns the check for an application, or `None` after a finding.
 pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<DeclaredCheck>> {
@@ -20,6 +25,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
             known.join(", ")
         )
     } else {
+        let services = find_service(translation, &agents, &application)?.into_iter().collect();
         let check = Check {
             id: application,
             name: Check::FIREWALL.to_owned(),
@@ -31,9 +37,23 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
             limit: None,
             callback: None,
             cookie_domain: None,
+            services,
         }));
     };
     let message = format!("no firewall serves the application {application}");
     translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));
     Ok(None)
+}
+
+/// Returns the Service of the agent that serves an application. Of several agents, the first by name does.
+fn find_service(translation: &mut Translation, agents: &OptionMap, application: &str) -> Result<Option<Dependency>> {
+    let serves = |agent: &Value| items(&agent["applications"]).iter().any(|name| name == application);
+    let serving = agents.iter().filter(|(_, agent)| serves(agent));
+    let Some((_, agent)) = serving.min_by_key(|(name, _)| *name) else {
+        return Ok(None);
+    };
+
+    let url = format!("http://{}", to_text(&agent["address"]));
+    let dependency = Dependency::from_url(translation, Purpose::Firewall, &url)?;
+    Ok(dependency.map(|dependency| dependency.named_by("firewall")))
 }

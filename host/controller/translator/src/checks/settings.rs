@@ -51,6 +51,14 @@ pub(super) struct PendingCheck {
     pub(super) limit: Option<LimitFacts>,
     pub(super) callback: Option<String>,
     pub(super) cookie_domain: Option<String>,
+    pub(super) providers: Vec<ProviderUrl>,
+}
+
+/// A URL that a check fetches from its identity provider.
+pub(super) struct ProviderUrl {
+    /// The option that has it.
+    pub(super) option: &'static str,
+    pub(super) url: String,
 }
 
 #[derive(Serialize)]
@@ -121,6 +129,7 @@ fn login(options: &Options) -> Option<PendingCheck> {
             add_if_set(&mut bearer, [("has_key_secret", json!(!jwt.secrets.is_empty()))]);
             oidc.definition["settings"]["bearer"] = bearer;
             oidc.secrets.append(&mut jwt.secrets);
+            oidc.providers.append(&mut jwt.providers);
             oidc
         }
         (jwt, oidc) => jwt.or(oidc)?,
@@ -161,8 +170,14 @@ fn jwt(options: &Options) -> Option<PendingCheck> {
     let secrets = Secret::new("jwt-jwks-secret", options.jwt_jwks_secret.as_ref(), "jwks.json")
         .into_iter()
         .collect();
+    let providers = match &options.jwt_jwks_url {
+        Some(url) => vec![ProviderUrl::new("jwt-jwks-url", url)],
+        None if options.jwt_jwks_secret.is_some() => Vec::new(),
+        None => issuers.iter().map(|url| ProviderUrl::new("jwt-issuer", url)).collect(),
+    };
     Some(PendingCheck {
         secrets,
+        providers,
         ..PendingCheck::new("the JWT check", CheckStage::Login, "jwt", settings)
     })
 }
@@ -182,8 +197,9 @@ pub(crate) fn issuers(text: &str) -> Vec<&str> {
 
 fn oidc(options: &Options) -> Option<PendingCheck> {
     let callback = options.oidc_redirect_path.as_deref().unwrap_or("/oauth2/callback");
+    let issuer = options.oidc_issuer.as_ref()?;
     let mut settings = json!({
-        "issuer": options.oidc_issuer.as_ref()?,
+        "issuer": issuer,
         "client_id": options.oidc_client_id,
         "scopes": options.oidc_scopes.clone().unwrap_or(vec!["openid".to_owned()]),
         "redirect_path": callback,
@@ -206,6 +222,10 @@ fn oidc(options: &Options) -> Option<PendingCheck> {
     ];
     add_if_set(&mut settings, optional);
     let secret = Secret::new("oidc-secret", options.oidc_secret.as_ref(), "client-secret");
+    let provider = match &options.oidc_discovery_url {
+        Some(url) => ProviderUrl::new("oidc-discovery-url", url),
+        None => ProviderUrl::new("oidc-issuer", issuer),
+    };
     Some(PendingCheck {
         secrets: secret
             .map(|secret| Secret {
@@ -216,6 +236,7 @@ fn oidc(options: &Options) -> Option<PendingCheck> {
             .collect(),
         callback: Some(callback.to_owned()),
         cookie_domain: options.oidc_cookie_domain.clone(),
+        providers: vec![provider],
         ..PendingCheck::new("the OIDC login", CheckStage::Login, "oidc", settings)
     })
 }
@@ -286,6 +307,15 @@ impl Secret {
     }
 }
 
+impl ProviderUrl {
+    fn new(option: &'static str, url: &str) -> Self {
+        Self {
+            option,
+            url: url.to_owned(),
+        }
+    }
+}
+
 impl PendingCheck {
     fn new(label: &str, stage: CheckStage, kind: &str, settings: Value) -> Self {
         let mut definition = json!({ "kind": kind, "on_failure": "deny" });
@@ -298,6 +328,7 @@ impl PendingCheck {
             limit: None,
             callback: None,
             cookie_domain: None,
+            providers: Vec::new(),
         }
     }
 }

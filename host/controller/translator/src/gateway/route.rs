@@ -27,8 +27,9 @@ use self::{
     access::RouteAccess, callbacks::Callback, converted::IngressInheritance, parents::Attachment,
     problems::RouteProblems,
 };
+use crate::dependencies::{self, Dependency, Dependent, Purpose};
 use crate::gateway::{
-    objects::{GatewayInput, GatewaySettings, items, read},
+    objects::{GatewayInput, GatewaySettings, Reference, items, read},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
     sharing::moving::SharedRule,
 };
@@ -101,6 +102,7 @@ struct UsedReferences {
     /// Those of `backends` that have a BackendTLSPolicy.
     verified_backends: BTreeSet<String>,
     policies: BTreeSet<String>,
+    dependencies: Vec<Dependency>,
     /// The redirect paths of its logins. The value is the length of the most specific match that covers the path in a
     /// rule with that login, or `None` if there is no such match.
     callbacks: BTreeMap<Callback, Option<usize>>,
@@ -158,6 +160,8 @@ pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> 
     for policy in &used.policies {
         report_use(translation, policy, [namespace, route.kind, name], &sections);
     }
+    let dependent = Dependent::object(route.kind, namespace, name);
+    dependencies::publish(translation, &dependent, used.dependencies);
     route.publish_callbacks(translation, used.callbacks);
     callbacks::report_cookie_domains(translation, &used.cookie_domains);
     route.report_closed_hosts(translation, &attachments);
@@ -253,6 +257,22 @@ impl RouteScope<'_> {
 
     pub(crate) fn is_verified(&self, backend: &str) -> bool {
         self.used.verified_backends.contains(backend)
+    }
+
+    /// Records a Service that a field needs. A route without a listener needs none.
+    pub(crate) fn add_dependency(&mut self, field: &str, dependency: Dependency) {
+        if !self.group.is_empty() {
+            self.used.dependencies.push(dependency.at(field));
+        }
+    }
+
+    /// Records the Service in the `backendRef` of a filter.
+    pub(crate) fn add_filter_service(&mut self, field: &str, purpose: Purpose, reference: &Value) -> Result<()> {
+        let reference: Reference = read("a reference to a backend", reference)?;
+        let namespace = reference.namespace_or(&self.route.metadata.namespace);
+        let dependency = Dependency::new(purpose, &format!("{namespace}/{}", reference.name));
+        self.add_dependency(field, dependency);
+        Ok(())
     }
 
     pub(crate) fn port(&self) -> ListenerPort {

@@ -23,6 +23,7 @@ use self::{
     settings::{Retry, RuleSettings, Timeouts},
 };
 use crate::annotations::unenforced::Protection;
+use crate::dependencies::Purpose;
 use crate::gateway::{conditions::Problem, objects::read, route::RouteScope};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -298,6 +299,9 @@ impl RuleTranslator<'_, '_, '_> {
             self.translation.spend_patterns(&self.output.matches)?;
         }
         self.scope.add_callbacks(&effect, &self.output.matches);
+        for dependency in std::mem::take(&mut effect.dependencies) {
+            self.scope.add_dependency(self.field, dependency);
+        }
         if let Some(problem) = &effect.closed {
             self.is_closed = true;
             self.output.blocked = Some(format!("{} is closed, because {problem}", self.field));
@@ -391,6 +395,8 @@ impl RuleTranslator<'_, '_, '_> {
                     (_, false) => self.fail("the filter ExternalAuth needs the library annotations"),
                     (None, _) => self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field)),
                     (Some(backend), _) => {
+                        self.scope
+                            .add_filter_service(self.field, Purpose::Authentication, &auth.backend_ref)?;
                         filtered
                             .access_controls
                             .extend(auth.access_control(backend).inspect_err(|problem| self.fail(problem)));
@@ -403,6 +409,8 @@ impl RuleTranslator<'_, '_, '_> {
                 if self.scope.kind == RouteKind::Grpc {
                     self.serve_without("its mirror, because gRPC calls cannot be mirrored");
                 } else if let Some(backend) = backend {
+                    self.scope
+                        .add_filter_service(self.field, Purpose::Mirror, &mirror.backend_ref)?;
                     filtered
                         .filters
                         .mirror

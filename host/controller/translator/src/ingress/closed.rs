@@ -47,7 +47,7 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
     }
 
     translation.warn(&closed_routes());
-    close_paths(translation, &namespace, &annotations, &defaults)
+    close_paths(translation, &namespace, &name, &annotations, &defaults)
 }
 
 /// Returns the host of each rule. An Ingress without rules has the empty one.
@@ -72,6 +72,7 @@ fn close_host(translation: &mut Translation, namespace: &str, host: &str) {
 fn close_paths(
     translation: &mut Translation,
     namespace: &str,
+    name: &str,
     annotations: &OptionMap,
     default_annotations: &OptionMap,
 ) -> Result<()> {
@@ -99,6 +100,7 @@ fn close_paths(
         tls: None,
     };
     let closer = IngressPathCloser {
+        route: &format!("{namespace}/{name}"),
         spec,
         hosts: &NamespaceHosts::for_namespace(namespace),
         annotations,

@@ -54,6 +54,7 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         NamespaceHosts::for_namespace(&metadata.namespace)
     };
     let closer = IngressPathCloser {
+        route: &format!("{}/{}", metadata.namespace, metadata.name),
         spec,
         hosts,
         annotations: &policies.annotations,

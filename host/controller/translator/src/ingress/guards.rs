@@ -13,6 +13,8 @@ const MAX_PATHS: usize = 20_000;
 
 /// What is needed to close the paths of an Ingress.
 pub(super) struct IngressPathCloser<'a> {
+    /// `NAMESPACE/NAME`.
+    pub(super) route: &'a str,
     pub(super) spec: &'a Spec,
     pub(super) hosts: &'a NamespaceHosts<'a>,
     pub(super) annotations: &'a OptionMap,
@@ -87,7 +89,12 @@ impl IngressPathCloser<'_> {
                     self.close_path(translation, host, path, has_patterns);
                 }
                 if spec.has_default_backend() {
-                    close_route(translation, hosts.namespace, ClosedRequests::DefaultBackend { host });
+                    let route = self.logged_route();
+                    close_route(
+                        translation,
+                        hosts.namespace,
+                        ClosedRequests::DefaultBackend { host, route },
+                    );
                 }
             }
             Ok(())
@@ -97,6 +104,10 @@ impl IngressPathCloser<'_> {
         } else {
             translation.on_failure(declare)
         }
+    }
+
+    fn logged_route(&self) -> Option<&str> {
+        self.has_facts.then_some(self.route)
     }
 
     fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {
@@ -124,6 +135,7 @@ impl IngressPathCloser<'_> {
                 host,
                 matching,
                 normalize_paths: self.normalize_paths,
+                route: self.logged_route(),
             };
             close_route(translation, self.hosts.namespace, requests);
         }

@@ -15,11 +15,12 @@ use super::{
     facts::NamespaceHosts,
     passwords,
     trust::{SharedProtocol, Trust, UrlAuthor},
-    url,
+    url::{self, NameKind},
 };
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
-    checks::DeclaredCheck,
+    checks::{self, DeclaredCheck},
+    dependencies::{Dependency, Purpose},
     destinations,
     isolation::Isolation,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
@@ -48,6 +49,22 @@ pub(crate) struct ResolvedReferences {
     pub(crate) directives: Option<String>,
     /// The object's own checks, in their order.
     pub(crate) checks: Vec<DeclaredCheck>,
+    pub(crate) services: ReferencedServices,
+}
+
+/// The Services behind the references of the same names.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ReferencedServices {
+    pub(crate) auth: Option<Dependency>,
+    pub(crate) mirror: Option<Dependency>,
+    pub(crate) fallback: Option<Dependency>,
+}
+
+/// The destination for a URL, and its Service as `NAMESPACE/NAME` if it has one.
+struct LocatedUrl {
+    destination: Destination,
+    service: Option<String>,
 }
 
 const FIX_SERVICE: &str = "create the Service or fix the reference";
@@ -55,6 +72,21 @@ const FIX_SERVICE: &str = "create the Service or fix the reference";
 /// An option and its value. It may refer to any namespace if it is the operator's default.
 #[derive(Clone, Copy)]
 struct ReferringOption<'a>(&'a str, &'a str);
+
+impl ResolvedReferences {
+    /// Returns the Services of the references and of the checks.
+    pub(crate) fn dependencies(&self) -> impl Iterator<Item = Dependency> {
+        let ReferencedServices { auth, mirror, fallback } = &self.services;
+        let referenced = [auth, mirror, fallback].into_iter().flatten().cloned();
+        referenced.chain(checks::dependencies(&self.checks))
+    }
+}
+
+impl LocatedUrl {
+    fn dependency(&self, purpose: Purpose, option: &str) -> Option<Dependency> {
+        Some(Dependency::new(purpose, self.service.as_ref()?).named_by(option))
+    }
+}
 
 impl References<'_> {
     pub(crate) fn resolve(
@@ -72,6 +104,10 @@ impl References<'_> {
             let protocol = Trust::Default.service_protocol("http", None);
             resolved.fallback =
                 self.share_service(translation, ReferringOption("fallback-service", service), protocol)?;
+            if resolved.fallback.is_some() {
+                let dependency = Dependency::new(Purpose::Fallback, split_port(service).0);
+                resolved.services.fallback = Some(dependency.named_by("fallback-service"));
+            }
         } else if options
             .error_statuses
             .as_ref()
@@ -87,8 +123,11 @@ impl References<'_> {
                 .mirror_ca_secret
                 .as_deref()
                 .map(|secret| ReferringOption("mirror-ca-secret", secret));
-            if let Some(trust) = self.trust(translation, url, ca, options.mirror_skip_tls_verify)? {
-                resolved.mirror = self.locate(translation, ReferringOption("mirror-url", url), &trust, hosts)?;
+            if let Some(trust) = self.trust(translation, url, ca, options.mirror_skip_tls_verify)?
+                && let Some(located) = self.locate(translation, ReferringOption("mirror-url", url), &trust, hosts)?
+            {
+                resolved.services.mirror = located.dependency(Purpose::Mirror, "mirror-url");
+                resolved.mirror = Some(located.destination);
             }
         }
         Ok(resolved)
@@ -132,8 +171,12 @@ impl References<'_> {
                 .auth_ca_secret
                 .as_deref()
                 .map(|secret| ReferringOption("auth-ca-secret", secret));
-            if let Some(trust) = self.trust(translation, url, ca, options.auth_skip_tls_verify)? {
-                resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), &trust, hosts)?;
+            let service = options.auth_service.as_deref();
+            if let Some(trust) = self.trust(translation, url, ca, options.auth_skip_tls_verify)?
+                && let Some(located) = self.locate_auth(translation, url, service, &trust, hosts)?
+            {
+                resolved.services.auth = located.dependency(Purpose::Authentication, "auth-url");
+                resolved.auth = Some(located.destination);
             }
             resolved.is_closed |= resolved.auth.is_none();
         } else if is_on(options.default_auth) && closes(translation) {
@@ -334,7 +377,7 @@ impl References<'_> {
         service: Option<&str>,
         trust: &Trust,
         hosts: &[String],
-    ) -> Result<Option<Destination>> {
+    ) -> Result<Option<LocatedUrl>> {
         let Some(service) = service else {
             return self.locate(translation, ReferringOption("auth-url", url), trust, hosts);
         };
@@ -342,11 +385,14 @@ impl References<'_> {
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let backend = self.share_service(translation, ReferringOption("auth-service", service), protocol)?;
-        Ok(backend.map(|backend| Destination {
-            backend,
-            host: host.to_owned(),
-            path: path.to_owned(),
-            ..Destination::default()
+        Ok(backend.map(|backend| LocatedUrl {
+            destination: Destination {
+                backend,
+                host: host.to_owned(),
+                path: path.to_owned(),
+                ..Destination::default()
+            },
+            service: Some(split_port(service).0.to_owned()),
         }))
     }
 
@@ -357,7 +403,7 @@ impl References<'_> {
         source: ReferringOption<'_>,
         trust: &Trust,
         hosts: &[String],
-    ) -> Result<Option<Destination>> {
+    ) -> Result<Option<LocatedUrl>> {
         let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
         let url = match url::read(source.0, source.1, self.namespace, hosts, &domain) {
             Ok(url) => url,
@@ -369,7 +415,7 @@ impl References<'_> {
         let service = url
             .service
             .clone()
-            .filter(|name| url.is_internal || !service_spec(translation, name).is_null());
+            .filter(|name| url.name_kind != NameKind::Other || !service_spec(translation, name).is_null());
         let Some(service) = service else {
             return self.locate_by_dns(translation, source, trust, url, hosts);
         };
@@ -380,7 +426,7 @@ impl References<'_> {
         // An ExternalName is verified under its own name.
         let server_name = (service_spec(translation, &service)["type"] != "ExternalName").then(|| url.written_name());
         let protocol = trust.service_protocol(&url.scheme, server_name.as_deref());
-        let shared = if url.is_pod {
+        let shared = if matches!(url.name_kind, NameKind::PodOfService | NameKind::PodAddress) {
             None
         } else {
             share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)
@@ -388,11 +434,15 @@ impl References<'_> {
         let Some(backend) = shared else {
             return self.locate_by_dns(translation, source, trust, url, hosts);
         };
-        Ok(Some(Destination {
+        let destination = Destination {
             backend,
             host: url.remote.host,
             path: url.remote.path,
             ..Destination::default()
+        };
+        Ok(Some(LocatedUrl {
+            destination,
+            service: Some(service),
         }))
     }
 
@@ -404,11 +454,14 @@ impl References<'_> {
         trust: &Trust,
         url: url::Url,
         hosts: &[String],
-    ) -> Result<Option<Destination>> {
+    ) -> Result<Option<LocatedUrl>> {
+        // Any other Service of such a URL has been reported as missing.
+        let service = url.service.clone().filter(|_| url.name_kind == NameKind::PodOfService);
         let is_default = DEFAULT_OPTIONS.find_field::<String>(translation, (), option).as_deref() == Some(value);
         let is_operators = is_default || translation.own_namespace()? == self.namespace;
         if is_operators && Isolation::read(translation)? != Isolation::Off {
-            return Ok(Some(trust.remote(translation, option, url, UrlAuthor::Operator)));
+            let destination = trust.remote(translation, option, url, UrlAuthor::Operator);
+            return Ok(Some(LocatedUrl { destination, service }));
         }
 
         let name = url
@@ -429,7 +482,8 @@ impl References<'_> {
                 return Ok(None);
             }
         }
-        Ok(Some(trust.remote(translation, option, url, UrlAuthor::Tenant)))
+        let destination = trust.remote(translation, option, url, UrlAuthor::Tenant);
+        Ok(Some(LocatedUrl { destination, service }))
     }
 
     /// Returns the backend for `NAMESPACE/NAME[:PORT]`.
@@ -439,7 +493,7 @@ impl References<'_> {
         source: ReferringOption<'_>,
         protocol: SharedProtocol,
     ) -> Result<Option<String>> {
-        let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
+        let (name, port) = split_port(source.1);
         let is_permitted = self.is_permitted(translation, "Service", name, source)?;
         Ok(is_permitted
             .then(|| share_port(translation, source.0, name, port, protocol))
@@ -502,6 +556,11 @@ fn share_port(
     let SharedProtocol { suffix, policy } = protocol;
     SHARED_SERVICES.emit(translation, (namespace, name, &port["port"], &suffix), &policy);
     Some(format!("{namespace}_-_{name}_{}:{suffix}", port["port"]))
+}
+
+/// Splits `NAMESPACE/NAME[:PORT]`. The port is empty if there is none.
+fn split_port(service: &str) -> (&str, &str) {
+    service.split_once(':').unwrap_or((service, ""))
 }
 
 fn service_spec(translation: &mut Translation, service: &str) -> Value {

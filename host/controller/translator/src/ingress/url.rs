@@ -4,20 +4,31 @@ use crate::translation::{Finding, Translation};
 use route_model::{Destination, regex, text};
 
 #[derive(Default)]
-pub(super) struct Url {
+pub(crate) struct Url {
     pub(super) scheme: String,
     /// The destination through DNS.
     pub(super) remote: Destination,
     /// The Service that the name may belong to, as `NAMESPACE/NAME`.
-    pub(super) service: Option<String>,
-    /// Whether the name is inside the cluster even if that Service does not exist.
-    pub(super) is_internal: bool,
-    /// Whether the name is that of one pod.
-    pub(super) is_pod: bool,
+    pub(crate) service: Option<String>,
+    pub(crate) name_kind: NameKind,
+}
+
+/// The form of a URL's host name.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum NameKind {
+    /// It is inside the cluster only if a Service has that short name.
+    #[default]
+    Other,
+    /// `SERVICE.NAMESPACE.svc`
+    Service,
+    /// `POD.SERVICE.NAMESPACE.svc`
+    PodOfService,
+    /// `ADDRESS.NAMESPACE.pod`
+    PodAddress,
 }
 
 /// Parses the URL of an option. `hosts` are the names that `$host` may stand for.
-pub(super) fn read(
+pub(crate) fn read(
     option: &str,
     text: &str,
     namespace: &str,
@@ -50,8 +61,11 @@ pub(super) fn read(
     };
     let labels: Vec<&str> = name.strip_suffix(&domain).unwrap_or(&name).split('.').collect();
     url.service = if let [ref pod @ .., service, namespace, kind @ ("svc" | "pod")] = labels[..] {
-        url.is_internal = true;
-        url.is_pod = kind == "pod" || !pod.is_empty();
+        url.name_kind = match (kind, pod) {
+            ("pod", _) => NameKind::PodAddress,
+            (_, []) => NameKind::Service,
+            _ => NameKind::PodOfService,
+        };
         Some(format!("{namespace}/{service}"))
     } else {
         let (service, namespace) = name.split_once('.').unwrap_or((&name, namespace));

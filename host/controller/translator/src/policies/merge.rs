@@ -200,6 +200,7 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     }
 
     defaults.resolved.auth = None;
+    defaults.resolved.services.auth = None;
     defaults.resolved.checks = std::mem::take(&mut inner.resolved.checks);
     take_references(&mut defaults, inner);
     defaults.resolved.directives = Some(directives).filter(|text| !text.is_empty());
@@ -234,12 +235,15 @@ fn take_references(earlier: &mut ParsedPolicy, later: &mut ParsedPolicy) {
     let options = &later.options;
     if options.auth_url.is_some() {
         to.auth = from.auth.take();
+        to.services.auth = from.services.auth.take();
     }
     if options.mirror_url.is_some() {
         to.mirror = from.mirror.take();
+        to.services.mirror = from.services.mirror.take();
     }
     if options.fallback_service.is_some() {
         to.fallback = from.fallback.take();
+        to.services.fallback = from.services.fallback.take();
     }
     if options.backend_snippet.is_some() {
         to.directives = from.directives.take();

@@ -17,8 +17,9 @@ use super::{
 };
 use crate::{
     alternatives::satisfy,
-    annotations::{basic, fields::option_path},
+    annotations::{basic, defaults::DEFAULT_ACCESS, fields::option_path},
     checks::{self, DeclaredCheck},
+    dependencies::Dependency,
     ingress::{
         ServiceRef, access, backend,
         references::has_endpoints,
@@ -155,6 +156,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         .checks
         .iter()
         .find_map(|check| check.cookie_domain.clone());
+    layers.add_dependencies(translation);
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
     translation.spend_copies(request.matches.len(), &(&layers.own.options, &layers.default))?;
@@ -500,7 +502,10 @@ impl PolicyLayers {
             false
         });
         filters::remove_overridden(&mut own.options, &request.filters);
-        own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
+        if request.filters.mirror.is_some() {
+            own.resolved.mirror = None;
+            own.resolved.services.mirror = None;
+        }
         let mut first = OuterPolicy {
             access: AccessControl::from(default.clone()),
             checks: checks::to_model_checks(defaults.checks),
@@ -530,6 +535,8 @@ impl PolicyLayers {
             }
         }
         levels.insert(0, first);
+        let parent_services = parsed_policies.iter().map(|parsed| &parsed.resolved.services);
+        effect.dependencies = parent_services.filter_map(|services| services.auth.clone()).collect();
         let parent_checks = parsed_policies.into_iter().flat_map(|parsed| parsed.resolved.checks);
         let outer_checks = defaults.checks.iter().cloned().chain(parent_checks).collect();
         Ok(Self {
@@ -539,6 +546,16 @@ impl PolicyLayers {
             own,
             effect,
         })
+    }
+
+    /// Adds the Services that the rule needs besides the authentication servers of its parents.
+    fn add_dependencies(&mut self, translation: &mut Translation) {
+        let dependencies = &mut self.effect.dependencies;
+        dependencies.extend(self.own.resolved.dependencies());
+        dependencies.extend(checks::dependencies(&self.outer_checks));
+        if self.default.auth.is_some() {
+            dependencies.extend(DEFAULT_ACCESS.find_field::<Dependency>(translation, ("true",), "auth_service"));
+        }
     }
 
     /// Lets the authentication requests keep their forwarding headers, as those of an Ingress of ingress-nginx do.

@@ -62,8 +62,8 @@ pub(super) enum Source {
 
     /// The Ingresses whose namespace and name are a key of a collection.
     IngressesIn(&'static str),
-    /// The routes whose kind or resource, namespace and name are a key of a collection.
-    RoutesIn(&'static str),
+    /// The routes and policies whose kind or resource, namespace and name are a key of a collection.
+    ObjectsIn(&'static str),
     Values(&'static [&'static str]),
     /// Those of haptic's classes.
     Ingresses,
@@ -220,11 +220,11 @@ impl Source {
                         .collect(),
                 )
             }
-            Self::RoutesIn(collection) => {
+            Self::ObjectsIn(collection) => {
                 let mut keys: Vec<(String, String, String)> =
                     translation.get(Query::new("keys", collection, json!([])))?;
                 for (kind, ..) in &mut keys {
-                    *kind = format!("{}s", kind.trim_end_matches('s').to_lowercase());
+                    *kind = resource_name(kind);
                 }
                 Items::Named(keys)
             }
@@ -262,6 +262,15 @@ impl Source {
             },
         };
         translation.perform(Action::RenderEach { snippet, items })
+    }
+}
+
+/// Returns the name under which the libraries watch a kind. The name of a resource of routes is returned as it is.
+fn resource_name(kind: &str) -> String {
+    match kind {
+        "Ingress" => "ingresses".to_owned(),
+        "RoutePolicy" => "haptic_routepolicies".to_owned(),
+        _ => format!("{}s", kind.trim_end_matches('s').to_lowercase()),
     }
 }
 

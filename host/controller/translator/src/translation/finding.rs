@@ -54,6 +54,8 @@ pub(crate) enum Detail {
     LiteralPath,
     /// A canary has no main Ingress.
     NoMainIngress,
+    /// The referenced Service has no ready endpoint.
+    NoReadyEndpoints,
     /// The referenced object does not exist.
     NotFound,
     /// The referenced Service lacks the port.

@@ -106,6 +106,8 @@ pub(crate) struct Effect {
     pub(crate) own_login: Option<String>,
     /// The cookie domain of that login.
     pub(crate) cookie_domain: Option<String>,
+    /// The Services that the policies of all levels need.
+    pub(crate) dependencies: Vec<crate::dependencies::Dependency>,
 }
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.

@@ -80,7 +80,7 @@ impl AgentTask {
         check_limits(&manifest).map_err(ApplyRejection::Invalid)?;
         let mode = effective_mode(&manifest);
         self.fence(&manifest, mode)?;
-        self.promote(manifest.validated_plan)?;
+        self.promote(manifest.validated_plan);
 
         self.fence_delta(&manifest)?;
         if let Some(message) = self.restarts.blocks(manifest.plan_id) {
@@ -160,7 +160,7 @@ impl AgentTask {
         } else {
             self.update_old_workers().await;
             self.commit_runtime(target)?;
-            self.promote(manifest.validated_plan)?;
+            self.promote(manifest.validated_plan);
             result.mode = if is_unchanged { Mode::Noop } else { Mode::FileOnly };
             Ok(self.finish(result, true))
         }
@@ -201,7 +201,7 @@ impl AgentTask {
         self.record.undo = undo;
         backed_up?;
         self.record.step = Step::Writing { target };
-        self.save()?;
+        self.record_file.write(&mut self.record)?;
         self.at(ApplyStep::Journaled)?;
         self.put(changes)?;
         if late.is_some() {
@@ -257,7 +257,7 @@ impl AgentTask {
                 self.update_old_workers().await;
                 if late.is_none() {
                     self.commit_runtime(target)?;
-                    self.promote(manifest.validated_plan)?;
+                    self.promote(manifest.validated_plan);
                 }
                 self.late_write = late;
                 self.defer(executed.deferred);
@@ -355,7 +355,7 @@ impl AgentTask {
         self.record.reload_pending = true;
         self.record.worker_ahead |= !in_place.is_empty();
         self.record.step = Step::Idle;
-        self.save()?;
+        self.save();
         self.load_at = Some(self.load_at.map_or(due, |earlier| earlier.min(due)));
         self.pending_binds = Some(manifest.binds.clone());
         if !in_place.is_empty() {

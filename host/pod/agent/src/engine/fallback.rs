@@ -101,7 +101,8 @@ impl AgentTask {
             return self.replace_worker().await;
         }
         self.record.running = self.record.applied.map(|set| set.plan);
-        self.save()
+        self.save();
+        Ok(())
     }
 
     /// Reloads a worker whose state is unknown.
@@ -118,7 +119,8 @@ impl AgentTask {
         self.record.applied = None;
         self.record.running = None;
         self.record.worker_ahead = true;
-        self.save()
+        self.save();
+        Ok(())
     }
 
     /// Loads the files on disk, or else the newest earlier ones that HAProxy accepts.
@@ -127,7 +129,8 @@ impl AgentTask {
             let is_start = self.running.is_none();
             let error = match self.load().await? {
                 Ok(()) if is_start && self.record.undo.is_empty() && self.can_fall_back() => {
-                    return self.commit_restarted().map(Ok);
+                    self.commit_restarted();
+                    return Ok(Ok(()));
                 }
                 Ok(()) => {
                     self.update_old_workers().await;
@@ -159,13 +162,13 @@ impl AgentTask {
     }
 
     /// Records a start from the applied set. The last known good one remains, in case HAProxy keeps crashing.
-    fn commit_restarted(&mut self) -> Result<(), AgentError> {
+    fn commit_restarted(&mut self) {
         self.record.running = self.record.applied.map(|set| set.plan);
         self.record.worker = self.running.map(|running| identity(running.worker));
         self.record.reload_pending = false;
         self.record.worker_ahead = false;
         self.load_at = None;
-        self.save()
+        self.save();
     }
 
     /// Returns the written files that take effect without a reload.
@@ -195,14 +198,14 @@ impl AgentTask {
     /// Restores the files of the set that the worker runs, without reloading.
     pub(super) fn restore_previous(&mut self) -> Result<(), AgentError> {
         self.record.step = Step::Restoring { lkg: false };
-        self.save()?;
+        self.save();
         self.finish_restore(false)
     }
 
     /// Restores the files of the last known good set except for the runtime files, without reloading.
     pub(super) fn restore_lkg(&mut self) -> Result<(), AgentError> {
         self.record.step = Step::Restoring { lkg: true };
-        self.save()?;
+        self.save();
         self.finish_restore(true)
     }
 
@@ -255,8 +258,9 @@ impl AgentTask {
         self.record.step = Step::Idle;
         self.load_at = None;
         self.pending_binds = None;
-        self.save()?;
-        self.tree.release(unneeded.into_iter());
+        if self.save() {
+            self.tree.release(unneeded.into_iter());
+        }
         Ok(())
     }
 }

@@ -103,12 +103,7 @@ impl AgentTask {
                 return Ok(());
             }
         }
-        match self.commit_runtime(late.target) {
-            Err(error) if error.is_simulated_crash() => return Err(error),
-            Err(error) => error!(error = %ErrorChain(&error), "failed to record an acknowledged apply"),
-            Ok(()) => {}
-        }
-        Ok(())
+        self.commit_runtime(late.target)
     }
 
     /// Writes the files of an apply whose operations a previous agent may have run. The caller finds the result in the

@@ -207,9 +207,10 @@ impl AgentTask {
         self.record.worker = self.running.map(|running| identity(running.worker));
         self.record.worker_ahead = false;
         self.record.step = Step::Idle;
-        self.save()?;
-        self.tree.release(unneeded.into_iter());
-        self.tree.release_replaced(backups.into_iter());
+        if self.save() {
+            self.tree.release(unneeded.into_iter());
+            self.tree.release_replaced(backups.into_iter());
+        }
         self.at(ApplyStep::Committed)
     }
 
@@ -226,41 +227,42 @@ impl AgentTask {
         self.record.step = Step::Idle;
         self.load_at = None;
         self.pending_binds = None;
-        self.save()?;
-        self.tree.release(undo.backups().chain(older));
+        if self.save() {
+            self.tree.release(undo.backups().chain(older));
+        }
         self.at(ApplyStep::Committed)
     }
 
     /// Marks a plan that passed `haproxy -c` as last known good, if the worker runs it or has run it since the current
     /// last known good plan. A plan with a pending reload is validated by that reload instead.
-    pub(crate) fn promote(&mut self, validated: Option<PlanId>) -> Result<(), AgentError> {
-        let Some(plan) = validated else { return Ok(()) };
+    pub(crate) fn promote(&mut self, validated: Option<PlanId>) {
+        let Some(plan) = validated else { return };
         let active = if self.record.reload_pending {
             self.record.undo.base
         } else {
             self.record.applied
         };
         let (set, unneeded) = match active.filter(|set| set.plan == plan) {
-            Some(set) if self.record.lkg == Some(set) && self.record.to_lkg.is_empty() => return Ok(()),
+            Some(set) if self.record.lkg == Some(set) && self.record.to_lkg.is_empty() => return,
             Some(set) => (Some(set), self.history.clear(&mut self.record.to_lkg)),
-            None if self.record.lkg.is_some_and(|set| set.plan == plan) => return Ok(()),
+            None if self.record.lkg.is_some_and(|set| set.plan == plan) => return,
             None => {
                 let Some(journals) = self.history.since(plan) else {
-                    return Ok(());
+                    return;
                 };
                 if let Err(error) = self.tree.rebuild_backups(journals.chain([&self.record.undo])) {
                     warn!(error = %ErrorChain(&error), "failed to promote a plan; keeping the last known good one");
-                    return Ok(());
+                    return;
                 }
                 let Some(unneeded) = self.history.promote(plan, &mut self.record.to_lkg) else {
-                    return Ok(());
+                    return;
                 };
                 (self.record.to_lkg.base, unneeded)
             }
         };
         self.record.lkg = set;
-        self.save()?;
-        self.tree.release(unneeded.into_iter());
-        Ok(())
+        if self.save() {
+            self.tree.release(unneeded.into_iter());
+        }
     }
 }

@@ -59,7 +59,7 @@ impl AgentTask {
                 info!("an apply was interrupted after all files were written; keeping the new file set");
                 self.record.applied = Some(target);
                 self.record.step = Step::Idle;
-                self.save()?;
+                self.save();
                 Ok(LoadRequirement::Needed)
             }
             Step::Writing { .. } => {
@@ -80,7 +80,7 @@ impl AgentTask {
                     warn!("the files on disk differ from the recorded state; the applied plan is unknown");
                     self.record.applied = None;
                     self.record.running = None;
-                    self.save()?;
+                    self.save();
                 }
                 Ok(LoadRequirement::NotNeeded)
             }

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::{
-    AgentError,
     engine::{AgentTask, identity},
     metrics::Invariant,
 };
@@ -29,16 +28,16 @@ const WRITING_ACTIONS: [&str; 4] = ["set-map(", "del-map(", "add-acl(", "del-acl
 impl AgentTask {
     /// Inspects the worker and hashes the tree. Returns no audit if the worker's state is unknown, a reload is pending or
     /// a file has been modified.
-    pub(crate) async fn verify(&mut self) -> Result<Option<WorkerAudit>, AgentError> {
+    pub(crate) async fn verify(&mut self) -> Option<WorkerAudit> {
         let audit = self.inspect_worker().await;
         // The audit compares the worker with the files, so they are verified after it. Otherwise a file that is edited in
         // between would count as drift of the worker, and the repair would load it.
-        self.verify_files()?;
-        Ok(audit.filter(|_| self.record.applied.is_some()))
+        self.verify_files();
+        audit.filter(|_| self.record.applied.is_some())
     }
 
     /// Hashes the tree, and forgets the applied plan if the files differ from it.
-    fn verify_files(&mut self) -> Result<(), AgentError> {
+    fn verify_files(&mut self) {
         // An unreadable file must not stop the agent, because that would take down the pod.
         let hashed = self.tree.rehash();
         if let Err(error) = &hashed {
@@ -52,9 +51,8 @@ impl AgentTask {
             warn!("the files on disk differ from the recorded state; the applied plan is unknown");
             self.config.metrics.violated(Invariant::DiskIsTheRecord);
             self.record.applied = None;
-            self.save()?;
+            self.save();
         }
-        Ok(())
     }
 
     async fn inspect_worker(&mut self) -> Option<WorkerAudit> {

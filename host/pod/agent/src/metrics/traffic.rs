@@ -1,6 +1,9 @@
 //! Request counts and latencies per route. A route is one set of labels in the access log records.
 //!
-//! The templates choose the label names. A request for a known route costs one hash lookup and no allocation.
+//! The templates choose the label names and the reasons. A request for a known route costs one hash lookup and no
+//! allocation.
+
+mod responses;
 
 use std::{
     collections::HashMap,
@@ -15,6 +18,8 @@ use prometheus_client::{
     encoding::{DescriptorEncoder, NoLabelSet},
     metrics::MetricType,
 };
+
+use self::responses::Responses;
 
 /// Maximum number of routes. The requests of additional ones are counted under [`OVERFLOW`].
 pub(super) const MAX_ROUTES: usize = 4096;
@@ -37,11 +42,22 @@ pub(super) struct Traffic(Arc<Mutex<RouteTable>>);
 #[derive(Debug, Default)]
 pub(crate) struct RouteTable(HashMap<Box<[u8]>, Route>);
 
+/// How one request has ended.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestOutcome<'a> {
+    /// -1 if there was no response.
+    pub(crate) status: i16,
+    /// `None` if a backend has made the response.
+    pub(crate) reason: Option<&'a [u8]>,
+    pub(crate) milliseconds: Option<u32>,
+}
+
 #[derive(Clone, Debug)]
 struct Route {
     /// Sorted by name.
     labels: Arc<Vec<(String, String)>>,
     requests: [u64; CODES.len()],
+    responses: Responses,
     buckets: [u64; BUCKET_MILLISECONDS.len() + 1],
     milliseconds: u64,
     last_request: Instant,
@@ -64,13 +80,29 @@ impl Collector for Traffic {
         for route in &routes {
             // Classes without requests are included, so that `rate` sees a route's first error.
             for (code, requests) in CODES.into_iter().zip(&route.requests) {
-                let own = route.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-                let labels: Vec<_> = own.chain([("code", code)]).collect();
                 family
-                    .encode_family(&labels)?
+                    .encode_family(&route.labels_with(&[("code", code)]))?
                     .encode_counter::<NoLabelSet, _, u64>(requests, None)?;
             }
         }
+
+        let help = "HTTP responses, by route, status and reason.";
+        let mut family = encoder.encode_descriptor("haptic_http_responses", help, None, MetricType::Counter)?;
+        // A scrape with a repeated label name is invalid.
+        let is_free = |route: &&Route| {
+            route
+                .labels
+                .iter()
+                .all(|(name, _)| name != "status" && name != "reason")
+        };
+        for route in routes.iter().filter(is_free) {
+            for series in route.responses.iter() {
+                family
+                    .encode_family(&route.labels_with(&[("status", series.status), ("reason", &series.reason)]))?
+                    .encode_counter::<NoLabelSet, _, u64>(&series.count, None)?;
+            }
+        }
+
         let name = "haptic_http_request_duration_seconds";
         let help = "Duration of HTTP requests, by route.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -93,18 +125,18 @@ impl Collector for Traffic {
 // === impl RouteTable ===
 
 impl RouteTable {
-    pub(crate) fn observe(&mut self, labels: &[u8], status: i16, milliseconds: Option<u32>, now: Instant) {
+    pub(crate) fn observe(&mut self, labels: &[u8], outcome: RequestOutcome<'_>, now: Instant) {
         if let Some(route) = self.0.get_mut(labels) {
-            return route.observe(status, milliseconds, now);
+            return route.observe(outcome, now);
         }
         let has_room = labels == OVERFLOW || self.0.len() < MAX_ROUTES;
         let Some(parsed) = has_room.then(|| parse_labels(labels)).flatten() else {
-            return self.observe(OVERFLOW, status, milliseconds, now);
+            return self.observe(OVERFLOW, outcome, now);
         };
         // The same labels in another order are the same series.
         let reordered = self.0.extract_if(|_, route| *route.labels == parsed).next();
         let mut route = reordered.map_or_else(|| Route::new(parsed, now), |(_, route)| route);
-        route.observe(status, milliseconds, now);
+        route.observe(outcome, now);
         self.0.insert(labels.into(), route);
     }
 
@@ -123,17 +155,25 @@ impl Route {
         Self {
             labels: Arc::new(labels),
             requests: [0; _],
+            responses: Responses::default(),
             buckets: [0; _],
             milliseconds: 0,
             last_request: now,
         }
     }
 
-    fn observe(&mut self, status: i16, milliseconds: Option<u32>, now: Instant) {
+    fn labels_with<'a>(&'a self, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+        let own = self.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        own.chain(more.iter().copied()).collect()
+    }
+
+    fn observe(&mut self, outcome: RequestOutcome<'_>, now: Instant) {
+        let status = outcome.status;
         self.last_request = now;
+        self.responses.count(status, outcome.reason);
         self.requests[usize::try_from(status / 100).unwrap_or(0).min(CODES.len() - 1)] += 1;
         // The duration of an upgraded connection, such as a WebSocket, is not a latency.
-        if let Some(milliseconds) = milliseconds.filter(|_| status != SWITCHING_PROTOCOLS) {
+        if let Some(milliseconds) = outcome.milliseconds.filter(|_| status != SWITCHING_PROTOCOLS) {
             self.buckets[BUCKET_MILLISECONDS.partition_point(|bound| *bound < milliseconds)] += 1;
             self.milliseconds += u64::from(milliseconds);
         }
@@ -161,17 +201,25 @@ fn parse_labels(labels: &[u8]) -> Option<Vec<(String, String)>> {
 mod tests {
     use super::*;
 
+    fn outcome(status: i16, milliseconds: u32) -> RequestOutcome<'static> {
+        RequestOutcome {
+            status,
+            reason: None,
+            milliseconds: Some(milliseconds),
+        }
+    }
+
     #[test]
     fn counts_additional_routes_together_until_idle_ones_expire() {
         let mut table = RouteTable::default();
         let start = Instant::now();
         for route in 0..MAX_ROUTES + 10 {
-            table.observe(format!("a={route}").as_bytes(), 200, Some(1), start);
+            table.observe(format!("a={route}").as_bytes(), outcome(200, 1), start);
         }
         assert_eq!((table.0.len(), table.0[OVERFLOW].requests[2]), (MAX_ROUTES + 1, 10));
-        table.observe(b"a=0", 200, Some(1), start + IDLE_TIMEOUT / 2);
+        table.observe(b"a=0", outcome(200, 1), start + IDLE_TIMEOUT / 2);
         assert_eq!(table.snapshot(start + IDLE_TIMEOUT).len(), 1);
-        table.observe(b"a=new", 200, Some(1), start + IDLE_TIMEOUT);
+        table.observe(b"a=new", outcome(200, 1), start + IDLE_TIMEOUT);
         assert!(table.0.contains_key(b"a=new".as_slice()));
     }
 
@@ -180,7 +228,7 @@ mod tests {
         let mut table = RouteTable::default();
         let now = Instant::now();
         for labels in ["a=1,b=2", "b=2,a=1", "", "-", "le=1", "a=1,a=2", "1a=1", "a-b=1"] {
-            table.observe(labels.as_bytes(), 200, Some(5), now);
+            table.observe(labels.as_bytes(), outcome(200, 5), now);
         }
         assert_eq!(
             (
@@ -195,7 +243,7 @@ mod tests {
     #[test]
     fn upgraded_connection_is_a_request_without_a_latency() {
         let mut route = Route::new(Vec::new(), Instant::now());
-        route.observe(101, Some(90_000), Instant::now());
+        route.observe(outcome(101, 90_000), Instant::now());
         assert_eq!((route.requests[1], route.buckets.iter().sum::<u64>()), (1, 0));
     }
 }

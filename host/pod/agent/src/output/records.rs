@@ -3,6 +3,8 @@
 //! A record is the byte 0x1E, `STATUS MILLISECONDS LABELS`, optionally a space and the access log line, and a newline.
 //! HAProxy abandons a write that only partly fits into the pipe, so a 0x1E within a line ends a truncated record.
 //!
+//! The last labels may be [notes](RecordNotes) for the agent. An agent that does not know them takes them for labels.
+//!
 //! A span record starts with `- span`. An agent that does not know it sees a TCP connection without a line, which it
 //! neither counts nor prints.
 //!
@@ -16,8 +18,8 @@ use memchr::{memchr_iter, memrchr};
 
 use crate::{
     AgentMetrics, LineQueue,
-    metrics::{DropReason, RouteTable},
-    output::{messages::is_proxy_stop, spans::Spans},
+    metrics::{DropReason, RequestOutcome, RouteTable},
+    output::{messages::is_proxy_stop, notes::RecordNotes, spans::Spans},
 };
 
 const RECORD_START: u8 = 0x1E;
@@ -35,11 +37,59 @@ pub(super) struct Records {
     overlong: bool,
 }
 
+struct Record<'a> {
+    /// `None` for a connection without an HTTP request.
+    status: Option<i16>,
+    milliseconds: Option<u32>,
+    labels: &'a [u8],
+    notes: RecordNotes<'a>,
+    line: Option<&'a [u8]>,
+}
+
 /// A record in the structured data of a syslog message.
 struct StructuredRecord<'a> {
     fields: &'a [u8],
     /// The access log line, unless only the operator's targets get it.
     line: Option<&'a [u8]>,
+}
+
+// === impl Record ===
+
+impl<'a> Record<'a> {
+    fn parse(text: &'a [u8]) -> Option<Self> {
+        let mut fields = text.splitn(4, |byte| *byte == b' ');
+        let status = match fields.next()? {
+            b"-" => None,
+            digits => Some(number(digits)?),
+        };
+        let milliseconds = number(fields.next()?);
+        // A connection that has failed before its first request has the status 0 and no duration.
+        let status = status.filter(|status| *status != 0 || milliseconds.is_some());
+        let (labels, notes) = RecordNotes::split(fields.next()?);
+
+        Some(Self {
+            status,
+            milliseconds,
+            labels,
+            notes,
+            line: fields.next().filter(|line| !line.is_empty()),
+        })
+    }
+
+    fn count(&self, routes: &mut RouteTable, now: Instant) {
+        if let Some(status) = self.status {
+            let outcome = RequestOutcome {
+                status,
+                reason: self.notes.reason,
+                milliseconds: self.milliseconds,
+            };
+            routes.observe(self.labels, outcome, now);
+        }
+    }
+
+    fn is_logged(&self) -> bool {
+        self.notes.is_logged(self.status)
+    }
 }
 
 // === impl StructuredRecord ===
@@ -61,11 +111,12 @@ impl<'a> StructuredRecord<'a> {
     }
 
     fn count(self, routes: &mut RouteTable, now: Instant) -> Option<&'a [u8]> {
-        // A connection that has failed before its first request has the status 0.
-        if !self.fields.starts_with(b"0 ") {
-            count(self.fields, routes, now);
+        let record = Record::parse(self.fields)?;
+        // Here a failed connection has the format of a request.
+        if record.status != Some(0) {
+            record.count(routes, now);
         }
-        self.line
+        self.line.filter(|_| record.is_logged())
     }
 }
 
@@ -146,19 +197,12 @@ fn fragments(bytes: &[u8]) -> u64 {
 }
 
 /// Counts a record's request and returns its access log line. A record that has no valid prefix is returned whole.
-fn count<'a>(record: &'a [u8], routes: &mut RouteTable, now: Instant) -> Option<&'a [u8]> {
-    let mut fields = record.splitn(4, |byte| *byte == b' ');
-    let (Some(status), Some(milliseconds), Some(labels)) = (fields.next(), fields.next(), fields.next()) else {
-        return Some(record);
+fn count<'a>(text: &'a [u8], routes: &mut RouteTable, now: Instant) -> Option<&'a [u8]> {
+    let Some(record) = Record::parse(text) else {
+        return Some(text);
     };
-    // A TCP connection has no status, and is not a request.
-    if status != b"-" {
-        let Some(status) = number(status) else {
-            return Some(record);
-        };
-        routes.observe(labels, status, number(milliseconds), now);
-    }
-    fields.next().filter(|line| !line.is_empty())
+    record.count(routes, now);
+    record.line.filter(|_| record.is_logged())
 }
 
 fn number<T: std::str::FromStr>(digits: &[u8]) -> Option<T> {
@@ -193,6 +237,32 @@ mod tests {
                 text.contains("haptic_http_request_duration_seconds_count{a=\"b\"} 2\n"),
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn counts_the_requests_that_it_does_not_print() {
+        let metrics = AgentMetrics::default();
+        let mut records = Records::new(None, None, metrics.clone());
+        let printed = records.parse(
+            b"\x1e200 1 a=b,haptic_reason=-,haptic_unlogged=- logged\n\
+            \x1e503 1 a=b,haptic_reason=no_endpoints,haptic_unlogged=1 unlogged\n\
+            \x1e200 1 a=b,haptic_end=--/0 normal\n\
+            \x1e404 1 a=b,haptic_end=LR/0 own\n\
+            \x1e200 1 a=b,haptic_end=--/1 retried\n\
+            \x1e200 1 a=b,haptic_end=SD/0 cut\n\
+            \x1e500 1 a=b,haptic_end=--/0 failed\n\
+            <135>1 - - - - - [haptic@32473 record=\"200 1 a=b,haptic_unlogged=1\" print=\"yes\"] shared\n",
+        );
+        assert_eq!(String::from_utf8_lossy(&printed), "logged\nretried\ncut\nfailed\n");
+
+        let text = metrics.text().expect("metrics");
+        for series in [
+            r#"haptic_http_requests_total{a="b",code="2xx"} 5"#,
+            r#"haptic_http_responses_total{a="b",status="503",reason="no_endpoints"} 1"#,
+            r#"haptic_http_responses_total{a="b",status="500",reason="backend"} 1"#,
+        ] {
+            assert!(text.lines().any(|line| line == series), "{series} in {text}");
         }
     }
 

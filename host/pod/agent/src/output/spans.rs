@@ -16,7 +16,7 @@ const METHODS: [&str; 10] = [
 /// The first letters of the termination states in which the backend or HAProxy ended a request early.
 const FAILED_STATES: [char; 7] = ['S', 's', 'R', 'I', 'D', 'U', 'K'];
 /// The keys whose values become attributes as they are.
-const TEXTS: [(&str, &str); 11] = [
+const TEXTS: [(&str, &str); 12] = [
     ("scheme", "url.scheme"),
     ("client", "client.address"),
     ("user_agent", "user_agent.original"),
@@ -25,6 +25,7 @@ const TEXTS: [(&str, &str); 11] = [
     ("ingress", "haptic.ingress"),
     ("service", "haptic.service"),
     ("route", "haptic.route"),
+    ("haptic_reason", "haptic.reason"),
     ("backend", "haproxy.backend"),
     ("server_address", "haproxy.server.address"),
     ("termination_state", "haproxy.termination_state"),
@@ -85,6 +86,10 @@ impl<'a> Fields<'a> {
     }
 
     fn span(&self) -> Option<Span> {
+        if self.raw("haptic_unlogged").is_some() {
+            return None;
+        }
+
         // HAProxy evaluates its rules, and so reads the clock, once it has received the headers.
         let receiving = self.number("request_ms").unwrap_or(0).saturating_mul(1_000);
         let start = self.number("received_us")?.saturating_sub(receiving);

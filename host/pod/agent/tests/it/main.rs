@@ -12,6 +12,7 @@ mod delta;
 mod drift;
 mod environment;
 mod fence;
+mod full_disk;
 mod guards;
 mod health;
 mod large_files;

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
-    Engine, EngineError, Environment, Field, Interrupt, MapName,
+    Engine, EngineError, Environment, Field, Interrupt, MapName, Reason,
     passwords::{PasswordAttempt, PasswordVerdict, StoredHash},
     paths,
 };
@@ -32,8 +32,8 @@ pub(super) enum AccessVerdict {
     Deny(Denial),
 }
 
-#[derive(Default)]
 pub(super) struct Denial {
+    pub(super) reason: Reason,
     pub(super) status: u16,
     pub(super) headers: Vec<Field>,
     pub(super) body: Option<Vec<u8>>,
@@ -63,11 +63,19 @@ fn first_rule<'r>(
 }
 
 impl AccessVerdict {
-    pub(super) fn deny(status: u16) -> Self {
-        Self::Deny(Denial {
+    pub(super) fn deny(reason: Reason, status: u16) -> Self {
+        Self::Deny(Denial::new(reason, status))
+    }
+}
+
+impl Denial {
+    pub(super) fn new(reason: Reason, status: u16) -> Self {
+        Self {
+            reason,
             status,
-            ..Denial::default()
-        })
+            headers: Vec::new(),
+            body: None,
+        }
     }
 }
 
@@ -118,12 +126,12 @@ impl PolicyEvaluation<'_> {
         Ok(())
     }
 
-    fn deny(&mut self, Denial { status, headers, body }: Denial) -> PolicyExit {
+    fn deny(&mut self, denial: Denial) -> PolicyExit {
         let signin = self.level.policy.auth.as_ref().and_then(|auth| auth.signin.as_deref());
-        match signin.filter(|_| status == 401).map(|url| self.expand(url)) {
-            Some(Ok(url)) => self.redirect(302, &url),
+        match signin.filter(|_| denial.status == 401).map(|url| self.expand(url)) {
+            Some(Ok(url)) => self.redirect(denial.reason, 302, &url),
             Some(Err(stop)) => stop,
-            None => self.reply_with(status, headers, body),
+            None => self.reply_with(denial.reason, denial.status, denial.headers, denial.body),
         }
     }
 
@@ -142,7 +150,7 @@ impl PolicyEvaluation<'_> {
             .map(|[access, list]| (access == "allow", list));
         let by_snippet = first_rule(engine, self.environment, client, snippet_rules)?;
         if by_snippet == Some(false) && self.rules.is_in_location {
-            return Err(self.reply(403));
+            return Err(self.reply(Reason::AddressDenied, 403));
         }
         let own = self
             .level
@@ -165,7 +173,7 @@ impl PolicyEvaluation<'_> {
         Ok(if is_allowed {
             AccessVerdict::Allow
         } else {
-            AccessVerdict::deny(403)
+            AccessVerdict::deny(Reason::AddressDenied, 403)
         })
     }
 
@@ -199,16 +207,15 @@ impl PolicyEvaluation<'_> {
                     return Ok(AccessVerdict::Allow);
                 }
                 PasswordVerdict::Invalid => self.identity.user.clear(),
-                PasswordVerdict::Busy => return Err(self.reply(429)),
-                PasswordVerdict::Unavailable => return Err(self.reply(503)),
+                PasswordVerdict::Busy => return Err(self.reply(Reason::RateLimit, 429)),
+                PasswordVerdict::Unavailable => return Err(self.reply(Reason::AuthUnavailable, 503)),
             }
         }
         self.environment.note(format_args!("the request has no valid password"));
         let challenge = format!("Basic realm=\"{}\"", realm.replace('\\', r"\\").replace('"', "\\\""));
         Ok(AccessVerdict::Deny(Denial {
-            status: 401,
             headers: vec![(b"www-authenticate".to_vec(), challenge.into())],
-            body: None,
+            ..Denial::new(Reason::Unauthenticated, 401)
         }))
     }
 
@@ -253,7 +260,7 @@ impl PolicyEvaluation<'_> {
         let key = self.take_key(wanted);
         let Some(consumer) = self.find_consumer(wanted, &key)? else {
             self.environment.note(format_args!("the request has no valid API key"));
-            return Ok(AccessVerdict::deny(401));
+            return Ok(AccessVerdict::deny(Reason::Unauthenticated, 401));
         };
         self.environment.note(format_args!("the API key is valid"));
         wanted
@@ -301,7 +308,7 @@ impl PolicyEvaluation<'_> {
             session.is_verified_by_listener
         } else {
             if !session.protocol.is_empty() && !session.server_name.eq_ignore_ascii_case(self.request.host) {
-                return Err(self.reply(421));
+                return Err(self.reply(Reason::Misdirected, 421));
             }
             // A wildcard certificate may win over an exact one, so the CA is uncertain if the two differ.
             let is_wanted =
@@ -311,12 +318,12 @@ impl PolicyEvaluation<'_> {
         if wanted.required && !self.identity.has_verified_certificate {
             self.environment
                 .note(format_args!("the client has no verified certificate"));
-            return Err(
-                match wanted.error_page.as_deref().map(|url| self.expand(url)).transpose()? {
-                    Some(url) => self.redirect(302, &url),
-                    None => self.reply_with(400, Vec::new(), Some(b"a client certificate is required\n".to_vec())),
-                },
-            );
+            if let Some(url) = &wanted.error_page {
+                let url = self.expand(url)?;
+                return Err(self.redirect(Reason::ClientCertificate, 302, &url));
+            }
+            let body = b"a client certificate is required\n".to_vec();
+            return Err(self.reply_with(Reason::ClientCertificate, 400, Vec::new(), Some(body)));
         }
         let subject = if self.identity.has_verified_certificate {
             &session.subject[..]
@@ -324,7 +331,7 @@ impl PolicyEvaluation<'_> {
             &[]
         };
         match &wanted.subject {
-            Some(pattern) if self.find(pattern, subject)?.is_none() => Err(self.reply(403)),
+            Some(pattern) if self.find(pattern, subject)?.is_none() => Err(self.reply(Reason::ClientCertificate, 403)),
             _ => Ok(()),
         }
     }

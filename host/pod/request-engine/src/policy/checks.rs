@@ -3,7 +3,7 @@
 use route_model::Check;
 
 use super::{PolicyEvaluation, PolicyResult};
-use crate::{CheckCall, CheckResult, EngineError, FirewallVerdict, HeaderEdits, Reply, response::ResponseEdit};
+use crate::{CheckCall, CheckResult, EngineError, FirewallVerdict, HeaderEdits, Reason, Reply, response::ResponseEdit};
 
 impl PolicyEvaluation<'_> {
     pub(super) fn run_checks(&mut self) -> PolicyResult {
@@ -33,9 +33,14 @@ impl PolicyEvaluation<'_> {
         };
         match self.environment.run_checks(call)?.as_deref() {
             None if checks.iter().all(|check| check.is_optional) => Ok(()),
-            None if is_outer => Err(self.reply(503)),
-            None => Err(Reply::error_page(503).into()),
-            Some(CheckResult::Respond { status, headers, body }) => {
+            None if is_outer => Err(self.reply(Reason::CheckUnavailable, 503)),
+            None => Err(Reply::error_page(Reason::CheckUnavailable, 503).into()),
+            Some(CheckResult::Respond {
+                status,
+                headers,
+                body,
+                has_failed,
+            }) => {
                 let caching: Vec<_> = headers
                     .iter()
                     .filter(|(name, _)| name == b"cache-control")
@@ -47,7 +52,14 @@ impl PolicyEvaluation<'_> {
                 } else {
                     headers.clone()
                 };
-                Err(self.reply_with(*status, headers, Some(body.clone()).filter(|body| !body.is_empty())))
+                let reason = match status {
+                    _ if *has_failed => Reason::CheckUnavailable,
+                    401 => Reason::Unauthenticated,
+                    429 => Reason::RateLimit,
+                    _ => Reason::CheckResponse,
+                };
+                let body = Some(body.clone()).filter(|body| !body.is_empty());
+                Err(self.reply_with(reason, *status, headers, body))
             }
             Some(CheckResult::Continue {
                 request,
@@ -90,7 +102,9 @@ impl PolicyEvaluation<'_> {
         match self.environment.inspect(names, &target, &self.headers)? {
             FirewallVerdict::Admitted => Ok(()),
             FirewallVerdict::Denied(500) => Err(EngineError::Firewall.into()),
-            FirewallVerdict::Denied(status) => Err(Reply::error_page(status).into()),
+            FirewallVerdict::Denied(503) => Err(Reply::error_page(Reason::CheckUnavailable, 503).into()),
+            FirewallVerdict::Denied(413) => Err(Reply::error_page(Reason::TooLarge, 413).into()),
+            FirewallVerdict::Denied(status) => Err(Reply::error_page(Reason::FirewallDenied, status).into()),
         }
     }
 }

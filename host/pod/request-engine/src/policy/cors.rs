@@ -5,7 +5,7 @@
 use route_model::Filters;
 
 use super::{PolicyEvaluation, PolicyResult};
-use crate::{Reply, response::ResponseEdit};
+use crate::{Reason, Reply, response::ResponseEdit};
 
 /// Returns whether an origin in lower case matches a text in which `*` stands for letters, digits and `others`.
 fn is_allowed(allowed: &str, origin: &[u8], others: &[u8]) -> bool {
@@ -64,8 +64,8 @@ impl PolicyEvaluation<'_> {
         edits.push(ResponseEdit::add("vary", "Origin"));
         self.response.cors = edits;
         match is_preflight {
-            true if self.entered < self.target.outer_count => Err(self.reply(204)),
-            true => Err(Reply::empty(204, Vec::new()).into()),
+            true if self.entered < self.target.outer_count => Err(self.reply(Reason::Preflight, 204)),
+            true => Err(Reply::empty(Reason::Preflight, 204, Vec::new()).into()),
             false => Ok(()),
         }
     }

@@ -6,7 +6,7 @@ use route_model::{Block, Filters};
 
 use super::{AffinityCookie, PolicyEvaluation, PolicyResult, plugins::placeholder_edits};
 use crate::{
-    ResponsePlan, Subrequest,
+    Reason, ResponsePlan, Subrequest,
     headers::escape_value,
     paths,
     response::{BackendEdits, ErrorService, ResponseEdit},
@@ -73,7 +73,7 @@ impl PolicyEvaluation<'_> {
             target.extend(paths::escape(&self.rules.query, "#"));
         }
         if target.len() > self.engine.settings.max_target_bytes {
-            return Err(self.reply(414));
+            return Err(self.reply(Reason::TooLarge, 414));
         }
         if !target.starts_with(b"/") {
             target.insert(0, b'/');

@@ -13,7 +13,7 @@ use super::{
     access::{AccessVerdict, Denial},
 };
 use crate::{
-    EngineError, Field, Headers, Remote, Subrequest, Subresponse,
+    EngineError, Field, Headers, Reason, Remote, Subrequest, Subresponse,
     headers::{buffered_size, escape_value, is_hop_header},
     paths,
 };
@@ -45,7 +45,7 @@ impl<'a> PolicyEvaluation<'a> {
         }
         let response = self.with_exchanged_headers(|evaluation| evaluation.call_auth_service(auth))?;
         let Some(response) = response else {
-            return Ok(AccessVerdict::deny(500));
+            return Ok(AccessVerdict::deny(Reason::AuthUnavailable, 500));
         };
         let status = response.status;
         self.environment
@@ -56,7 +56,7 @@ impl<'a> PolicyEvaluation<'a> {
             .iter()
             .any(|(name, code)| name == b"grpc-status" && code != b"0");
         if is_grpc_error || auth.only.is_some() && (201..300).contains(&status) {
-            return Ok(AccessVerdict::deny(403));
+            return Ok(AccessVerdict::deny(Reason::AuthDenied, 403));
         }
         self.rules.auth_response = Some(Rc::clone(&response));
         self.response.cookies.extend(
@@ -74,6 +74,11 @@ impl<'a> PolicyEvaluation<'a> {
             return Ok(AccessVerdict::Allow);
         }
         let location = fields_named(&response, "location");
+        let reason = if status >= 500 {
+            Reason::AuthUnavailable
+        } else {
+            Reason::AuthDenied
+        };
         Ok(AccessVerdict::Deny(match status {
             _ if auth.relay => {
                 self.response.cookies.clear();
@@ -86,31 +91,24 @@ impl<'a> PolicyEvaluation<'a> {
                     .cloned()
                     .collect();
                 Denial {
+                    reason,
                     status,
                     headers,
                     body: response.body.clone(),
                 }
             }
             300..400 if auth.redirects && !location.is_empty() => Denial {
-                status,
                 headers: location,
-                body: None,
+                ..Denial::new(reason, status)
             },
             _ if status == 401 || auth.fail_any => Denial {
-                status: 401,
                 headers: fields_named(&response, "www-authenticate"),
-                body: None,
+                ..Denial::new(reason, 401)
             },
-            403 => Denial {
-                status,
-                ..Denial::default()
-            },
+            403 => Denial::new(reason, status),
             _ => {
                 self.failure = Some(EngineError::AuthStatus(status));
-                Denial {
-                    status: 500,
-                    ..Denial::default()
-                }
+                Denial::new(Reason::AuthUnavailable, 500)
             }
         }))
     }
@@ -178,7 +176,7 @@ impl<'a> PolicyEvaluation<'a> {
             request.headers.retain(|(name, _)| name != b"x-auth-request-redirect");
         }
         if size(request) > capacity {
-            Err(self.reply(414))
+            Err(self.reply(Reason::TooLarge, 414))
         } else {
             Ok(())
         }
@@ -197,7 +195,7 @@ impl<'a> PolicyEvaluation<'a> {
             .filter(is_method)
             .filter(|_| !paths::has_parent_segment(self.raw_path()));
         headers.remove_where(|name| !names.iter().any(|kept| kept.as_bytes() == name));
-        method.ok_or_else(|| self.reply(400))
+        method.ok_or_else(|| self.reply(Reason::BadRequest, 400))
     }
 
     fn describe_request(&self, headers: &mut Headers<'_>) {

@@ -3,7 +3,7 @@
 use route_model::Filters;
 
 use super::{PolicyEvaluation, PolicyResult, to_status};
-use crate::{Reply, headers::split_port, paths};
+use crate::{Reason, Reply, headers::split_port, paths};
 
 pub(super) fn without_port(host: &[u8]) -> &[u8] {
     split_port(host).0
@@ -33,7 +33,7 @@ impl PolicyEvaluation<'_> {
         }
         // A rewrite can turn `/files../admin` into `/public/../admin`.
         if may_traverse && paths::has_parent_segment(paths::split_target(target).0) {
-            return Err(Reply::error_page(400).into());
+            return Err(Reply::error_page(Reason::BadRequest, 400).into());
         }
         request_remove
             .iter()
@@ -88,6 +88,6 @@ impl PolicyEvaluation<'_> {
         if ![301, 308].contains(&status) {
             headers.push((b"cache-control".to_vec(), b"no-cache".to_vec()));
         }
-        Reply::empty(status, headers)
+        Reply::empty(Reason::Redirect, status, headers)
     }
 }

@@ -33,5 +33,5 @@ pub(super) fn adapt(reply: Reply, request: &Request<'_>) -> Reply {
         ("grpc-message", message),
     ];
     headers.extend(own.map(|(name, value): (&str, Vec<u8>)| (name.into(), value)));
-    Reply::empty(200, headers)
+    Reply::empty(reply.reason, 200, headers)
 }

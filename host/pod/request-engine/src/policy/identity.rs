@@ -6,7 +6,7 @@ use route_model::ApiKey;
 
 use super::{PolicyEvaluation, PolicyResult};
 use crate::{
-    Field, Subresponse,
+    Field, Reason, Subresponse,
     headers::{is_hop_header, is_same_name},
 };
 
@@ -236,7 +236,7 @@ impl<'a> PolicyEvaluation<'a> {
                 .iter()
                 .any(|(read, used)| is_same_name(read, name) && *used != value)
             {
-                return Err(self.reply(400));
+                return Err(self.reply(Reason::BadRequest, 400));
             }
             self.headers.set(name, &value);
         }

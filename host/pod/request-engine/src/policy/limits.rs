@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{PolicyEvaluation, PolicyResult, to_status};
-use crate::{Reply, rates::RateLimit};
+use crate::{Reason, Reply, rates::RateLimit};
 
 #[derive(Default)]
 pub(super) struct LimitState {
@@ -75,8 +75,11 @@ impl PolicyEvaluation<'_> {
         let exceeds_rate = self.limits.exceeded == Some(level);
         let exceeds_connections =
             limits.connections > 0 && self.limits.connections.is_some_and(|count| count > limits.connections);
-        if exceeds_rate || exceeds_connections {
-            return Err(self.reply(to_status(limits.status)?));
+        if exceeds_rate {
+            return Err(self.reply(Reason::RateLimit, to_status(limits.status)?));
+        }
+        if exceeds_connections {
+            return Err(self.reply(Reason::ConnectionLimit, to_status(limits.status)?));
         }
         self.environment
             .note(format_args!("the request counts towards a limit"));
@@ -96,7 +99,7 @@ impl PolicyEvaluation<'_> {
         if self.body_bytes() > limit {
             self.environment
                 .note(format_args!("the body is larger than {limit} bytes"));
-            return Err(Reply::error_page(413).into());
+            return Err(Reply::error_page(Reason::TooLarge, 413).into());
         }
         self.forward.body_limit = (!self.request.body.is_complete && self.content_length().is_none()).then_some(limit);
         Ok(())

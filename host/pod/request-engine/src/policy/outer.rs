@@ -6,7 +6,7 @@ use std::mem::take;
 use route_model::{Block, Header};
 
 use super::{PolicyEvaluation, PolicyResult};
-use crate::{Field, headers::escape_value, response::ResponseEdit};
+use crate::{Field, Reason, headers::escape_value, response::ResponseEdit};
 
 /// Inner logins and affinity edit their own cookies, and each level edits `connection`.
 const SHARED_HEADERS: [&[u8]; 2] = [b"cookie", b"connection"];
@@ -71,7 +71,7 @@ impl PolicyEvaluation<'_> {
         self.prepare_outer_response(index)?;
         self.apply_cors()?;
         if self.filters.body.is_some_and(|limit| self.body_bytes() > limit) {
-            return Err(self.reply(413));
+            return Err(self.reply(Reason::TooLarge, 413));
         }
         self.enter_level(index)
     }

@@ -4,7 +4,7 @@ use route_model::Check;
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
-    Interrupt, Reply, ResponseChecks, ResponsePlan, TargetEdit,
+    Interrupt, Reason, Reply, ResponseChecks, ResponsePlan, TargetEdit,
     headers::buffered_size,
     paths,
     response::ResponseEdit,
@@ -78,13 +78,13 @@ impl PolicyEvaluation<'_> {
         }
         let target = self.edited_target();
         if target.len() > self.engine.settings.max_target_bytes {
-            return Err(self.reply(414));
+            return Err(self.reply(Reason::TooLarge, 414));
         }
         if self.bypasses_access_control(&target)? {
             self.environment.note(format_args!(
                 "the target that a plugin has set has other access control"
             ));
-            return Err(self.reply(403));
+            return Err(self.reply(Reason::PathDenied, 403));
         }
         self.forward.target = Some(target);
         Ok(())

@@ -8,7 +8,7 @@ use route_model::{AccessControl, Block, Filters, Policy, Rule};
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
-    EngineError, Field, Search, Subresponse, paths,
+    EngineError, Field, Reason, Search, Subresponse, paths,
     pattern::{Groups, find_groups},
     routing::{Router, TargetText},
     target::PolicyLevel,
@@ -110,14 +110,14 @@ impl<'a> PolicyEvaluation<'a> {
         if let Some(pattern) = &level.policy.pattern {
             // An encoded slash can make the decoded path leave the route.
             if !self.matches_path(pattern)? {
-                return Err(self.reply(400));
+                return Err(self.reply(Reason::BadRequest, 400));
             }
         }
         if level.policy.rules.is_empty() && !level.has_blocks() {
             return Ok(());
         }
         if self.rules.path().contains(&0) {
-            return Err(self.reply(400));
+            return Err(self.reply(Reason::BadRequest, 400));
         }
         self.rules.is_running = true;
         self.rules.blocks.extend(&level.server);
@@ -157,7 +157,7 @@ impl<'a> PolicyEvaluation<'a> {
             }
         }
         self.failure = Some(EngineError::RewriteCycle);
-        Err(self.reply(500))
+        Err(self.reply(Reason::InternalError, 500))
     }
 
     fn is_on_route(&mut self) -> PolicyResult<bool> {
@@ -321,9 +321,9 @@ impl<'a> PolicyEvaluation<'a> {
     fn respond(&mut self, status: u16, text: Vec<u8>) -> PolicyExit {
         self.environment.note(format_args!("a rule responds with {status}"));
         match status {
-            _ if is_redirect(status) => self.redirect(status, &text),
+            _ if is_redirect(status) => self.redirect(Reason::Redirect, status, &text),
             444 => PolicyExit::Close,
-            _ if text.is_empty() || [204, 304].contains(&status) => self.reply(status),
+            _ if text.is_empty() || [204, 304].contains(&status) => self.reply(Reason::FixedResponse, status),
             _ => {
                 let kind = self
                     .rules
@@ -332,6 +332,7 @@ impl<'a> PolicyEvaluation<'a> {
                     .rev()
                     .find_map(|block| block.content_type.as_deref());
                 self.reply_with(
+                    Reason::FixedResponse,
                     status,
                     vec![(b"content-type".to_vec(), kind.unwrap_or("text/html").into())],
                     Some(text),
@@ -345,10 +346,10 @@ impl<'a> PolicyEvaluation<'a> {
     pub(super) fn check_blocks(&mut self) -> PolicyResult {
         // Conditions see only the resolved path, but the backend may not resolve it.
         if self.level.has_blocks() && paths::has_parent_segment(self.raw_path()) {
-            return Err(self.reply(400));
+            return Err(self.reply(Reason::BadRequest, 400));
         }
         if self.rules.is_not_found {
-            Err(self.reply(404))
+            Err(self.reply(Reason::NoRoute, 404))
         } else {
             Ok(())
         }
@@ -366,7 +367,7 @@ impl<'a> PolicyEvaluation<'a> {
                     && !other.is_remainder()
                     && !self.is_as_strict_as(&self.engine.target(other.parameters)?.model);
             if is_denied {
-                return Err(self.reply(403));
+                return Err(self.reply(Reason::PathDenied, 403));
             }
         }
         Ok(())

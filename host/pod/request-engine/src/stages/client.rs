@@ -3,7 +3,7 @@
 use bstr::ByteSlice as _;
 
 use super::{Protocol, StageExit, StageResult, StageRun};
-use crate::{Action, Decision, MapName, Reply, addresses::parse_address, headers::names_https};
+use crate::{Action, Decision, MapName, Reason, Reply, addresses::parse_address, headers::names_https};
 
 /// The number of trusted proxies that a request can pass.
 const MAX_PROXIES: usize = 8;
@@ -31,7 +31,7 @@ impl StageRun<'_, '_> {
         if is_valid_url && is_valid_message {
             Ok(())
         } else {
-            Err(StageExit::with_page(400))
+            Err(StageExit::bad_request())
         }
     }
 
@@ -85,9 +85,9 @@ impl StageRun<'_, '_> {
         self.environment
             .note(format_args!("the path is that of the health check"));
         let reply = if self.environment.is_draining()? {
-            Reply::text(503, "draining\n")
+            Reply::text(Reason::HealthCheck, 503, "draining\n")
         } else {
-            Reply::text(200, "ok\n")
+            Reply::text(Reason::HealthCheck, 200, "ok\n")
         };
         Err(StageExit::Decided(Box::new(Decision {
             is_silent: true,

@@ -9,7 +9,8 @@ use super::{
     client::{alphanumeric_or, consists_of},
 };
 use crate::{
-    Engine, Environment, Interrupt, MapName, Reply, headers::split_port, routing::CHALLENGE_PATH, target::ParsedTarget,
+    Engine, Environment, Interrupt, MapName, Reason, Reply, headers::split_port, routing::CHALLENGE_PATH,
+    target::ParsedTarget,
 };
 
 const MAX_PORT_DIGITS: usize = 5;
@@ -119,7 +120,7 @@ impl StageRun<'_, '_> {
         if self.request.method == b"TRACE" {
             self.environment
                 .note(format_args!("nginx does not allow the method TRACE"));
-            return Err(StageExit::with_page(405));
+            return Err(StageExit::with_reply(self.engine.status_reply(Reason::BadRequest, 405)));
         }
         let headers = &mut self.request.headers;
         let variables = &self.request.variables;
@@ -188,6 +189,7 @@ impl StageRun<'_, '_> {
             .unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), &request.target].concat();
         Err(StageExit::with_reply(Reply::empty(
+            Reason::Redirect,
             308,
             vec![(b"location".to_vec(), location)],
         )))

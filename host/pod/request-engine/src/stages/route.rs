@@ -8,7 +8,7 @@ use route_model::MOVED_BACKEND;
 use super::{StageExit, StageResult, StageRun};
 use crate::{
     CLOSED_PATH_BACKEND, Engine, EngineError, Environment, FoundRoute, Headers, INVALID_BACKEND, Interrupt, Listener,
-    MapName, Reply, RouteQuery, TargetText,
+    MapName, Reason, Reply, RouteQuery, TargetText,
     routing::{CHALLENGE_PATH, DEFAULT_BACKEND, MISDIRECTED_BACKEND},
 };
 
@@ -78,7 +78,7 @@ impl StageRun<'_, '_> {
     pub(super) fn set_key(&mut self) -> StageResult {
         let host = host_name(&self.request.headers);
         if host.contains(&b'/') {
-            return Err(StageExit::with_page(400));
+            return Err(StageExit::bad_request());
         }
         self.request.variables.host = host;
         self.request.variables.path = self.request.path().to_vec();
@@ -133,8 +133,12 @@ impl StageRun<'_, '_> {
         self.request.found = found;
         // Respond here instead of in the backend, because an operator's rule may still select another backend.
         match &*variables.backend {
-            CLOSED_PATH_BACKEND => Err(StageExit::with_page(403)),
-            MISDIRECTED_BACKEND => Err(StageExit::with_reply(Reply::text(421, "misdirected request\n"))),
+            CLOSED_PATH_BACKEND => Err(StageExit::with_page(Reason::RouteClosed, 403)),
+            MISDIRECTED_BACKEND => Err(StageExit::with_reply(Reply::text(
+                Reason::Misdirected,
+                421,
+                "misdirected request\n",
+            ))),
             _ => Ok(()),
         }
     }

@@ -22,7 +22,9 @@ fn outcome(world: &mut TestEnvironment, target: &Target, request: &str) -> Strin
         Action::Forward(forward) => forward
             .target
             .map_or("unchanged".to_owned(), |target| target.to_str_lossy().into()),
-        Action::Reply(Reply { status, headers, body }) => {
+        Action::Reply(Reply {
+            status, headers, body, ..
+        }) => {
             let location = headers
                 .into_iter()
                 .find(|(name, _)| name == b"location")

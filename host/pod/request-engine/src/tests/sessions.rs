@@ -87,6 +87,7 @@ fn no_edit_of_the_response_removes_the_cookies_of_a_login() {
         status: 303,
         headers: vec![cookie.clone()],
         body: Vec::new(),
+        has_failed: false,
     };
     for result in [redirect, admission(vec![cookie.clone()])] {
         let mut world = TestEnvironment {

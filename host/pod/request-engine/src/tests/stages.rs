@@ -212,7 +212,7 @@ fn a_target_needs_a_path_and_may_not_have_user_information() {
         let decision = engine
             .run_stages(&mut shop(), &mut request, Stage::Client..=Stage::Decision)
             .unwrap();
-        let expected = status.map(|status| Action::Reply(Reply::error_page(status)));
+        let expected = status.map(|status| Action::Reply(Reply::error_page(Reason::BadRequest, status)));
         assert_eq!(decision.map(|decision| decision.action), expected, "{method} {url}");
     }
 }

@@ -51,7 +51,7 @@ macro_rules! headers {
                 inheritance: OuterIfTrue(AccessLog),
                 key: Some(NativeKey::form(
                     Form::Boolean,
-                    "`false` excludes the requests from the access log and the traffic metrics.",
+                    "`false` excludes the requests from the access log. The traffic metrics still count them.",
                 )),
             }
             Compression(compression: bool) = "compression" {

@@ -2,7 +2,7 @@
 
 use crate::translation::Translation;
 use route_list::{Listener, MatchType, Protocol, Route};
-use route_model::{CLOSED_BACKEND, text};
+use route_model::{CLOSED_BACKEND, Rule, Target, text};
 use serde::{Serialize, de::IgnoredAny};
 
 use super::{
@@ -14,6 +14,11 @@ use crate::render::RenderLookups;
 const NEARBY: &str = "maps/nearby.map";
 /// The maps in which an Ingress without the library `annotations` has its policies, by the name of its backend.
 const POLICY_MAPS: [(&str, &str); 2] = [("maps/https-redirect.map", "HTTPS redirect"), ("maps/hsts.map", "HSTS")];
+/// A kind, the field of its `spec` that names its class, and the kind of that class.
+const CLASSES: [[&str; 3]; 2] = [
+    ["Ingress", "ingressClassName", "IngressClass"],
+    ["Gateway", "gatewayClassName", "GatewayClass"],
+];
 
 #[derive(Serialize)]
 pub(crate) struct RowSources {
@@ -21,6 +26,8 @@ pub(crate) struct RowSources {
     maps: Vec<&'static str>,
     /// The routes that are in no map.
     routes: Vec<RouteRow>,
+    /// The kinds whose objects have no effect without their class.
+    classes: [[&'static str; 3]; 2],
 }
 
 #[derive(Default, Serialize)]
@@ -29,6 +36,8 @@ pub(crate) struct RouteRow {
     entry: usize,
     host: String,
     path: String,
+    /// The start of the paths that it can match. `None` if it matches only `path`.
+    prefix: Option<String>,
     #[serde(rename = "match")]
     matching: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,6 +48,9 @@ pub(crate) struct RouteRow {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     policies: Vec<String>,
     targets: Vec<RowTarget>,
+    /// The backends of its authentication services.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dependencies: Vec<RowTarget>,
     certificates: Vec<String>,
     /// Whether it has no tests, so that the later parts of its entry get no requests.
     is_final: bool,
@@ -50,14 +62,17 @@ enum RouteState {
     #[default]
     Active,
     Closed,
-    /// HAProxy responds with 500 or 503 in place of a backend.
-    Failing,
 }
 
 #[derive(Default, Serialize)]
 struct RowTarget {
     #[serde(skip_serializing_if = "Option::is_none")]
     backend: Option<String>,
+    /// The Service behind the backend, as `NAMESPACE/NAME`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service: Option<String>,
+    /// Whether the route responds to all requests before they reach the backend.
+    is_bypassed: bool,
     /// The status with which HAProxy responds in place of a backend.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<u64>,
@@ -82,6 +97,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::tr
     Ok(RowSources {
         maps: ROUTE_MAPS.into(),
         routes: services.iter().map(RouteRow::from_route).collect(),
+        classes: CLASSES,
     })
 }
 
@@ -137,7 +153,10 @@ impl RouteRow {
             targets: route
                 .backends
                 .iter()
-                .map(|backend| RowTarget::new(&backend.name, backend.weight))
+                .map(|backend| RowTarget {
+                    service: Some(format!("{}/{}", backend.namespace, backend.service)),
+                    ..RowTarget::new(&backend.name, backend.weight)
+                })
                 .collect(),
             ..Self::default()
         }
@@ -146,6 +165,9 @@ impl RouteRow {
     fn read(render: &mut RenderLookups<'_>, maps: OptionalMaps, decoded: &DecodedRoute<'_>) -> Self {
         let mut row = Self::from_route(&decoded.route);
         row.entry = decoded.entry.number;
+        if decoded.route.matching.kind != MatchType::Exact {
+            row.prefix = Some(decoded.literal_path.clone());
+        }
         row.certificates.clone_from(&decoded.certificates);
         let has_tests = decoded.value.starts_with('?')
             && decoded
@@ -161,6 +183,7 @@ impl RouteRow {
 
         for weighted in &decoded.targets {
             row.add_policies(render, maps, weighted);
+            row.add_dependencies(&weighted.target);
             row.add_target(
                 weighted,
                 maps.closed_paths && is_under_closed_path(render, decoded, weighted),
@@ -194,33 +217,65 @@ impl RouteRow {
         }
     }
 
-    fn add_target(&mut self, weighted: &WeightedTarget, is_closed: bool) {
-        let target = &weighted.target;
-        let (status, state) = match target.backend.as_str() {
-            name if is_closed || name == CLOSED_BACKEND => (Some(403), RouteState::Closed),
-            _ if target.filters.redirect.is_some() => (target.filters.redirect, self.state),
-            "haptic-invalid" => (Some(500), RouteState::Failing),
-            "haptic-unavailable" => (Some(503), RouteState::Failing),
-            NO_ROUTE if labels::responds(target) => return,
-            NO_ROUTE => (Some(404), self.state),
-            _ => (None, self.state),
-        };
+    fn add_dependencies(&mut self, target: &Target) {
+        let outer = target.policy.guards.iter().flat_map(|access| &access.auth);
+        for destination in outer.chain(&target.policy.auth).map(|auth| &auth.destination) {
+            // All destinations outside the cluster share a backend, whose counters say nothing about one of them.
+            if destination.name.is_none() && destination.address.is_none() {
+                self.dependencies.push(RowTarget::new(&destination.backend, None));
+            }
+        }
+    }
 
-        self.state = state;
+    fn add_target(&mut self, weighted: &WeightedTarget, is_under_closed_path: bool) {
+        let target = &weighted.target;
+        let is_closed = is_under_closed_path || target.backend == CLOSED_BACKEND;
+        if is_closed {
+            self.state = RouteState::Closed;
+        }
+
+        let status = match target.backend.as_str() {
+            _ if is_closed => Some(403),
+            _ if target.filters.redirect.is_some() => target.filters.redirect,
+            "haptic-invalid" => Some(500),
+            "haptic-unavailable" => Some(503),
+            NO_ROUTE if labels::responds(target) => return,
+            NO_ROUTE => Some(404),
+            _ => None,
+        };
         if status.is_some() {
             self.targets.push(RowTarget {
                 status,
                 weight: weighted.weight,
                 ..RowTarget::default()
             });
-        } else {
-            self.targets.extend(
-                weighted
-                    .backends()
-                    .into_iter()
-                    .map(|(name, weight)| RowTarget::new(name, weight)),
-            );
+            return;
         }
+
+        for (name, weight) in weighted.backends() {
+            self.targets.push(RowTarget {
+                is_bypassed: always_responds(target),
+                ..RowTarget::new(name, weight)
+            });
+        }
+    }
+}
+
+/// Returns whether the route responds itself. The Service of such a route is often a placeholder without pods.
+fn always_responds(Target { policy, .. }: &Target) -> bool {
+    let mut rules = policy
+        .rules
+        .iter()
+        .chain(&policy.server.rules)
+        .chain(&policy.location.rules);
+    policy.fixed_response.is_some() || rules.any(|rule| matches!(rule, Rule::Return { .. }))
+}
+
+/// Reads the Service from a name of the form `NAMESPACE_OWNER_SERVICE_PORT`, as the access log does.
+fn service_of(backend: &str) -> Option<String> {
+    match backend.split('_').collect::<Vec<_>>()[..] {
+        [namespace, _, service, _] => Some(format!("{namespace}/{service}")),
+        _ => None,
     }
 }
 
@@ -293,6 +348,7 @@ impl RowTarget {
     fn new(backend: &str, weight: Option<u64>) -> Self {
         Self {
             backend: Some(backend.to_owned()),
+            service: service_of(backend),
             weight,
             ..Self::default()
         }

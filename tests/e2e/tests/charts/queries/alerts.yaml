@@ -96,3 +96,48 @@ tests:
       - expr: count by (ingress) (ALERTS{alertname="HapticServerErrors",alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{ingress="broken"}', value: 1}]
+
+  # The clock starts at 0, so the values are the seconds until the expiry.
+  - name: a certificate expires soon, has expired, is renewed or is valid for long
+    interval: 1m
+    input_series:
+      - {series: 'haptic_tls_certificate_expiry_timestamp_seconds{namespace="shop",secret="soon",file="a"}', values: 500000x70}
+      - {series: 'haptic_tls_certificate_expiry_timestamp_seconds{namespace="shop",secret="expired",file="b"}', values: 600x70}
+      - {series: 'haptic_tls_certificate_expiry_timestamp_seconds{namespace="shop",secret="renewed",file="c"}', values: 600x30 7000000x39}
+      - {series: 'haptic_tls_certificate_expiry_timestamp_seconds{namespace="shop",secret="valid",file="d"}', values: 700000x70}
+      - {series: 'haptic_tls_certificate_expiry_timestamp_seconds{file="own"}', values: 600x70}
+    promql_expr_test:
+      - expr: count by (alertname, secret, file) (ALERTS{alertname=~"HapticServedCertificate.*",alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="HapticServedCertificateExpires",secret="soon",file="a"}', value: 1}
+          - {labels: '{alertname="HapticServedCertificateExpired",secret="expired",file="b"}', value: 1}
+          - {labels: '{alertname="HapticServedCertificateExpired",file="own"}', value: 1}
+
+  - name: a route is closed, also through a failover, or only until its Secret arrives
+    interval: 1m
+    input_series:
+      - {series: 'haptic_closed_routes{namespace="shop",kind="Ingress",name="admin",instance="a"}', values: 2x7 stale}
+      - {series: 'haptic_closed_routes{namespace="shop",kind="Ingress",name="admin",instance="b"}', values: _x8 2x2}
+      - {series: 'haptic_closed_routes{namespace="shop",kind="Ingress",name="new",instance="b"}', values: _x9 1 1}
+      - {series: 'haptic_closed_routes{namespace="shop",kind="HTTPRoute",name="fixed",instance="a"}', values: 1x6 stale}
+    promql_expr_test:
+      - expr: count by (namespace, kind, name) (ALERTS{alertname="HapticRouteClosed",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{namespace="shop",kind="Ingress",name="admin"}', value: 1}]
+
+  - name: a dependency fails, has failed once, or denies requests
+    interval: 1m
+    input_series:
+      # A series appears with its first response.
+      - {series: 'haptic_http_responses_total{namespace="shop",ingress="sso",status="500",reason="auth_unavailable"}', values: _x3 1+1x12}
+      - {series: 'haptic_http_responses_total{namespace="shop",ingress="firewall",status="503",reason="check_unavailable"}', values: 0+60x15}
+      - {series: 'haptic_http_responses_total{namespace="shop",ingress="once",status="500",reason="auth_unavailable"}', values: 1x9 50x5}
+      - {series: 'haptic_http_responses_total{namespace="shop",ingress="denied",status="401",reason="auth_denied"}', values: 0+60x15}
+      - {series: 'haptic_http_responses_total{namespace="shop",ingress="application",status="500",reason="backend"}', values: 0+60x15}
+    promql_expr_test:
+      - expr: count by (ingress, reason) (ALERTS{alertname="HapticDependencyFails",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{ingress="sso",reason="auth_unavailable"}', value: 1}
+          - {labels: '{ingress="firewall",reason="check_unavailable"}', value: 1}

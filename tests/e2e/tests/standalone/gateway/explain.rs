@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::Result;
-use haptic_e2e::{CommandOutput, Curl, Haptic, RunOptions, Shop, binary, builds, ingress};
+use haptic_e2e::{CommandOutput, Connection, Curl, Haptic, RunOptions, Shop, binary, builds, get, ingress};
 use serde_json::{Value, json};
 
 use super::{PORT, address, backends, http_listener, open, route};
@@ -65,6 +65,36 @@ async fn explain_predicts_the_response_of_haproxy() -> Result<()> {
     haptic.wait_until_served(&shop).await;
     for case in CASES {
         compare(&shop, case).await?;
+    }
+    compare_unusual_requests(&shop).await
+}
+
+/// Sends requests that curl would correct, and requests for a host on the port of another kind of route.
+async fn compare_unusual_requests(shop: &Shop) -> Result<()> {
+    let ingress_port = shop.http().port();
+    for (method, host, port, path, status) in [
+        ("GET", "site.test", ingress_port, "/a b", 400),
+        ("GET", "site.test", ingress_port, "/%zz", 400),
+        ("CONNECT", "site.test", ingress_port, "/", 400),
+        ("GET", "nobody.test", ingress_port, "/%zz", 400),
+        ("GET", "match.test", PORT, "/a b", 400),
+        ("GET", "match.test", PORT, "/%zz", 400),
+        ("CONNECT", "match.test", PORT, "/", 400),
+        ("GET", "site.test", PORT, "/", 404),
+        ("GET", "site.test", PORT, "/%zz", 400),
+    ] {
+        let request = format!("{method} {path} HTTP/1.1\r\nHost: {host}:{port}\r\n\r\n");
+        let response = Connection::open(address(shop, port)).await?.request(&request).await?;
+        assert_eq!(response.status, status, "{request}");
+
+        let path = path.replace('%', "%25").replace(' ', "%20");
+        let query = format!("/debug/explain?method={method}&host={host}:{port}&path={path}");
+        let trace: Value = serde_json::from_str(&get(shop.debug(), "localhost", &query).await?.body)?;
+        let trace = &trace["route"];
+        let decision = trace.get("decision").unwrap_or(&trace["listeners"][0]["decision"]);
+        assert_eq!(decision["status"], status, "{request}{trace}");
+        let summary = trace["summary"].as_str().unwrap_or_default();
+        assert_eq!(summary.contains("400"), status == 400, "{request}{trace}");
     }
     Ok(())
 }

@@ -22,7 +22,6 @@ async fn escapes_markup_in_objects_and_searches() -> Result<()> {
     ensure!(text.contains(MARKUP), "the markup must be shown as text:\n{text}");
     check_no_injection(&fixture).await?;
     // The same applies to content that the live refresh inserts.
-    browser.click("#live").await?;
     fixture
         .shop
         .write("common/hostile-2.yaml", &ingress("hostile-2", MARKUP, "/", &[], "web"))?;

@@ -21,7 +21,6 @@ async fn shows_a_rejected_object_with_its_location_until_it_is_fixed() -> Result
         "no object must be listed yet"
     );
     // From here on, the page updates only through its live refresh.
-    browser.click("#live").await?;
     browser.execute("window.opened = 1").await?;
 
     let annotations = [("haptic.rs/backend-protocol", "dice")];
@@ -106,13 +105,13 @@ async fn shows_a_rejected_configuration_while_the_last_good_one_is_active() -> R
         output.contains("active"),
         "the last good configuration must stay active:\n{output}"
     );
+    fixture
+        .shows("#notices [role=alert]", &["rejected", "`nowhere` is undefined"])
+        .await;
+    let header = fixture.browser.text("#identity").await?;
     ensure!(
-        fixture
-            .browser
-            .text("#notices [role=alert]")
-            .await?
-            .contains("rejected"),
-        "the overview must show an alert"
+        header.contains("configuration rejected") && !header.contains("healthy"),
+        "{header}"
     );
     fixture.shop.edit(haptic_e2e::CONFIG, " {{ nowhere }}", "")?;
     haptic_e2e::eventually("the configuration to be accepted", async || {

@@ -30,8 +30,8 @@ async fn javascript_adds_live_refresh_and_relative_times() -> Result<()> {
             .browser
             .execute("return document.getElementById('live').checked")
             .await?
-            == false,
-        "live refresh must be off by default"
+            == true,
+        "live refresh must be on by default"
     );
     let when = fixture.browser.text("#serving time").await?;
     ensure!(when == "now" || when.ends_with("ago"), "times must be relative: {when}");

@@ -32,8 +32,15 @@ const ROWS: [(&str, &[&str]); 16] = [
         &["/items(/|$)(.*)", "regex", "address list", "2021-01-01", "expired"],
     ),
     (
-        "split.localhost",
-        &["canary", "weight 90", "shop_split_api_80", "weight 10", "default"],
+        "api-next",
+        &[
+            "split.localhost",
+            "canary",
+            "weight 90",
+            "shop_split_api_80",
+            "weight 10",
+            "default",
+        ],
     ),
     (
         "store.localhost",
@@ -55,7 +62,10 @@ const ROWS: [(&str, &[&str]); 16] = [
     ("queue", &["any host", "TCPRoute shop/queue", "port 8093", "2 of 2"]),
     ("tcp service", &["TCP service cache, port 8094", "2 of 2"]),
     ("own.localhost", &["configuration", "rewrite", "2 of 2"]),
-    ("failing", &["HTTPRoute shop/lost", "responds with 500", "missing"]),
+    (
+        "failing httproute",
+        &["HTTPRoute shop/lost", "responds with 500", "InvalidBackend", "missing"],
+    ),
     ("shadowed", &["HTTPRoute shop/twice", "_api_"]),
     ("locked.localhost", &["closed", "responds with 403", "nobody"]),
     (
@@ -65,6 +75,24 @@ const ROWS: [(&str, &[&str]); 16] = [
     ("skipped shop/late", &["shop.localhost", "RouteConflict"]),
     ("onerror", &["skipped", MARKUP]),
 ];
+
+/// Returns the number of words in the tables of a trace, and those that are broken across lines.
+const FIND_BROKEN_WORDS: &str = r##"
+const [words, broken] = [[], []];
+for (const table of document.querySelectorAll("#answer table")) {
+  const walker = document.createTreeWalker(table, NodeFilter.SHOW_TEXT);
+  while (walker.nextNode()) {
+    for (const word of walker.currentNode.data.matchAll(/[A-Za-z]+/g)) {
+      const range = new Range();
+      range.setStart(walker.currentNode, word.index);
+      range.setEnd(walker.currentNode, word.index + word[0].length);
+      words.push(word[0]);
+      if (range.getClientRects().length > 1) broken.push(word[0]);
+    }
+  }
+}
+return [words.length, broken];
+"##;
 
 /// Returns the elements that are wider than their box. A region that scrolls counts too.
 const FIND_OVERFLOW: &str = r#"
@@ -83,6 +111,7 @@ async fn lists_every_kind_of_route_with_its_health_and_traffic() -> Result<()> {
     ensure!(first == "routes", "the first section is {first}");
     check_rows(&fixture).await?;
     check_search_and_pages(&fixture).await?;
+    check_gateway_trace(&fixture).await?;
     check_width(&fixture).await?;
     check_figures(&fixture).await?;
     check_stalled_pod(&fixture).await
@@ -177,12 +206,7 @@ async fn check_rows(fixture: &Fixture) -> Result<()> {
 
 async fn check_search_and_pages(fixture: &Fixture) -> Result<()> {
     let browser = &fixture.browser;
-    let shows = async |selector: &str, expected: &str| {
-        eventually(expected, async || {
-            browser.text(selector).await.ok().filter(|text| text.contains(expected))
-        })
-        .await
-    };
+    let shows = async |selector: &str, expected: &str| fixture.shows(selector, &[expected]).await;
     for (query, expected) in [(MARKUP, "1 of"), ("many exact", "30 of")] {
         browser.fill("#route-query", query).await?;
         browser.click("#routes button").await?;
@@ -195,16 +219,30 @@ async fn check_search_and_pages(fixture: &Fixture) -> Result<()> {
     let first = shows("#route-list", "Page 1 of 2").await;
     ensure!(first.contains("/p25") && !first.contains("/p26"), "{first}");
     ensure!(first.contains("figures shared by 30 routes"), "{first}");
-    // The refresh for the rates may replace the link.
-    eventually("the link to the next page", async || {
-        browser.click("[rel=next]").await.ok()
-    })
-    .await;
+    browser.click("[rel=next]").await?;
     let second = shows("#route-list", "Page 2 of 2").await;
     ensure!(
         second.contains("/p26") && second.contains("/p30") && !second.contains("/p25"),
         "{second}"
     );
+    Ok(())
+}
+
+async fn check_gateway_trace(fixture: &Fixture) -> Result<()> {
+    fixture.navigate("/?host=lost.localhost").await?;
+    fixture
+        .shows("#answer .notice", &["HTTPRoute shop/lost", "failing", "InvalidBackend"])
+        .await;
+
+    fixture.browser.resize(390, 844).await?;
+    fixture.navigate("/?host=https://store.localhost/pay").await?;
+    let found = fixture.browser.execute(FIND_BROKEN_WORDS).await?;
+    ensure!(found[0].as_u64() > Some(20) && found[1] == json!([]), "{found}");
+    let width = fixture
+        .browser
+        .execute("return document.documentElement.scrollWidth")
+        .await?;
+    ensure!(width == 390, "the page is {width} pixels wide");
     Ok(())
 }
 
@@ -303,11 +341,11 @@ async fn check_stalled_pod(fixture: &Fixture) -> Result<()> {
         .eventually(
             "/?routes=half.localhost",
             "#unknown-figures",
-            "pod local did not respond",
+            "worker in pod local does not respond",
         )
         .await;
-    kill_process(worker, Signal::CONT)?;
     let row = fixture.browser.text(".route").await?;
+    kill_process(worker, Signal::CONT)?;
     ensure!(row.matches("unknown").count() == 3 && !row.contains("in all"), "{row}");
     Ok(())
 }

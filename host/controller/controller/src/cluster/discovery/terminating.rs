@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use haptic_agent_api::{AgentState, ApplyManifest, BackendTraffic, CheckTotals, Serving};
+use haptic_agent_api::{AgentState, ApplyManifest, CheckTotals, Serving, TrafficReport};
 use haptic_model::{Digest, ModuleCode, Plan};
 use haptic_stages::{
     agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanUploaded, StateQuery},
@@ -79,7 +79,7 @@ impl Agent for FleetAgent {
         self.agent.check_totals()
     }
 
-    fn backend_traffic(&self, names: Vec<String>) -> Response<'_, Option<Vec<BackendTraffic>>> {
+    fn backend_traffic(&self, names: Vec<String>) -> Response<'_, TrafficReport> {
         self.agent.backend_traffic(names)
     }
 

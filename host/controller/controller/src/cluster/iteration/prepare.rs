@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, sync::Arc};
 use haptic_admin::Stage;
 use haptic_config::Candidate;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
-use haptic_model::ObjectRef;
 use haptic_pipeline::{
     compiled::ActiveConfig,
     config_check::CancelOnDrop,
@@ -349,11 +348,6 @@ impl Iteration {
         });
         self.bus.start();
 
-        // Findings about watched objects would outlast those objects. Every render reports them in Events.
-        let is_watched = |object: &ObjectRef| resources.iter().any(|resource| resource.is_kind(&object.kind));
-        accepted
-            .warnings
-            .retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
         let source = ConfigSource {
             objects: observed.objects.clone(),
             modules: PluginLoader::wanted(&candidate),
@@ -364,7 +358,6 @@ impl Iteration {
                 generation: observed.generation,
                 inputs: observed.inputs(),
                 warnings: accepted.warnings.into(),
-                template_warnings: accepted.template_warnings.into(),
             },
             leader_election: self.election_settings(&candidate),
             term_settings: Arc::new(TermSettings {

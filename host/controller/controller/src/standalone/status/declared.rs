@@ -17,6 +17,8 @@ use haptic_pipeline::{
 use haptic_util::AtomicFile;
 use serde_json::Value;
 
+use crate::standalone::status::files;
+
 const STATUSES: &str = "statuses";
 const RESOURCES: &str = "resources";
 /// The longest part of a path that leaves room for the extension within a file name.
@@ -29,6 +31,7 @@ pub(super) struct DeclaredFiles {
     written: Option<Progress>,
     /// The files of objects that stay because their unit is skipped.
     kept: BTreeSet<PathBuf>,
+    has_failed: bool,
 }
 
 impl DeclaredFiles {
@@ -37,21 +40,33 @@ impl DeclaredFiles {
             directory,
             written: None,
             kept: BTreeSet::new(),
+            has_failed: false,
         }
     }
 
-    /// Updates the files. A failure is logged and retried on the next update.
+    /// Updates the files. The first of consecutive failures is logged.
     pub(super) async fn write(&mut self, progress: Progress, now: Timestamp) {
         let mut files = self.clone();
         self.written = None;
         let update = tokio::task::spawn_blocking(move || files.update(progress, now).map(|()| files));
         match update.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(files) => *self = files,
+            Ok(files) => {
+                *self = Self {
+                    has_failed: false,
+                    ..files
+                }
+            }
+            Err(_) if self.has_failed => {}
             Err(error) => {
+                self.has_failed = true;
                 let directory = self.directory.display();
                 tracing::warn!(%error, %directory, "failed to write the statuses and objects of the templates");
             }
         }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
     /// Continues after an error, so that one bad file does not block the others, and returns the first error.
@@ -173,12 +188,12 @@ fn replace(path: &Path, mut document: Value) -> io::Result<()> {
     }
     document.sort_all_objects();
     let text = haptic_api::yaml::write(&document).map_err(io::Error::other)?;
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let file = AtomicFile::new(path);
-    if document["kind"] == "Secret" {
-        file.owner_only()
-    } else {
-        file
-    }
-    .write(text.as_bytes())
+    files::replace(path, text.as_bytes(), |path| {
+        let file = AtomicFile::new(path);
+        if document["kind"] == "Secret" {
+            file.owner_only()
+        } else {
+            file
+        }
+    })
 }

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use haptic_model::{Finding, FindingCode, PlanId, Severity};
 use haptic_pipeline::{clock::Timestamp, execute::Phase};
 use haptic_stages::{
-    events::{Correlation, GateOutcome, GateVerdict, Render, Trigger},
-    pod::PodOutcome,
+    events::{Correlation, GateOutcome, GateVerdict, Trigger},
+    pod::{PodOutcome, PodReport},
 };
 use haptic_status::pod::PodStatus;
 use serde::Serialize;
@@ -294,12 +294,20 @@ impl Condition {
 // === impl LastReconciliation ===
 
 impl LastReconciliation {
-    pub(super) fn completed(correlation: Correlation, render: &Render, duration: Duration, at: Timestamp) -> Self {
+    pub(super) fn completed(
+        correlation: Correlation,
+        trigger: &Trigger,
+        reports: &[PodReport],
+        duration: Duration,
+        at: Timestamp,
+    ) -> Self {
+        let has_failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
+        let outcome = if has_failed { "failed to deploy" } else { "completed" };
         Self {
             correlation,
             at,
-            cause: render.trigger.to_string(),
-            outcome: "completed".to_owned(),
+            cause: trigger.to_string(),
+            outcome: outcome.to_owned(),
             milliseconds: Some((duration.as_secs_f64() * 1e4).round() / 10.0),
         }
     }

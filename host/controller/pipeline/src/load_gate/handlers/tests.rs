@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, Inheritance, LoadContext, ValidatedConfig},
+    quarantine::Exclusions,
     testing::{LOADER, passing_gate, raw},
 };
 
@@ -105,6 +106,16 @@ fn activate(accepted: AcceptedConfig) -> ActiveState {
     }
 }
 
+fn render_findings(AcceptedConfig { compiled, .. }: &AcceptedConfig) -> Vec<Finding> {
+    let snapshot = compiled.store.lock().snapshot();
+    let memo = &mut compiled.memo.lock();
+    let now = passing_gate().clock.now();
+    let output = compiled
+        .pipeline
+        .execute(&snapshot, HAPROXY, Exclusions::default(), memo, now);
+    output.unwrap().findings
+}
+
 fn is_about(finding: &Finding, name: &str, cause: &str) -> bool {
     finding.object.as_ref().is_some_and(|object| &*object.name == name) && finding.message.contains(cause)
 }
@@ -120,7 +131,7 @@ fn missing_secret_or_grant_is_a_finding_on_the_routes_owner() {
         ),
         (all_grants_but("state"), "github", "`state`"),
     ] {
-        let warnings = load(&grants, key, None).unwrap().warnings;
+        let warnings = render_findings(&load(&grants, key, None).unwrap());
         assert!(
             warnings.iter().any(|finding| is_about(finding, "hooks", cause)),
             "{cause}: {warnings:?}"
@@ -152,7 +163,7 @@ fn one_of_several_tenants_does_not_hold_up_a_new_version() {
     grants["secrets"] = json!(["webhooks", "other"]);
     let active = activate(load_with(&grants, &objects, None).unwrap());
 
-    let warnings = load_with(&all_grants(), &objects, Some(&active)).unwrap().warnings;
+    let warnings = render_findings(&load_with(&all_grants(), &objects, Some(&active)).unwrap());
     assert!(
         warnings
             .iter()

@@ -21,7 +21,7 @@ async fn summarizes_change_and_timing_in_one_line() {
     );
     render.output.timing.render = Duration::from_micros(1_200);
     let report = report(&render, Mode::Runtime, 2);
-    let text = line(Duration::from_micros(6_100), &render, &[report]);
+    let text = line(Duration::from_micros(6_100), &render, &render.trigger, &[report]);
     assert_eq!(
         text,
         "reconciled: Service shop/web changed → runtime (2 ops) in 6.1 ms (render 1.2, check async, apply 2.4), 0 findings"
@@ -35,14 +35,14 @@ async fn summary_includes_reload_reason_and_pod_error() {
     reload
         .reasons
         .push(Reason::new(ReasonCode::ProfileAdded, "profile `p1` is new"));
-    let text = line(Duration::from_millis(40), &render, &[reload.clone()]);
+    let text = line(Duration::from_millis(40), &render, &render.trigger, &[reload.clone()]);
     assert!(
         text.contains("→ reload because profile `p1` is new in 40.0 ms"),
         "{text}"
     );
     reload.outcome = PodOutcome::Failed;
     reload.error = Some("connection refused".to_owned());
-    let text = line(Duration::from_millis(40), &render, &[reload]);
+    let text = line(Duration::from_millis(40), &render, &render.trigger, &[reload]);
     assert!(
         text.contains("→ failed") && text.ends_with("pod local: connection refused"),
         "{text}"

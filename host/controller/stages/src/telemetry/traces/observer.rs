@@ -122,6 +122,7 @@ impl TraceObserver {
                 correlation,
                 duration,
                 render,
+                ..
             } => {
                 let superseded: Vec<_> = self
                     .open

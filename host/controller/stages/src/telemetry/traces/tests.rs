@@ -135,6 +135,8 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
         Event::ReconciliationCompleted {
             correlation,
             duration: since.elapsed(),
+            trigger: render.trigger.clone(),
+            reports: [].into(),
             render,
         },
     ])
@@ -196,6 +198,8 @@ async fn traces_superseded_and_failed_changes() {
         Event::ReconciliationCompleted {
             correlation: second,
             duration: Duration::ZERO,
+            trigger: newer.trigger.clone(),
+            reports: [].into(),
             render: newer,
         },
         Event::ReconciliationFailed {
@@ -236,6 +240,8 @@ async fn full_queue_drops_and_counts_spans() {
     bus.publish(Event::ReconciliationCompleted {
         correlation,
         duration: Duration::ZERO,
+        trigger: render.trigger.clone(),
+        reports: [].into(),
         render,
     });
     bus.close();

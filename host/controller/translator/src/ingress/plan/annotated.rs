@@ -13,7 +13,8 @@ use crate::{
         self,
         config_maps::{self, Loader},
     },
-    checks::ingress::IngressChecks,
+    checks::{self, ingress::IngressChecks},
+    dependencies::{self, Dependent},
     ingress::{
         ServiceRef, Spec, backend,
         canary::BALANCE_OPTIONS,
@@ -116,6 +117,12 @@ pub(super) fn translate(
         services.insert(name, scope);
     }
     let checks = checks.unwrap_or_default();
+    publish_dependencies(
+        translation,
+        metadata,
+        &checks,
+        [&main].into_iter().chain(services.values()),
+    );
     let mut planner = Planner {
         metadata,
         spec,
@@ -161,6 +168,22 @@ pub(super) fn translate(
         paths,
         annotated: Some(planner.annotated),
     })
+}
+
+fn publish_dependencies<'a>(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    checks: &IngressChecks,
+    scopes: impl Iterator<Item = &'a ScopedOptions>,
+) {
+    let references = scopes.filter_map(|scope| scope.resolved.as_ref());
+    let own = references.flat_map(ResolvedReferences::dependencies);
+    let dependent = Dependent::object("Ingress", &metadata.namespace, &metadata.name);
+    dependencies::publish(
+        translation,
+        &dependent,
+        own.chain(checks::dependencies(&checks.defaults)),
+    );
 }
 
 /// Returns the position of an item, and appends it unless it is among the last eight. That is enough, because paths

@@ -1,0 +1,78 @@
+//! Adds the states of its routes to the trace of a request.
+
+use std::fmt;
+
+use haptic_pipeline::{clock::Timestamp, routes::InputEntry};
+use serde::Serialize;
+
+use super::{CurrentFacts, FaultsByBackend, RouteList, RouteStatus, read::Reader};
+use crate::{Explainer, RouteQuery, RouteResult, RouteState, RouteTracer};
+
+#[derive(Clone, Debug, Serialize)]
+pub struct TracedRequest {
+    #[serde(flatten)]
+    pub result: RouteResult,
+    /// The routes in the matching entries.
+    pub routes: Vec<TracedRoute>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct TracedRoute {
+    /// `None` if the route belongs to no single object.
+    pub object: Option<String>,
+    /// `None` on the HTTP and HTTPS ports.
+    pub listener: Option<String>,
+    #[serde(flatten)]
+    pub status: RouteStatus,
+}
+
+impl Explainer<'_> {
+    /// Traces a request, and derives the states of its routes as the route list does.
+    pub fn trace(
+        &self,
+        tracer: &RouteTracer,
+        query: &RouteQuery,
+        now: Timestamp,
+        faults: &FaultsByBackend,
+    ) -> TracedRequest {
+        let result = self.route(tracer, query);
+        let candidates = result.trace.listeners.iter().flat_map(|listener| &listener.candidates);
+        let matching = candidates.map(|candidate| &candidate.entry).chain(&result.trace.entry);
+        let matching: Vec<_> = matching.collect();
+        let is_matching = |entry: &InputEntry| matching.iter().any(|found| entry.is_at(&found.map, &found.key));
+
+        let mut list = RouteList::with_findings(&self.rendered.findings);
+        list.add(Reader::new(tracer, self.rendered).read_some(is_matching), self.rendered);
+
+        let plan = &self.rendered.plan;
+        let routes = list.routes.iter().map(|(route, _)| TracedRoute {
+            object: route.object.as_ref().map(ToString::to_string),
+            listener: route.listener.clone(),
+            status: list.status(route, CurrentFacts { plan, now, faults }),
+        });
+        let routes = routes.filter(|route| route.status.state != RouteState::Shadowed);
+        TracedRequest {
+            routes: routes.collect(),
+            result,
+        }
+    }
+}
+
+impl fmt::Display for TracedRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.result)?;
+        for route in self.routes.iter().filter(|route| !route.status.causes.is_empty()) {
+            let object = route.object.as_deref().unwrap_or("the configuration");
+            write!(f, "\n{}: the route of {object}", route.status.state.label())?;
+            if let Some(listener) = &route.listener {
+                write!(f, " on {listener}")?;
+            }
+            writeln!(f)?;
+
+            for cause in &route.status.causes {
+                writeln!(f, "  cause: {}", cause.message)?;
+            }
+        }
+        Ok(())
+    }
+}
