@@ -24,7 +24,7 @@ test: $(call programs,test) build-tests $(if $(SELECTION),,test-side) ## Run `ca
 lint: lint-prerequisites deny ## Run rustfmt, clippy, shellcheck, actionlint, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
 	@echo "== actionlint"; tests/tools/install/actionlint.sh $(TOOLS_ROOT); $(HAPTIC_REGISTRY_TOOLS_DIR)/actionlint
-	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/shared/haproxy tests/tools
+	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/pod/request-module host/shared/haproxy tests/tools
 	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/pod/request-checks tests/cases/compatibility/*.lua
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	@echo "== eslint"; tests/tools/install/npm-tool.sh eslint $(HAPTIC_CACHE); \

@@ -1,8 +1,8 @@
 //! Generates the snippet with the layout of the request engine's result.
 
 use request_engine::result_format::{
-    DECISION_FIELDS, LATER_VARIABLES, NAMED_HEADERS, REQUEST_FIELDS, RESPONSE_FIELDS, RESPONSE_NAMES, ResultVariable,
-    VARIABLES,
+    DECISION_FIELDS, LATER_EDIT_BYTES, LATER_EDITS, LATER_VARIABLES, NAMED_HEADERS, REQUEST_FIELDS, RESPONSE_FIELDS,
+    RESPONSE_NAMES, ResultVariable, VARIABLES,
 };
 
 pub(crate) const SNIPPET: &str = "charts/library-sources/routing/snippets/_engine-result.j2";
@@ -14,6 +14,8 @@ pub(crate) fn generate() -> String {
         format!(r#""request_fields": {REQUEST_FIELDS}"#),
         format!(r#""response_names": {RESPONSE_NAMES}"#),
         format!(r#""response_fields": {RESPONSE_FIELDS}"#),
+        format!(r#""later": {LATER_EDITS}"#),
+        format!(r#""later_bytes": {LATER_EDIT_BYTES}"#),
     ];
     let first_field = DECISION_FIELDS + 1;
 

@@ -10,6 +10,11 @@ pub const REQUEST_FIELDS: usize = 256;
 pub const RESPONSE_NAMES: usize = 1024;
 pub const RESPONSE_FIELDS: usize = 1280;
 
+/// The position of the second call's edits in a result for several calls. It follows empty edits of the response.
+pub const LATER_EDITS: usize = RESPONSE_FIELDS + 2;
+/// The room for the edits of each further call but the last.
+pub const LATER_EDIT_BYTES: usize = 640;
+
 /// Before HAProxy 3.4, the rules can add only these headers, whose values are the lines of `txn.edits` after the first.
 pub const NAMED_HEADERS: [&str; 9] = [
     "X-Request-ID",

@@ -1,7 +1,8 @@
 //! Parses the facts: the request data that the snippet `_engine-facts` formats as one text for each call of the engine.
 
-use std::ops::RangeInclusive;
+use std::{borrow::Cow, ops::RangeInclusive};
 
+use bstr::ByteSlice as _;
 use request_engine::{BodyState, Connection, FoundRoute, IncomingRequest, Protocol, Stage, Variables};
 
 use crate::{
@@ -15,15 +16,37 @@ const SHORT_FACTS: usize = 18;
 /// One call of the engine by the rules.
 pub(crate) struct EngineCall<'a> {
     pub(crate) stages: RangeInclusive<Stage>,
+    /// The last stage of each later call, separated by commas, if the rules between the calls change nothing.
+    later_ends: &'a [u8],
     /// Whether the rules can pass a large body to the agent.
     pub(crate) has_uploads: bool,
     /// Whether only the agent gets records of the level `debug`.
     pub(crate) counts_unlogged: bool,
     /// The address that HAProxy has for the client.
-    pub(crate) source: &'a str,
+    pub(crate) source: Cow<'a, str>,
     /// The path and the query that HAProxy has.
-    pub(crate) target: &'a [u8],
+    pub(crate) target: Cow<'a, [u8]>,
     pub(crate) request: IncomingRequest<'a>,
+}
+
+impl EngineCall<'_> {
+    /// Becomes the next call, as it is once the rules have applied this one's result. Returns false if that is unknown.
+    pub(crate) fn advance(&mut self) -> bool {
+        let (end, rest) = self.later_ends.split_once_str(",").unwrap_or((self.later_ends, b""));
+        let start = Stage::ALL.into_iter().find(|stage| stage > self.stages.end());
+        let (Some(start), Some(end)) = (start, Stage::from_name(end)) else {
+            return false;
+        };
+
+        self.stages = start..=end;
+        self.later_ends = rest;
+        self.request.headers.forget_edits();
+        if self.source != self.request.variables.client {
+            self.source = self.request.variables.client.clone().into();
+        }
+        self.target.clone_from(&self.request.target);
+        true
+    }
 }
 
 /// Returns `None` if HAProxy has cut the text, at the end of its buffer or at a zero byte.
@@ -33,6 +56,10 @@ pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
     let stages = Stage::from_name(words.next()?)?..=Stage::from_name(words.next()?)?;
     let has_ingresses = words.clone().any(|word| word == b"ingresses");
     let counts_unlogged = words.clone().any(|word| word == b"counts");
+    let later_ends = words
+        .clone()
+        .find_map(|word| word.strip_prefix(b"then="))
+        .unwrap_or_default();
     let has_uploads = words.any(|word| word == b"uploads");
 
     let source = lines.text()?;
@@ -96,10 +123,11 @@ pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
     };
     Some(EngineCall {
         stages,
+        later_ends,
         has_uploads,
         counts_unlogged,
-        source,
-        target,
+        source: source.into(),
+        target: target.into(),
         request,
     })
 }

@@ -52,6 +52,8 @@ pub(crate) struct EngineHost<'a> {
     txn: Option<&'a Txn>,
     pub(crate) session: &'a mut EngineSession,
     pub(crate) random: Rng,
+    /// Whether the run has depended on a random number.
+    pub(crate) has_drawn: bool,
     /// The number of the session's service results that this run has consumed.
     used: usize,
     has_had_turn: bool,
@@ -106,6 +108,7 @@ impl<'a> EngineHost<'a> {
             txn,
             session,
             random: Rng::with_seed(0),
+            has_drawn: false,
             used: 0,
             has_had_turn: false,
             wait: Wait::None,
@@ -264,6 +267,7 @@ impl Environment for EngineHost<'_> {
     }
 
     fn draw(&mut self, limit: u64) -> u64 {
+        self.has_drawn = true;
         self.random.u64(..limit)
     }
 

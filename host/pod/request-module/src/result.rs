@@ -6,17 +6,18 @@
 //! The rules copy the last field to `txn.filters` unless it is empty. An action sets that variable itself, so its results
 //! end with an empty field.
 
+mod converter;
+
 use bstr::ByteSlice as _;
-use memchr::{memchr_iter, memchr2};
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use request_engine::{
     Action, Decision, HeaderEdits, RouteNeeds, Stage, Variables,
     result_format::{
-        BACKEND, DECISION_FIELDS, LATER_VARIABLES, NAMED_HEADERS, REQUEST_FIELDS, RESPONSE_FIELDS, RESPONSE_NAMES,
-        VARIABLES, flag,
+        BACKEND, LATER_VARIABLES, NAMED_HEADERS, REQUEST_FIELDS, RESPONSE_FIELDS, RESPONSE_NAMES, VARIABLES, flag,
     },
 };
 
+pub(crate) use self::converter::{CallResult, ConverterResults};
 use crate::{
     ModuleSettings, blocks,
     effects::{self, Variable},
@@ -29,7 +30,6 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 /// A block without header fields.
 const EMPTY_FIELDS: [u8; 2] = [0, 0];
 const USUAL_RESULT_BYTES: usize = 2048;
-const USUAL_FIELD_BYTES: usize = 512;
 
 /// The header edits of a decision, divided between the rules and an action.
 pub(crate) struct EncodedEdits<'a> {
@@ -39,42 +39,6 @@ pub(crate) struct EncodedEdits<'a> {
     pub(crate) remaining: Option<&'a HeaderEdits>,
     /// Whether the action `edit_response` must run.
     pub(crate) needs_response_action: bool,
-}
-
-/// Returns the converter's result: the edits, a line feed and the fields. Returns `None` if the call needs an action.
-pub(crate) fn for_converter(
-    call: &EngineCall<'_>,
-    decision: &Decision,
-    needs: RouteNeeds,
-    settings: &ModuleSettings,
-) -> Option<Vec<u8>> {
-    if effects::needs_action(decision) || !effects::variables(decision, &call.request.target).is_empty() {
-        return None;
-    }
-    let request_edits = if let Action::Forward(forward) = &decision.action {
-        Some(&forward.headers)
-    } else {
-        None
-    };
-    let edits = EncodedEdits::new(call, decision, request_edits, settings);
-    if edits.remaining.is_some() || edits.needs_response_action {
-        return None;
-    }
-    let mut fields = Vec::with_capacity(USUAL_FIELD_BYTES);
-    write_decision(&mut fields, call, decision, needs);
-    let count = DECISION_FIELDS + write_variables(&mut fields, call, decision);
-    // A value with one of these bytes would shift or cut the fields.
-    if memchr_iter(b' ', &fields).count() != count - 1 || memchr2(b'\n', 0, &fields).is_some() {
-        return None;
-    }
-    let mut result = edits.encoded;
-    if settings.has_header_blocks && result.len() <= RESPONSE_NAMES && result.len() + fields.len() >= RESPONSE_NAMES {
-        // The rules would take the fields for edits of the response. Zero bytes are an empty block.
-        result.resize(RESPONSE_FIELDS + EMPTY_FIELDS.len(), 0);
-    }
-    result.push(b'\n');
-    result.extend(fields);
-    (result.len() <= SHORT_TEXT_BYTES).then_some(result)
 }
 
 /// Returns the fields of an action's decision.
@@ -125,7 +89,7 @@ fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision
     write_field(text, if needs.timed_hop { b"timed" } else { b"" });
     write_field(text, if needs.filters { b"filtered" } else { b"" });
     let client = &request.variables.client;
-    write_field(text, if client == call.source { b"" } else { client.as_bytes() });
+    write_field(text, if *client == call.source { b"" } else { client.as_bytes() });
     match forward.and_then(|forward| forward.target.as_ref()) {
         Some(target) => write_field(text, &target.replace(" ", "%20")),
         None if *request.target != *call.target => write_field(text, &request.target),

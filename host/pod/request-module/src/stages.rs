@@ -11,7 +11,7 @@ use crate::{
     facts::{self, EngineCall},
     host::EngineHost,
     lines::incomplete,
-    result::{self, EncodedEdits},
+    result::{self, CallResult, ConverterResults, EncodedEdits},
     session::EngineSession,
     txn::Message,
 };
@@ -40,9 +40,30 @@ fn try_convert(lua: &Lua, worker: &WorkerThread, facts: &[u8], seed: u64) -> Opt
     let mut host = EngineHost::new(lua, worker, None, &mut session);
     let reply = run_stages(&mut host, &mut call)?;
     let (decision, needs) = finish(&mut host, &call, reply).ok()?;
-    let result = result::for_converter(&call, &decision, needs, &worker.settings)?;
+    let mut results = ConverterResults::new(CallResult::new(&call, &decision, needs, &worker.settings)?)?;
     worker.log_failure(&decision, &call.request.variables.route);
-    Some(result)
+
+    if matches!(decision.action, Action::Forward(_)) {
+        while call.advance()
+            && let Some(result) = run_ahead(&mut host, &mut call)
+            && results.push(result)
+        {}
+    }
+    Some(results.into_text())
+}
+
+/// Returns the result of a later call, so that the rules can skip that call. A converter counts and sends nothing, so
+/// the rules before it may still deny the request.
+fn run_ahead(host: &mut EngineHost<'_>, call: &mut EngineCall<'_>) -> Option<CallResult> {
+    host.has_drawn = false;
+    let reply = run_stages(host, call)?;
+    let (decision, needs) = finish(host, call, reply).ok()?;
+
+    // If only some outcomes of a draw were kept, the real call would draw again for the others and skew the weights.
+    if host.has_drawn || !matches!(decision.action, Action::Forward(_)) {
+        return None;
+    }
+    CallResult::new(call, &decision, needs, &host.worker.settings)
 }
 
 /// Reads the facts of a request whose converter had no result.

@@ -14,7 +14,7 @@ use std::{
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bstr::ByteSlice as _;
-use mlua::{BString, Lua, LuaString, ObjectLike as _, Result, Table, Value};
+use mlua::{BString, Function, Lua, LuaString, ObjectLike as _, Result, Table, Value};
 use request_engine::{Headers, Remote, Subrequest, Subresponse, route_tenant};
 
 use crate::{
@@ -22,10 +22,19 @@ use crate::{
     session::{AwaitedService, Wait},
 };
 
+const REMOTE_HEADER: &[u8] = b"x-haptic-remote";
+const USUAL_HEADER_BYTES: usize = 2048;
 const ADDRESS_LIFETIME: Duration = Duration::from_secs(10);
 /// A loop of subrequests can pass through a server that drops the headers that detect loops, so a namespace gets only
 /// this part of the connections.
 const CONNECTION_DIVISOR: u64 = 8;
+
+/// Compiles the function that builds the headers of a subrequest.
+pub(crate) fn load_header_builder(lua: &Lua) -> Result<Function> {
+    lua.load(include_str!("subrequest/headers.lua"))
+        .set_name("headers.lua")
+        .into_function()
+}
 
 /// Returns the secret that authenticates the worker to its own frontends.
 pub(crate) fn token(txn: &Txn) -> Result<&'static str> {
@@ -93,27 +102,30 @@ fn client_argument(lua: &Lua, worker: &WorkerThread, request: &Subrequest, inter
             "a subrequest has {count} headers, which exceeds tune.http.maxhdr"
         )));
     }
-    let headers = lua.create_table_with_capacity(0, count)?;
-    for (position, (name, _)) in request.headers.iter().enumerate() {
-        if !request.headers[..position].iter().any(|(earlier, _)| earlier == name) {
-            let values = request.headers[position..].iter().filter(|(own, _)| own == name);
-            headers.raw_set(
-                LuaString::wrap(name),
-                lua.create_sequence_from(values.map(|(_, value)| LuaString::wrap(value)))?,
-            )?;
+
+    let mut block = Vec::with_capacity(USUAL_HEADER_BYTES);
+    let mut add = |name: &[u8], value: &[u8]| {
+        for text in [name, value] {
+            block.extend((text.len() as u64).to_le_bytes());
+            block.extend_from_slice(text);
+        }
+    };
+    // A client must not select the destination.
+    for (name, value) in &request.headers {
+        if name != REMOTE_HEADER && name != internal.0.as_bytes() {
+            add(name, value);
         }
     }
-    let remote = request.remote.as_ref();
-    let remote = remote.map(|remote| {
-        [format!(
-            "{}|{}|{}",
-            remote.name,
-            remote.port,
-            resolve_address(worker, remote).unwrap_or_default()
-        )]
-    });
-    headers.raw_set("x-haptic-remote", remote)?;
-    headers.raw_set(internal.0, [internal.1])?;
+    if let Some(remote) = &request.remote {
+        let address = resolve_address(worker, remote).unwrap_or_default();
+        add(
+            REMOTE_HEADER,
+            format!("{}|{}|{address}", remote.name, remote.port).as_bytes(),
+        );
+    }
+    add(internal.0.as_bytes(), internal.1.as_bytes());
+
+    let headers: Table = worker.build_headers.call(LuaString::wrap(block))?;
     let argument = lua.create_table_from([("headers", headers)])?;
     argument.raw_set(
         "url",

@@ -1,6 +1,7 @@
 //! Tests the request engine against the previous release, and at the limits of its input.
 
 mod generate;
+mod own_rules;
 mod safety;
 
 use std::{collections::BTreeSet, fs, time::Duration};
