@@ -99,6 +99,12 @@ spec:
                 description: Verifies the server of an https `authUrl` with the Secret's `ca.crt`, instead of the system's CAs. The value is a Secret as NAME or NAMESPACE/NAME.
                 nullable: true
                 type: string
+              authCacheDuration:
+                description: The statuses that `authCacheKey` reuses, and for how long. The default is `200 202 401 5m`. The value is statuses and a duration, such as `200 202 10m, 401 30s`.
+                type: string
+              authCacheKey:
+                description: Reuses the authentication service's response for the requests of a route that have the same value, `Authorization` and `Cookie`. An empty value is never cached. The value is one line of text with known variables.
+                type: string
               authMethod:
                 description: The method of the authentication request. The default is GET. The value is one of get, head, post, put, patch, delete, options.
                 nullable: true

@@ -70,6 +70,8 @@ spec:
         expected: 'lines of the form `Name: value`, which may have variables'
       rates:
         expected: rates such as `10/s`, `1000/1d` or `100/m burst 20`, separated by commas
+      lifetimes:
+        expected: statuses and a duration, such as `200 202 10m, 401 30s`
       conditions:
         expected: '`none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504'
       texts:
@@ -805,6 +807,12 @@ spec:
           mirror-skip-tls-verify:
             form: boolean
             text: Accepts any certificate from the server of `mirror-url`, unless a CA is set.
+          auth-cache-key:
+            form: template
+            text: Reuses the authentication service's response for the requests of a route that have the same value, `Authorization` and `Cookie`. An empty value is never cached.
+          auth-cache-duration:
+            form: lifetimes
+            text: The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`.
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.

@@ -345,11 +345,11 @@ spec:
             access: true
             text: '`false` exempts the Ingress from the `auth-url` in `default_annotations`.'
           auth-cache-key:
-            class: no-effect
-            text: Authentication responses are not cached.
+            form: template
+            text: Reuses the authentication service's response for the requests of a path that have the same value, `Authorization` and `Cookie`. An empty value is never cached.
           auth-cache-duration:
-            class: no-effect
-            text: Authentication responses are not cached.
+            form: lifetimes
+            text: The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`.
           auth-keepalive:
             class: no-effect
             text: HAProxy always reuses connections to the authentication service.

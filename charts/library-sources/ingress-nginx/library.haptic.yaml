@@ -111,8 +111,8 @@ spec:
           auth-always-set-cookie: {form: boolean, text: "Passes the authentication service's cookies to the client even if the backend responds with an error."}
           auth-proxy-set-headers: {class: unsupported, access: true, text: Sets headers of the authentication request from a ConfigMap. Use `haptic.rs/auth-request-headers`.}
           enable-global-auth: {option: default-auth, form: boolean, access: true, text: "`false` exempts the Ingress from the `auth-url` in `default_annotations`."}
-          auth-cache-key: &auth-cache {class: no-effect, text: Authentication responses are not cached.}
-          auth-cache-duration: *auth-cache
+          auth-cache-key: {form: template, text: "Reuses the authentication service's response for the requests of a path that have the same value, `Authorization` and `Cookie`. An empty value is never cached."}
+          auth-cache-duration: {form: lifetimes, text: "The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`."}
           auth-keepalive: &auth-pool {class: no-effect, text: HAProxy always reuses connections to the authentication service.}
           auth-keepalive-requests: *auth-pool
           auth-keepalive-share-vars: *auth-pool

@@ -42,6 +42,17 @@ cases:
       - {path: /admin, host: "<host>:8080"}
       - {path: /admin, scheme: https, http2: true}
 
+  - name: auth-cache
+    once: true
+    needs_haproxy: the cache is in HAProxy's process
+    annotations: {auth-url: "http://<auth>/verify", auth-cache-key: $remote_user$http_authorization, auth-cache-duration: "200 202 10m, 401 5m"}
+    requests:
+      - {scheme: https, http2: true, headers: {Authorization: Bearer alice}, repeat: 4, expect: {auth: {count: 1}}}
+      - {scheme: https, http2: true, headers: {Authorization: Bearer alice}, body: 200000, expect: {auth: {count: 0}, saw: {body: 200000}}}
+      - {scheme: https, headers: {Authorization: Bearer banned}, repeat: 2, expect: {status: 403, auth: {count: 2}}}
+      - {scheme: https, headers: *alice, expect: 200}
+      - {scheme: https, expect: 401}
+
   - name: bad-address-lists
     ingresses:
       - {paths: [/allow], annotations: {allowlist-source-range: "<client>, 10.0.0.0/33"}}

@@ -133,8 +133,6 @@ cases:
 
   - name: no-effect
     annotations:
-      auth-cache-duration: 200 5m
-      auth-cache-key: $remote_user
       auth-keepalive: 10
       auth-keepalive-requests: 100
       auth-keepalive-share-vars: true

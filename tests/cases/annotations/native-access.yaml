@@ -164,6 +164,32 @@ cases:
       - {headers: {Cookie: session=broken}, expect: *failed}
       - {headers: {Cookie: session=alice, Auth-Mock-Close: "1"}, expect: *failed}
 
+  # `Auth-Mock-Status` is no part of a key, so a request with it shows whether the service was called.
+  - name: auth-cache
+    once: true
+    needs_haproxy: the cache is in HAProxy's process
+    paths: [/app, /admin]
+    annotations:
+      auth-url: "http://<auth>/verify"
+      auth-response-headers: X-User
+      auth-cache-key: $http_x_key
+      auth-cache-duration: 200 1h, 403 1h
+    requests:
+      - {path: /app/a, scheme: http, headers: {X-Key: a, Cookie: session=alice}, repeat: 4, expect: {auth: {count: 1}}}
+      - path: /app/b
+        scheme: http
+        headers: {X-Key: a, Cookie: session=alice, X-User: root, Auth-Mock-Status: "401"}
+        expect: {saw: {headers: {x-user: alice}}}
+      - {path: /admin, scheme: http, headers: {X-Key: a, Cookie: session=alice, Auth-Mock-Status: "401"}, expect: 401}
+      - {path: /app/a, scheme: http, headers: {X-Key: b, Cookie: session=alice, Auth-Mock-Status: "401"}, expect: 401}
+      - {path: /app/a, scheme: http, headers: {X-Key: a}, repeat: 2, expect: {status: 401, auth: {count: 2}}}
+      - {path: /app/a, scheme: http, headers: {X-Key: a, Cookie: session=banned}, repeat: 2, expect: {status: 403, auth: {count: 1}}}
+      - {path: /app/a, scheme: http, headers: {Cookie: session=alice}, repeat: 2, expect: &uncached {auth: {count: 2}}}
+      - {path: /app/a, scheme: http, headers: {X-Key: c, Cookie: session=stale}, repeat: 2, expect: *uncached}
+      - {path: /app/a, scheme: http, headers: {X-Key: d, Cookie: session=alice, Auth-Mock-Header: "Cache-Control: No-Store"}, repeat: 2, expect: *uncached}
+      - {path: /app/a, scheme: http, headers: {X-Key: e, Cookie: session=alice, Auth-Mock-Header: "Cache-Control: max-age=0"}, repeat: 2, expect: *uncached}
+      - {path: /app/a, scheme: http, headers: {X-Key: f, Cookie: session=alice, Auth-Mock-Header: "Vary: X-Original-URL"}, repeat: 2, expect: *uncached}
+
   - name: auth-url-with-tls
     annotations: {auth-url: "https://login-tls.<namespace>.svc:9443/verify", auth-method: POST, auth-request-headers: "X-Wanted: $request_method $uri"}
     requests:

@@ -103,6 +103,7 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         | Form::Texts
         | Form::Scopes
         | Form::Algorithms
+        | Form::Lifetimes
         | Form::IdentityHeader => Some(value.clone()),
     }
 }

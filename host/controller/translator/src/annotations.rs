@@ -33,6 +33,7 @@ use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::Value;
 
+pub(crate) use self::forms::lifetimes;
 pub use self::table::Table;
 use self::{
     pending::{LookupResults, PendingLookups},

@@ -18,10 +18,11 @@
 //! `client-cas.map` maps an SNI name, alone or with the digest of its own certificate, to the Secret whose CA the
 //! crt-list entry uses. `client-ca-versions.map` has a digest of that Secret's CA and revocation list.
 
-use std::{fmt::Arguments, net::IpAddr, rc::Rc};
+use std::{fmt::Arguments, net::IpAddr, rc::Rc, time::Duration};
 
 use crate::{
     Field, GroupRanges, HeaderEdits, Headers, Reply, Search,
+    auth_cache::AuthCacheKey,
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::RateLimit,
 };
@@ -64,6 +65,13 @@ pub trait Environment {
 
     /// Sends a request without a body. Returns `None` if there is no response.
     fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt>;
+
+    /// Returns the response of an authentication service that [`Self::cache_response`] has kept, until it expires.
+    fn cached_response(&mut self, _tenant: &str, _key: &AuthCacheKey) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+        Ok(None)
+    }
+
+    fn cache_response(&mut self, _tenant: &str, _key: AuthCacheKey, _response: &Subresponse, _lifetime: Duration) {}
 
     /// Runs checks in the request host. Returns `None` if it has no result.
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt>;
@@ -212,7 +220,7 @@ pub struct Remote {
     pub address: Option<String>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Subresponse {
     pub status: u16,
     pub headers: Vec<Field>,

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod addresses;
+pub mod auth_cache;
 mod cache;
 mod decision;
 mod environment;

@@ -2,6 +2,7 @@
 //! is one level. docs/routing/route-policies.md states the order.
 
 mod access;
+mod auth_cache;
 mod backends;
 mod checks;
 mod client;

@@ -15,6 +15,7 @@ use pcre2::bytes::{CaptureLocations, Regex, RegexBuilder};
 use request_engine::{
     CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, GroupRanges, Headers, Interrupt, MapName, Reply,
     ResponseChecks, Review, Search, Subrequest, Subresponse, TlsSession,
+    auth_cache::{AuthCache, AuthCacheKey},
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::{RateLimit, RateLimiter},
 };
@@ -40,8 +41,9 @@ const MAX_GROUPS: usize = 10;
 /// An estimate of the size of a compiled pattern, for each byte of its text and besides that.
 const PATTERN_BYTES: (usize, usize) = (32, 2048);
 
-/// All threads share the limits.
+/// All threads share the limits and the cache.
 static RATES: LazyLock<(Instant, Mutex<RateLimiter>)> = LazyLock::new(|| (Instant::now(), Mutex::default()));
+static AUTH_RESPONSES: LazyLock<Mutex<AuthCache>> = LazyLock::new(Mutex::default);
 
 pub(crate) struct CompiledPattern(Regex, RefCell<CaptureLocations>);
 
@@ -349,6 +351,28 @@ impl Environment for EngineHost<'_> {
             Ok(response)
         } else {
             Err(OUT_OF_ORDER)
+        }
+    }
+
+    fn cached_response(&mut self, tenant: &str, key: &AuthCacheKey) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+        // A later run must get the same result, or it would use the services in another order.
+        let service_result = self.service_result(|_| {
+            let response = AUTH_RESPONSES.lock().get(tenant, key, Instant::now()).cloned();
+            Ok(ServiceResult::Response(response.map(Rc::new)))
+        })?;
+        if let ServiceResult::Response(response) = service_result {
+            Ok(response)
+        } else {
+            Err(OUT_OF_ORDER)
+        }
+    }
+
+    fn cache_response(&mut self, tenant: &str, key: AuthCacheKey, response: &Subresponse, lifetime: Duration) {
+        // A run that follows a later wait would give an old response a new lifetime.
+        let is_new = self.used == self.session.service_results.len();
+        let now = Instant::now();
+        if is_new && let Some(expiry) = now.checked_add(lifetime) {
+            AUTH_RESPONSES.lock().insert(tenant, key, response, expiry, now);
         }
     }
 

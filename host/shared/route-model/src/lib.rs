@@ -32,8 +32,8 @@ pub use headers::{Header, HeaderNames, Headers, append_block, read_block, write_
 pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
-    AccessControl, AddressAction, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages,
-    ExternalAuth, FixedResponse, Limits, Policy, Replacement, Replacements,
+    AccessControl, AddressAction, Affinity, ApiKey, AuthCacheSettings, BasicAuth, Canary, ClientCertificate,
+    Destination, ErrorPages, ExternalAuth, FixedResponse, Limits, Policy, Replacement, Replacements,
 };
 pub use prefixes::can_match_path;
 #[doc(hidden)]

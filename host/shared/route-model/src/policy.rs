@@ -1,6 +1,7 @@
 //! The policy of a target, which is JSON in its text. The order of the fields is part of that text.
 
 mod access;
+mod auth_cache;
 mod traffic;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::access::Condition;
 pub use self::{
     access::{AccessControl, AddressAction, ApiKey, BasicAuth, ClientCertificate, ExternalAuth, Limits},
+    auth_cache::AuthCacheSettings,
     traffic::{Affinity, Canary, Destination, ErrorPages, FixedResponse, Replacement, Replacements},
 };
 use crate::{Block, Header, ListReference, Rule, text};

@@ -311,6 +311,10 @@ impl Route {
                     .get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
                 filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
             }
+            if target.policy.has_auth_cache() {
+                let identity = format!("{:?} {:?}", self.listener, self.matching);
+                target.to_mut().policy.name_route(text::digest(&identity, 16));
+            }
             target.encode_with(name, shorten)
         };
         self.targets.iter().map(encode).collect()

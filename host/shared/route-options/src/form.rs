@@ -48,6 +48,7 @@ forms! {
     Replacements = "replacements",
     Headers = "headers",
     Rates = "rates",
+    Lifetimes = "lifetimes",
     Conditions = "conditions",
     Texts = "texts",
     Scopes = "scopes",

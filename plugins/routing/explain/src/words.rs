@@ -157,7 +157,8 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
         format!("requires an API key in the header {}", key.header)
     });
     all.add(auth, |auth| {
-        format!("requires the approval of {}", url(&auth.destination))
+        let cache = auth.cache().map_or("", |_| ", and caches it");
+        format!("requires the approval of {}{cache}", url(&auth.destination))
     });
     all.add_if(*satisfy_any, "admits a client that passes any one of these checks");
     all.add(limits, describe_limits);

@@ -576,9 +576,9 @@
   libraries: *nginx
   when: {"auth-cache-key|global-auth-cache-key": ., "auth-url|global-auth-url": .}
   harm: change
-  request: GET <url> again, while the authentication service is down or has revoked the session
-  old: the cached result lets the request pass
-  new: 500 or a denial, because every request is checked
+  request: GET <url> again with the same cache key but another Cookie or Authorization, or with an empty key
+  old: the cached result decides
+  new: the authentication service decides, so that no client gets the result of another
 - id: invalid-client-certificate
   libraries: *nginx
   when: {auth-tls-secret: .}

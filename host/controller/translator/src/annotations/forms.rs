@@ -19,6 +19,7 @@ use crate::options::Rate;
 const MAX_PERIOD_MS: u64 = 9999 * 3_600_000;
 /// The limit for the ConfigMaps of one option. A request searches the list of each.
 const MAX_CONFIG_MAPS: usize = 64;
+const MAX_LIFETIMES: usize = 32;
 const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";
 /// The variables that the request engine expands, besides those for headers, cookies and query parameters.
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
@@ -63,6 +64,7 @@ fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput
         Form::Replacements => json!(replacements(list)),
         Form::Headers => json!(headers(list)),
         Form::Rates => json!(rates(list)),
+        Form::Lifetimes => text_if(lifetimes(text).is_some()),
         Form::Texts => json!(check_forms::texts(list)),
         Form::Scopes => json!(check_forms::scopes(list)),
         Form::Algorithms => json!(check_forms::algorithms(list)),
@@ -341,6 +343,21 @@ fn first_rate(text: &str) -> Option<(Rate, &str)> {
     let period = period.filter(|period| (1000..=MAX_PERIOD_MS).contains(period) && period % 1000 == 0)?;
     let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;
     Some((Rate(found[1].parse().ok()?, period, burst - 1), &text[found[0].len()..]))
+}
+
+/// Parses a text such as `200 202 10m, 401 30s` into statuses and milliseconds. A duration alone is for 200.
+pub(crate) fn lifetimes(text: &str) -> Option<Vec<(u16, u64)>> {
+    let mut lifetimes = Vec::new();
+    for item in items(text) {
+        let (statuses, duration) = item.rsplit_once(char::is_whitespace).unwrap_or(("200", item));
+        let milliseconds = values::milliseconds(duration)?;
+        for status in statuses.split_whitespace() {
+            let status = status.parse().ok().filter(|status| (200..600).contains(status))?;
+            lifetimes.push((status, milliseconds));
+        }
+    }
+
+    (1..=MAX_LIFETIMES).contains(&lifetimes.len()).then_some(lifetimes)
 }
 
 fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Option<String> {

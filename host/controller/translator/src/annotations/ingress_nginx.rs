@@ -15,7 +15,9 @@ use crate::{
 const INHERITED: &str =
     "nginx-ssl-redirect nginx-force-ssl-redirect nginx-read-timeout nginx-send-timeout nginx-has-auth";
 /// The keys that ingress-nginx reads only beside the Ingress's own `auth-url`, with their options.
-const AUTH_KEYS: [(&str, &str); 6] = [
+const AUTH_KEYS: [(&str, &str); 8] = [
+    ("auth-cache-key", "auth-cache-key"),
+    ("auth-cache-duration", "auth-cache-duration"),
     ("auth-response-headers", "auth-response-headers"),
     ("auth-method", "auth-method"),
     ("auth-signin", "auth-signin"),

@@ -4,7 +4,7 @@ use crate::translation::pair;
 use route_model::{ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
 
 use crate::{
-    address_lists,
+    address_lists, annotations,
     options::{CertificateMode, Options, Satisfy, is_on},
 };
 
@@ -80,7 +80,7 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
             if url.contains('?') { '&' } else { '?' }
         )
     };
-    ExternalAuth {
+    let mut auth = ExternalAuth {
         destination: destination.clone(),
         method: options.auth_method.clone(),
         signin: options.auth_signin.as_ref().map(with_return_url),
@@ -97,5 +97,11 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
         relay: is_on(options.auth_relay),
         exempt: options.auth_exempt_path.clone(),
         only: None,
+    };
+
+    let lifetimes = options.auth_cache_duration.as_deref().unwrap_or("200 202 401 5m");
+    if let (Some(key), Some(lifetimes)) = (&options.auth_cache_key, annotations::lifetimes(lifetimes)) {
+        auth.set_cache(key, &lifetimes);
     }
+    auth
 }

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use bstr::ByteSlice as _;
-use route_model::{Destination, ExternalAuth, text};
+use route_model::{Block, Destination, ExternalAuth, text};
 
 use super::{
     PolicyEvaluation, PolicyResult,
@@ -121,6 +121,15 @@ impl<'a> PolicyEvaluation<'a> {
                 ..Subresponse::default()
             })));
         }
+
+        self.with_auth_cache(auth, |evaluation| evaluation.send_auth_request(auth, blocks))
+    }
+
+    fn send_auth_request(
+        &mut self,
+        auth: &'a ExternalAuth,
+        blocks: Vec<&'a Block>,
+    ) -> PolicyResult<Option<Rc<Subresponse>>> {
         // Each call adds this pod's mark.
         let marks = self.headers.last("x-haptic-depth").unwrap_or_default().to_vec();
         let mark = self.environment.mark("depth")?;

@@ -207,6 +207,21 @@ macro_rules! access {
                      error.",
                 )),
             }
+            AuthCacheKey(auth_cache_key: String) = "auth-cache-key" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Template,
+                    "Reuses the authentication service's response for the requests of a route that have the same \
+                     value, `Authorization` and `Cookie`. An empty value is never cached.",
+                )),
+            }
+            AuthCacheDuration(auth_cache_duration: String) = "auth-cache-duration" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [AuthCacheKey],
+                key: Some(NativeKey::form(
+                    Form::Lifetimes,
+                    "The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`.",
+                )),
+            }
             AuthRedirects(auth_redirects: bool) = "auth-redirects" {
                 access: HarmlessParameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: None,
