@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use fastrand::Rng;
-use haptic_e2e::{CONFIG, HaproxyBuild, RunOptions, on_haproxy};
+use haptic_e2e::{CONFIG, HaproxyBuild, RunOptions, Shop, on_haproxy};
+use serde_json::Value;
 
 use super::{Request, collect_responses, common_routes, deploy, generate, open, route};
 
@@ -32,11 +33,22 @@ const OUTCOME: &str = r"  templateSnippets:
         http-after-response set-header X-Outcome %[var(txn.outcome)]
 ";
 
+/// Opens a shop whose only request rules are those of [`TESTS`].
+async fn open_with_tests(objects: Vec<Value>) -> Result<Shop> {
+    let shop = open(&[common_routes()?, objects].concat()).await?;
+    shop.edit(
+        CONFIG,
+        "http-request set-header X-Shop-Network",
+        "http-response set-header X-Shop-Network",
+    )?;
+    shop.edit(CONFIG, SNIPPETS, TESTS)?;
+    Ok(shop)
+}
+
 async fn same_responses(haproxy: HaproxyBuild) -> Result<()> {
     let seed = haptic_e2e::seed()?;
     let (objects, requests) = generate::cases(&mut Rng::with_seed(seed))?;
-    let shop = open(&[common_routes()?, objects].concat()).await?;
-    shop.edit(CONFIG, SNIPPETS, TESTS)?;
+    let shop = open_with_tests(objects).await?;
     let with_one_call = collect_responses(&shop, &haproxy, RunOptions::default(), &requests).await?;
 
     shop.edit(CONFIG, SNIPPETS, EDIT)?;
@@ -57,8 +69,7 @@ on_haproxy!(same_responses:
 
 async fn denials_come_first(haproxy: HaproxyBuild) -> Result<()> {
     let limited = route("limited", "/", "haptic.rs/", &[("rate-limit", "1/h")])?;
-    let shop = open(&[common_routes()?, vec![limited]].concat()).await?;
-    shop.edit(CONFIG, SNIPPETS, TESTS)?;
+    let shop = open_with_tests(vec![limited]).await?;
     shop.edit(CONFIG, SNIPPETS, OUTCOME)?;
     let _haptic = deploy(&shop, &haproxy, RunOptions::default()).await?;
 
