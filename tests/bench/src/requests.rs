@@ -44,12 +44,12 @@ pub(crate) const USAGE: &str =
 
 If nothing of a group is named, all of it runs. `plain` always runs.
 
-kinds:      plain httproute address-list rewrite redirect cors weights auth-url password api-key jwt plugin both-phases
-            post tls-post grpc download upload handshake
-proxies:    haptic           all libraries, without the access log
-            haptic-log       the same with the default access log
+kinds:      plain httproute address-list rewrite redirect cors weights auth-url auth-cache password api-key jwt plugin
+            both-phases post tls-post grpc download upload handshake
+proxies:    haptic           all libraries, with the default access log
+            haptic-hooks     the same with a rule in each of two hooks
             baseline         the previous release; skipped unless HAPTIC_BASELINE names its directory
-            haproxy          HAProxy without rules
+            haproxy          HAProxy without rules and without a log
             haproxy-headers  HAProxy with only the forwarding headers
             nginx
             traefik          TRAEFIK must name its binary

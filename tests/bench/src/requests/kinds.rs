@@ -42,6 +42,7 @@ pub(super) enum Kind {
     Cors,
     Weights,
     AuthUrl,
+    AuthCache,
     Password,
     ApiKey,
     Jwt,
@@ -73,7 +74,7 @@ fn token() -> String {
 // === impl Kind ===
 
 impl Kind {
-    pub(super) const ALL: [Self; 19] = [
+    pub(super) const ALL: [Self; 20] = [
         Self::Plain,
         Self::HttpRoute,
         Self::AddressList,
@@ -82,6 +83,7 @@ impl Kind {
         Self::Cors,
         Self::Weights,
         Self::AuthUrl,
+        Self::AuthCache,
         Self::Password,
         Self::ApiKey,
         Self::Jwt,
@@ -114,6 +116,7 @@ impl Kind {
             Self::Cors => ("cors", "CORS"),
             Self::Weights => ("weights", "Weights"),
             Self::AuthUrl => ("auth-url", "External authentication"),
+            Self::AuthCache => ("auth-cache", "Cached external authentication"),
             Self::Password => ("password", "Password"),
             Self::ApiKey => ("api-key", "API key"),
             Self::Jwt => ("jwt", "JWT"),
@@ -177,7 +180,7 @@ impl Kind {
     pub(super) fn headers(self) -> Vec<String> {
         match self {
             Self::Cors => vec![format!("Origin: {ORIGIN}")],
-            Self::AuthUrl => vec!["Authorization: Bearer session".to_owned()],
+            Self::AuthUrl | Self::AuthCache => vec!["Authorization: Bearer session".to_owned()],
             Self::Password => {
                 vec![format!(
                     "Authorization: Basic {}",
@@ -238,7 +241,7 @@ impl Kind {
                 let acts = response.status == 403;
                 (response, acts)
             }
-            Self::AuthUrl | Self::Password | Self::ApiKey | Self::Jwt => {
+            Self::AuthUrl | Self::AuthCache | Self::Password | Self::ApiKey | Self::Jwt => {
                 let response = curl(PATH).send().await?;
                 let acts = response.status == 401;
                 (response, acts)

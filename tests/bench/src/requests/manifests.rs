@@ -35,8 +35,15 @@ pub(super) struct Backends {
     pub(super) grpc: SocketAddr,
 }
 
-/// Returns the configuration, with these settings for the access log.
-pub(super) fn config(address: Ipv4Addr, access_log: &Value, variant: Variant) -> Result<String> {
+/// Returns two ordinary snippets of an operator, which deny crawlers and a closed host.
+pub(super) fn hook_rules() -> Value {
+    json!({
+        "frontend/40-crawlers": { "template": "http-request deny if { req.fhdr(user-agent) -m sub -i examplebot }\n" },
+        "routed/25-maintenance": { "template": "http-request deny if { var(txn.host) -m str closed.test }\n" },
+    })
+}
+
+pub(super) fn config(address: Ipv4Addr, snippets: &Value, variant: Variant) -> Result<String> {
     let references: Vec<_> = LIBRARIES
         .split(' ')
         .map(|name| json!({ "name": name, "bundled": true }))
@@ -52,10 +59,10 @@ pub(super) fn config(address: Ipv4Addr, access_log: &Value, variant: Variant) ->
         Vec::new()
     };
     let spec = json!({
-        "libraryRefs": references, "plugins": [{ "name": "guest" }],
+        "libraryRefs": references, "plugins": [{ "name": "guest" }], "templateSnippets": snippets,
         "extraContext": {
             "bind_address": address, "http_port": PORTS[0], "https_port": PORTS[1], "threads": 1,
-            "default_certificate": { "namespace": "shop", "name": "tls" }, "access_log": access_log,
+            "default_certificate": { "namespace": "shop", "name": "tls" }, "access_log": { "enabled": true },
             "trusted_proxies": trusted_proxies,
         },
     });
@@ -142,6 +149,10 @@ fn annotations(kind: Kind) -> Value {
             "nginx.ingress.kubernetes.io/enable-cors": "true", "nginx.ingress.kubernetes.io/cors-allow-origin": ORIGIN,
         }),
         Kind::AuthUrl => json!({ "nginx.ingress.kubernetes.io/auth-url": "http://auth.shop.svc/" }),
+        Kind::AuthCache => json!({
+            "nginx.ingress.kubernetes.io/auth-url": "http://auth.shop.svc/",
+            "nginx.ingress.kubernetes.io/auth-cache-key": "$http_authorization",
+        }),
         Kind::Password => json!({
             "nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "keys",
         }),

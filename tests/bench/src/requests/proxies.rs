@@ -41,7 +41,7 @@ pub(super) enum Proxy {
     HaproxyWithHeaders,
     Baseline,
     Haptic,
-    HapticWithLog,
+    HapticWithHooks,
     Nginx,
     Traefik,
 }
@@ -78,7 +78,7 @@ impl Proxy {
         Self::HaproxyWithHeaders,
         Self::Baseline,
         Self::Haptic,
-        Self::HapticWithLog,
+        Self::HapticWithHooks,
         Self::Nginx,
         Self::Traefik,
     ];
@@ -97,7 +97,7 @@ impl Proxy {
             Self::HaproxyWithHeaders => ("haproxy-headers", "HAProxy with the forwarding headers"),
             Self::Baseline => ("baseline", "The previous release"),
             Self::Haptic => ("haptic", "haptic"),
-            Self::HapticWithLog => ("haptic-log", "haptic with its access log"),
+            Self::HapticWithHooks => ("haptic-hooks", "haptic with rules in two hooks"),
             Self::Nginx => ("nginx", "nginx"),
             Self::Traefik => ("traefik", "Traefik"),
         }
@@ -106,13 +106,14 @@ impl Proxy {
     /// Returns whether this kind of route is measured in this proxy.
     pub(super) fn has(self, kind: Kind) -> bool {
         match self {
-            Self::Baseline | Self::Haptic => true,
+            Self::Haptic => true,
+            Self::Baseline => kind != Kind::AuthCache,
             Self::Nginx if matches!(kind, Kind::TlsPost | Kind::Grpc) => false,
             Self::Nginx | Self::Traefik => !matches!(
                 kind,
-                Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases
+                Kind::HttpRoute | Kind::AuthCache | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases
             ),
-            Self::HapticWithLog => kind == Kind::Plain || kind.is_decided_at_once(),
+            Self::HapticWithHooks => kind == Kind::Plain || kind.is_decided_at_once(),
             Self::Haproxy | Self::HaproxyWithHeaders => kind == Kind::Plain,
         }
     }
@@ -224,7 +225,7 @@ impl Testbed {
         let output = fs::read_to_string(self.log(instance))?;
         let has_log = output.contains("/products/42/reviews");
         ensure!(
-            has_log == (instance.proxy == Proxy::HapticWithLog),
+            has_log != matches!(instance.proxy, Proxy::Haproxy | Proxy::HaproxyWithHeaders),
             "the access log is {}",
             if has_log { "on" } else { "off" }
         );
@@ -253,7 +254,7 @@ impl Testbed {
                     .arg(self.configure(&name, include_str!("haproxy.cfg"), instance)?);
                 command.envs((proxy == Proxy::HaproxyWithHeaders).then_some(("FORWARDING_HEADERS", "1")));
             }
-            Proxy::Baseline | Proxy::Haptic | Proxy::HapticWithLog => {
+            Proxy::Baseline | Proxy::Haptic | Proxy::HapticWithHooks => {
                 let binary = match proxy {
                     Proxy::Baseline => path_in(BASELINE_VARIABLE)?.join("haptic"),
                     _ => subject.haptic.clone(),
@@ -266,10 +267,14 @@ impl Testbed {
                     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
                 }
                 symlink(fs::canonicalize(cache)?, state.join("plugin-cache"))?;
-                let access_log = json!({ "enabled": proxy == Proxy::HapticWithLog });
+                let snippets = if proxy == Proxy::HapticWithHooks {
+                    manifests::hook_rules()
+                } else {
+                    json!({})
+                };
                 fs::write(
                     manifests.join("config.yaml"),
-                    manifests::config(ip, &access_log, variant)?,
+                    manifests::config(ip, &snippets, variant)?,
                 )?;
                 fs::copy(self.file("routes.yaml"), manifests.join("routes.yaml"))?;
                 command = on_core(self.cores[1], binary);
@@ -293,6 +298,7 @@ impl Testbed {
                 command.env("GOMAXPROCS", "1").args([
                     "--global.checknewversion=false",
                     "--global.sendanonymoususage=false",
+                    "--accesslog.format=json",
                     "--entrypoints.websecure.http.tls=true",
                     &format!("--providers.file.filename={}", routes.display()),
                     &format!("--entrypoints.web.address={ip}:{}", PORTS[0]),

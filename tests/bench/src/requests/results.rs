@@ -102,7 +102,7 @@ impl Results {
             Proxy::Haproxy,
             Proxy::HaproxyWithHeaders,
             Proxy::Haptic,
-            Proxy::HapticWithLog,
+            Proxy::HapticWithHooks,
         ] {
             plain.push(
                 proxy.label(),
@@ -133,8 +133,8 @@ impl Results {
             );
             print(
                 kind,
-                "the same with the access log",
-                ratio(cpu(kind, Proxy::HapticWithLog), bare),
+                "the same with rules in two hooks",
+                ratio(cpu(kind, Proxy::HapticWithHooks), bare),
                 Target::None,
             );
         }
@@ -144,6 +144,16 @@ impl Results {
             "CPU against a GET, which reuses its connection",
             post,
             Target::None,
+        );
+        let cached = ratio(
+            cpu(Kind::AuthCache, Proxy::Haptic),
+            cpu(Kind::AddressList, Proxy::Haptic),
+        );
+        print(
+            Kind::AuthCache,
+            "CPU against an address list",
+            cached,
+            Target::AtMost(1.3),
         );
         for kind in Kind::ALL {
             let [of_cpu, of_p99] = if kind.is_feature() {
