@@ -82,11 +82,14 @@ fn item_name(mut item: Value) -> Value {
     }
 }
 
-/// Removes the user and the query of a URL. Other texts stay as they are.
+/// Removes the user and the query of a URL or a path. Other texts stay as they are.
 fn without_credentials(text: &str) -> String {
+    let is_path = text.starts_with(['/', '$']);
+    let text = text.split('?').next().filter(|_| is_path).unwrap_or(text);
     let Some((scheme, rest)) = text.split_once("://") else {
         return text.to_owned();
     };
+
     let rest = rest.split(['?', '#']).next().unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let host = authority.rsplit('@').next().unwrap_or_default();
@@ -125,6 +128,7 @@ mod tests {
                 json!([[300, 1000, 4]]),
                 json!([{ "perSecond": 300.0, "burst": 5 }]),
             ),
+            (OptionName::RewriteTarget, json!("/$1?key=secret"), json!("/$1")),
             (OptionName::AllowList, json!(["10.0.0.0/8"]), json!(["10.0.0.0/8"])),
         ] {
             assert_eq!(option.listed_value(stored), listed, "{option:?}");
