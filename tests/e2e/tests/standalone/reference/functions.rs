@@ -33,6 +33,8 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     let globals = names(&notes.variables).chain(names(&notes.functions)).chain(plain);
     // The compiler inserts this call and the filter `_assigned`. Templates do not use them.
     let globals = globals.chain(["_called_at"]);
+    // A private setting, which only the bundled libraries may read.
+    let globals = globals.chain(["_is_bundled_only"]);
     ensure_listed(
         &format!("the globals in {SOURCE}"),
         globals,
