@@ -189,7 +189,7 @@ impl Sample {
 async fn fetch(address: SocketAddr) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream
-        .write_all(b"GET /metrics HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n")
+        .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         .await?;
     let mut text = String::new();
     stream.read_to_string(&mut text).await?;
