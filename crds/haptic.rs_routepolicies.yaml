@@ -311,8 +311,11 @@ spec:
                 description: Rejects the clients with 403 that these ConfigMaps list. The default key is `networks`. The value is up to 64 ConfigMaps as NAME or NAMESPACE/NAME, each with an optional `:KEY`.
                 nullable: true
                 type: string
+              errorService:
+                description: Serves the pages of `errorStatuses` if there is no `fallbackService`. With the library `ingress-nginx`, it also serves a host's unmatched paths. The value is a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`. Only for Ingresses.
+                type: string
               errorStatuses:
-                description: Replaces backend responses that have these statuses with a page from `fallbackService`. The entries are status codes from 400 to 599.
+                description: Replaces backend responses that have these statuses with a page from `fallbackService` or `errorService`. The entries are status codes from 400 to 599.
                 items:
                   type: integer
                 type: array

@@ -735,7 +735,7 @@ spec:
             text: Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`.
           error-statuses:
             form: statuses
-            text: Replaces backend responses that have these statuses with a page from `fallback-service`.
+            text: Replaces backend responses that have these statuses with a page from `fallback-service` or `error-service`.
           mirror-url:
             form: url
             text: Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response.
@@ -813,6 +813,9 @@ spec:
           auth-cache-duration:
             form: lifetimes
             text: The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`.
+          error-service:
+            form: service
+            text: Serves the pages of `error-statuses` if there is no `fallback-service`. With the library `ingress-nginx`, it also serves a host's unmatched paths.
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.

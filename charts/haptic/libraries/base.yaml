@@ -64,6 +64,7 @@ spec:
       - request_id
       request_headers:
       - User-Agent
+      own_fields: {}
       log_format: ''
     request_tracing:
       enabled: false
@@ -237,6 +238,7 @@ spec:
             - host
             - path
             - query
+            - uri
             - protocol
             - tls_version
             - status
@@ -267,8 +269,17 @@ spec:
           items:
             type: string
             pattern: ^[A-Za-z][A-Za-z0-9-]{0,63}$
+        own_fields:
+          description: Up to eight further fields, each with a sample expression that is evaluated at the response.
+          type: object
+          maxProperties: 8
+          propertyNames:
+            pattern: ^[a-z][a-z0-9_]{0,63}$
+          additionalProperties:
+            type: string
+            pattern: ^[^\x00-\x1f]{1,256}$
         log_format:
-          description: An HAProxy log format that replaces `format` and `fields`.
+          description: An HAProxy log format that replaces `format` and `fields`. `${NAME}` inserts a field.
           type: string
           maxLength: 4096
           pattern: ^[^\x00-\x1f]*$
@@ -373,9 +384,13 @@ spec:
         nbthread {{ threads }}
         {% endif %}
         hard-stop-after {{ hard_stop_after }}
-        {# A buffer holds the headers, 6 KiB for HAProxy's index of them, and the reserve for the edits of a route. #}
+        {% set sizes = namespace(largest=max_header_bytes) %}
+        {% for status, page in error_pages | items %}
+          {% set sizes.largest = [sizes.largest, (page.body | b64encode | length) * 3 // 4] | max %}
+        {% endfor %}
+        {# A buffer holds the headers or an error page, 6 KiB for HAProxy's index of them, and the reserve for the edits of a route. #}
         {% set global = hook("global") %}
-        tune.bufsize {{ max_header_bytes + 6144 + 16384 }}
+        tune.bufsize {{ sizes.largest + 6144 + 16384 }}
         {# In a buffer that a snippet has sized, the full reserve would take room from the headers. #}
         tune.maxrewrite {{ 2048 if global | directives("tune.bufsize") else 16384 }}
         {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
@@ -763,7 +778,7 @@ spec:
     access-log:
       template: |
         {# A backend's name is NAMESPACE_INGRESS_SERVICE_PORT. Client text is truncated, so that an escaped line always fits. #}
-        {% from "log-macros" import log_target, log_line, log_errors %}
+        {% from "log-macros" import log_target, log_line, log_value, log_errors %}
         {% from "_span-record" import span_record %}
         {% from "_reasons" import derive_reason %}
         {% from "_stages" import unread_variables %}
@@ -781,6 +796,7 @@ spec:
             "host": ["var(txn.haptic_log),param(host,LINE_FEED)", "text"],
             "path": ["var(txn.haptic_log),param(path,LINE_FEED)", "text"],
             "query": ["var(txn.haptic_log),param(query,LINE_FEED)", "text"],
+            "uri": ["var(txn.haptic_log),param(uri,LINE_FEED)", "text"],
             "protocol": ["HTTP/%[var(txn.haptic_log),param(protocol,LINE_FEED)]", "word"],
             "tls_version": ["%sslv", "word"],
             "status": ["%ST", "number"],
@@ -808,31 +824,53 @@ spec:
             "checks_us": ["%[var(txn.checks.time_us,0)]", "number"]} %}
         {# The request is gone by the time that it is logged. #}
         {% set saved = {"host": "req.fhdr(host),bytes(0,256)", "path": "path,bytes(0,768)", "query": "query,bytes(0,384)",
-            "protocol": "req.ver,url_enc"} %}
-        {% set line = namespace(fields=[], saved=[]) %}
-        {% if access_log.enabled and not access_log.log_format %}
-          {% for name in (access_log.fields + (["checks", "checks_us"] if emitted_anywhere("_request-checks") else [])) | unique %}
-            {% set line.fields = line.fields + [[name] + formats[name]] %}
-            {% if name in saved %}{% set line.saved = line.saved + [name ~ "=%[" ~ saved[name] ~ "]"] %}{% endif %}
+            "uri": "pathq,bytes(0,1024)", "protocol": "req.ver,url_enc"} %}
+        {# The fields that settings and plugins add. #}
+        {% set added = namespace(formats={}, saved={}, names=[]) %}
+        {% for feature in request_plugin_features() if feature is startingwith("log:") %}
+          {% set added.formats = dict(added.formats, **{"plugin_" ~ feature[4:]: ["var(txn.checks.fields),param(" ~ feature[4:] ~ "),url_dec", "text"]}) %}
+          {% set added.names = added.names + ["plugin_" ~ feature[4:]] %}
+        {% endfor %}
+        {% for header in access_log.request_headers %}
+          {% set word = header | lower | replace("-", "_") %}
+          {% set name = "header_" ~ word if word in formats else word %}
+          {% for key in [name, "header_" ~ word] %}
+            {% set added.formats = dict(added.formats, **{key: ["var(txn.haptic_log),param(" ~ key ~ ",LINE_FEED)", "text"]}) %}
+            {% set added.saved = dict(added.saved, **{key: "req.fhdr(" ~ header ~ "),bytes(0,256)"}) %}
           {% endfor %}
-          {% for feature in request_plugin_features() if feature is startingwith("log:") %}
-            {% set line.fields = line.fields + [["plugin_" ~ feature[4:], "var(txn.checks.fields),param(" ~ feature[4:] ~ "),url_dec", "text"]] %}
-          {% endfor %}
-          {% for header in access_log.request_headers | unique %}
-            {% set name = header | lower | replace("-", "_") %}
-            {% set line.fields = line.fields + [["header_" ~ name if name in formats else name, "var(txn.haptic_log),param(header_" ~ name ~ ",LINE_FEED)", "text"]] %}
-            {% set line.saved = line.saved + ["header_" ~ name ~ "=%[req.fhdr(" ~ header ~ "),bytes(0,256)]"] %}
-          {% endfor %}
-          {% if line.saved %}
-        http-request set-var-fmt(txn.haptic_log) {% for field in line.saved %}{{ field | literal }}\n{% endfor +%}
+          {% set added.names = added.names + [name] %}
+        {% endfor %}
+        {% for name, expression in access_log.own_fields | dictsort %}
+          {% if name in formats or name in added.formats %}
+        {{ fail("spec.extraContext.access_log.own_fields." ~ name ~ " has the name of another field", hint="rename it") }}
           {% endif %}
+          {% set added.formats = dict(added.formats, **{name: ["var(txn.haptic_field_" ~ name ~ "),bytes(0,128)", "text"]}) %}
+          {% set added.names = added.names + [name] %}
+          {% if access_log.enabled %}
+        http-after-response set-var-fmt(txn.haptic_field_{{ name }}) {{ ("%[" ~ expression ~ "]") | literal }}
+          {% endif %}
+        {% endfor %}
+        {% set formats, saved = dict(formats, **added.formats), dict(saved, **added.saved) %}
+        {% set names = (access_log.log_format | regex_findall("\\$\\{([a-z0-9_]+)\\}") if access_log.log_format
+            else access_log.fields + (["checks", "checks_us"] if emitted_anywhere("_request-checks") else []) + added.names) | unique | list %}
+        {% set line = namespace(fields=[], format=access_log.log_format) %}
+        {% for name in names if access_log.enabled %}
+          {% if name not in formats %}
+        {{ fail("spec.extraContext.access_log.log_format has the unknown field " ~ name, hint="use one of " ~ formats | sort | join(", ")) }}
+          {% endif %}
+          {% set line.fields = line.fields + [[name] + formats[name]] %}
+          {% set line.format = line.format | replace("${" ~ name ~ "}", result_of(log_value, formats[name][0], formats[name][1])) %}
+        {% endfor %}
+        {% if access_log.enabled and names | select("in", saved) | list %}
+        http-request set-var-fmt(txn.haptic_log) {% for name in names if name in saved %}{{ (name ~ "=%[" ~ saved[name] ~ "]") | literal }}\n{% endfor +%}
         {% endif %}
         {# No saved value contains a line feed, but `literal` rejects one. #}
         {% set line_feed %}\n{% endset %}
-        {% set own_format = log_line(line.fields) | replace("LINE_FEED", line_feed) %}
+        {% set own_format = (line.format | literal if access_log.log_format else log_line(line.fields)) | replace("LINE_FEED", line_feed) %}
         {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service
             ~ ",haptic_reason=%[var(txn.haptic_reason)],haptic_unlogged=%[var(txn.haptic_unlogged)]"
             ~ (",haptic_end=%ts/%rc" if _own_log.omits_normal and not _own_log.is_shared else "") %}
+        {% set length = 16384 + (6144 if "uri" in names else 0) + 1024 * access_log.own_fields | length %}
         {{ derive_reason() }}
         {# `shop/web` and `haptic-closed` become `shop_web__haptic-closed`. The name of a Gateway's route is in no backend's name. #}
         # If a route has no backend of its own, the labels name the route.
@@ -844,18 +882,18 @@ spec:
             hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
           {% endif %}
           {% set prints = "yes" if access_log.enabled and not _own_log.is_inherited else "no" %}
-        {{ log_target(format="rfc5424") }}
+        {{ log_target(format="rfc5424", length=length) }}
         log-format-sd {{ ('[haptic@32473 record="%ST %Ta ' ~ labels ~ '" print="' ~ prints ~ '"]') | literal }}
           {% if not _own_log.has_format and access_log.enabled %}
-        log-format {{ access_log.log_format | literal if access_log.log_format else own_format }}
+        log-format {{ own_format }}
           {% elif not _own_log.has_format %}
         option httplog
           {% endif %}
         {% else %}
         {# The limit covers both records. #}
-        {{ log_target(length=24576) if request_tracing.enabled else log_target() }}
+        {{ log_target(length=length + (8192 if request_tracing.enabled else 0)) }}
         log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
-          {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else own_format }}{% endif +%}
+          {%- if access_log.enabled %}\ {{ own_format }}{% endif +%}
         {{ log_errors() }}
         {% endif %}
     default-backend/00-haptic-reason:
@@ -865,8 +903,8 @@ spec:
     defaults/20-error-pages:
       template: |
         {% for status, page in error_pages | dictsort %}
-        {% if (page.body | b64encode | length) * 3 // 4 > max_header_bytes %}
-        {{ fail("spec.extraContext.error_pages." ~ status ~ ".body is larger than max_header_bytes", hint="shorten it, or raise the limit") }}
+        {% if (page.body | b64encode | length) * 3 // 4 > [max_header_bytes, 131072] | max %}
+        {{ fail("spec.extraContext.error_pages." ~ status ~ ".body is larger than 128 KiB", hint="shorten it, or load its images and styles by URL") }}
         {% endif %}
         http-error status {{ status }} content-type {{ (page | dig("content_type") or "text/html; charset=utf-8") | literal }} file {{ file("error-" ~ status ~ ".body", page.body) }} hdr Cache-Control no-store
         {% endfor %}
@@ -980,7 +1018,7 @@ spec:
         {% from "_stages" import stage %}
         {% call stage("identity") %}
         # Request ID: an incoming one is kept, so that a request can be traced across proxies, unless it could not be logged as it is.
-        http-request set-header X-Request-ID %[uuid] unless { req.fhdr_cnt(x-request-id) eq 1 } { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
+        http-request set-header X-Request-ID %[uuid] unless { req.fhdr_cnt(x-request-id) eq 1 } { req.fhdr(x-request-id) -m reg '^[!#-\x5b\x5d-~]{1,128}$' }
         http-request set-var(txn.request_id) req.fhdr(x-request-id)
         {% endcall %}
     frontend/00-normalize-path:
@@ -1131,14 +1169,18 @@ spec:
         option dontlognull
         {% endmacro %}
 
-        {# Each field is [name, format, kind]. The kind `text` takes a sample expression that a client may control. #}
+        {# The kind `text` takes a sample expression that a client may control. The json converter also escapes every `/`, which is hard to read. #}
+        {% macro log_value(format, kind) %}
+          {{- returns("%[" ~ format ~ ",json(utf8s),regsub(./,/,g)]" if kind == "text" else format) }}
+        {%- endmacro %}
+
+        {# Each field is [name, format, kind]. #}
         {% macro log_line(fields) %}
           {%- set json = access_log.format == "json" %}
           {%- set line = namespace(parts=[]) %}
           {%- for name, format, kind in fields %}
-            {#- The json converter also escapes every `/`, which is hard to read. #}
-            {%- set value = '"%[' ~ format ~ ',json(utf8s),regsub(./,/,g)]"' if kind == "text"
-                else '"' ~ format ~ '"' if kind == "word" and json else format %}
+            {%- set quote = '"' if kind == "text" or kind == "word" and json else "" %}
+            {%- set value = quote ~ result_of(log_value, format, kind) ~ quote %}
             {%- set line.parts = line.parts + ['"' ~ name ~ '":' ~ value if json else name ~ "=" ~ value] %}
           {%- endfor %}
           {{- ("{" ~ line.parts | join(",") ~ "}" if json else line.parts | join(" ")) | literal }}

@@ -401,24 +401,24 @@ spec:
             access: true
             text: Rejects clients with 403 unless their certificate's subject matches this expression.
           enable-modsecurity:
-            class: unsupported
+            option: nginx-modsecurity
+            form: boolean
             access: true
             harmless:
             - 'false'
-            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
+            text: Closes the routes, unless they have `haptic.rs/firewall` or the snippet sets `SecRuleEngine` to `DetectionOnly` or `Off`.
           enable-owasp-core-rules:
-            class: unsupported
+            option: nginx-core-rules
+            form: boolean
             access: true
             harmless:
             - 'false'
-            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
+            text: Closes the routes, unless they have `haptic.rs/firewall` or the snippet sets `SecRuleEngine` to `DetectionOnly` or `Off`.
           modsecurity-snippet:
-            class: unsupported
+            option: nginx-modsecurity-snippet
+            form: lines
             access: true
-            harmless:
-            - secruleengine off
-            - secruleengine detectiononly
-            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
+            text: Like `enable-modsecurity`. Its rules are not applied, so copy them to the firewall.
           modsecurity-transaction-id:
             class: no-effect
             text: It only labels the log of the firewall.
@@ -630,7 +630,7 @@ spec:
             form: statuses
             class: approximated
             text: Replaces responses that have these statuses with a page from the default backend.
-            difference: It needs `default-backend`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`.
+            difference: It needs `default-backend` or `haptic.rs/error-service`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`.
           disable-proxy-intercept-errors:
             option: nginx-keep-errors
             form: boolean

@@ -417,6 +417,13 @@ spec:
         {% endif %}
         http-request set-dst var(req.address)
         {% with port = "int(" ~ external.port ~ ")", name = "str(" ~ external.host ~ ")", is_trusted = external.is_trusted %}{% include "_denied-destinations" %}{% endwith %}
+    _first-rules:
+      template: |
+        {# HAProxy warns about a `tcp-response` rule that follows `http-response`. Without one, `_last-rules` has these rules. #}
+        {% from "_connections" import lines_in, reuses_for_unsafe_methods %}
+        {% if result_of(lines_in, _rule_texts, "http-response") and result_of(reuses_for_unsafe_methods, _own_texts) %}
+        {% include "_response-waits" %}
+        {% endif %}
     _ingress-certificate:
       template: |
         {# Declares the certificate `tls` of an Ingress. #}
@@ -456,7 +463,7 @@ spec:
     _last-rules:
       template: |
         {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
-        {% from "_connections" import http2_scheme, reuses_for_unsafe_methods %}
+        {% from "_connections" import http2_scheme, lines_in, reuses_for_unsafe_methods %}
         {% set can_await = result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
         {% set scheme = http2_scheme() %}
         {% if annotation_vocabularies is defined %}
@@ -474,6 +481,9 @@ spec:
         # A request that must not run twice gets a new connection. No request follows one whose body may end early.
         http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
         http-request add-header Connection close if !{ method GET HEAD OPTIONS } || !{ internal.htx.has_eom }
+        {% endif %}
+        {% if can_await and not result_of(lines_in, _rule_texts | default([]), "http-response") %}
+        {% include "_response-waits" %}
         {% endif %}
         {# HAProxy would send the client's scheme, or else `https`. #}
         # An HTTP/2 backend gets the scheme of its own connection, and an authority.
@@ -497,12 +507,13 @@ spec:
         {% set retries %}{% if request.has_default_retries %}{% include "ingress-retries" %}{% endif %}{% endset %}
         {% set rule_lines %}{% if rules %}{% include "_backend-rules" %}{% endif %}{% endset %}
         {% set _rule_texts = [rule_lines, request.own_rules] %}
+        {% set first_lines %}{% if request.is_http %}{% include "_first-rules" %}{% endif %}{% endset %}
         {% set last_lines %}
           {% if external %}{% include "_external-name" %}{% endif +%}
           {% if request.is_http %}{% include "_last-rules" %}{% endif %}
         {% endset %}
 
-        {{ returns({"before": [retries, rule_lines], "after": last_lines,
+        {{ returns({"before": [first_lines ~ retries, rule_lines], "after": last_lines,
             "reuses_for_unsafe_methods": result_of(reuses_for_unsafe_methods, _own_texts),
             "allows_default_check": collected("_connection-reuse", "checks") | length > 0 and not result_of(configures_checks, _own_texts)}) }}
     _lookup-certificate:
@@ -671,6 +682,7 @@ spec:
               {% set own_rules %}{% if mode == "http" %}{% with wanted = {"name": name} %}{% include "_route-backend" %}{% endwith %}{% endif %}{% endset %}
               {% set _own_texts = [own_rules, body()] %}
               {% set _rule_texts = _own_texts %}
+              {% if mode == "http" %}{% include "_first-rules" %}{% endif +%}
               {% if own_rules %}{{ own_rules }}{% endif +%}
               {{ _own_texts[1] }}
               {% if mode == "http" %}{% include "_last-rules" %}{% endif %}

@@ -339,18 +339,10 @@ spec:
   templateSnippets:
     _await-connection:
       template: |
-        {# HAProxy treats a new HTTP/2 connection as established at once, so it applies neither `timeout connect` nor `conn-failure`.
-           `close` turns both into an empty response. #}
-        {% from "_connections" import connect_timeout_of, http2_scheme %}
-        {# From 3.4 on, the action reads the request's own timeout. #}
-        {% set timeout = 0 if haproxy.at_least(3, 4) else result_of(connect_timeout_of, _rule_texts | default([])) %}
-        # The remaining `http-request` rules are for HTTP/2 backends. An attempt ends if its connection is not established in time.
+        {% from "_connections" import http2_scheme %}
+        # The remaining `http-request` rules are for HTTP/2 backends.
         http-request allow unless { {{ http2_scheme() }} -m found }
         http-request set-var(txn.is_http2) int(1)
-        tcp-response inspect-delay 24d
-        tcp-response content accept if { method GET HEAD OPTIONS } !{ var(txn.is_http2) -m found }
-        tcp-response content lua.haptic_await_connection {{ timeout }} if { var(txn.is_http2) -m found }
-        tcp-response content close if { var(txn.is_unsent) -m found }
     _await-response:
       template: |
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request. The rules
@@ -372,10 +364,6 @@ spec:
         # HAProxy can send a request to another HTTP/2 server only if it holds all of it.
         http-request wait-for-body time {{ client_timeout }} at-least 1 if { req.fhdr(expect) -m str -i 100-continue }
         http-request lua.haptic_await_message unless { internal.htx.has_eom }
-        tcp-response content accept if { method GET HEAD OPTIONS } || !{ bc_reused } !{ var(txn.is_http2) -m found } || { var(txn.is_retried) -m found }
-        tcp-response content lua.haptic_await_response
-        tcp-response content lua.haptic_send_502
-        tcp-response content lua.haptic_end_response
     _decision-rules:
       template: |
         {# The rules that only the last call of the engine has. #}
@@ -606,6 +594,24 @@ spec:
     _max-headers:
       template: |
         {{ ([512] + hook("global") | directives("tune.http.maxhdr") | map("last") | list) | last | int -}}
+    _response-waits:
+      template: |
+        {# The `tcp-response` rules for `_await-connection` and `_await-response`. HAProxy treats a new HTTP/2 connection as established at
+           once, so it applies neither `timeout connect` nor `conn-failure`. `close` turns both into an empty response. #}
+        {% from "_connections" import connect_timeout_of %}
+        {# From 3.4 on, the action reads the request's own timeout. #}
+        {% set timeout = 0 if haproxy.at_least(3, 4) else result_of(connect_timeout_of, _rule_texts | default([])) %}
+        # An attempt ends if its HTTP/2 connection is not established in time.
+        tcp-response inspect-delay 24d
+        tcp-response content accept if { method GET HEAD OPTIONS } !{ var(txn.is_http2) -m found }
+        tcp-response content lua.haptic_await_connection {{ timeout }} if { var(txn.is_http2) -m found }
+        tcp-response content close if { var(txn.is_unsent) -m found }
+        {% if not _is_repeatable %}
+        tcp-response content accept if { method GET HEAD OPTIONS } || !{ bc_reused } !{ var(txn.is_http2) -m found } || { var(txn.is_retried) -m found }
+        tcp-response content lua.haptic_await_response
+        tcp-response content lua.haptic_send_502
+        tcp-response content lua.haptic_end_response
+        {% endif %}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}

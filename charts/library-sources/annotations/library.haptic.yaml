@@ -203,7 +203,7 @@ spec:
           outlier-errors: {form: integer, max: 1000, text: "Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects."}
           outlier-ejection-time: {form: duration, min: 1000, max: 3600000, text: "How long `outlier-errors` ejects an endpoint. The default is 30 s."}
           fallback-service: {form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`."}
-          error-statuses: {form: statuses, text: "Replaces backend responses that have these statuses with a page from `fallback-service`."}
+          error-statuses: {form: statuses, text: "Replaces backend responses that have these statuses with a page from `fallback-service` or `error-service`."}
           mirror-url: {form: url, text: "Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response."}
           mirror-host: {form: template, text: "The `Host` header of the copies. The default is the host of `mirror-url`."}
           mirror-body: {form: boolean, text: "`false` sends the copies without a body."}
@@ -226,6 +226,7 @@ spec:
           mirror-skip-tls-verify: {form: boolean, text: "Accepts any certificate from the server of `mirror-url`, unless a CA is set."}
           auth-cache-key: {form: template, text: "Reuses the authentication service's response for the requests of a route that have the same value, `Authorization` and `Cookie`. An empty value is never cached."}
           auth-cache-duration: {form: lifetimes, text: "The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`."}
+          error-service: {form: service, text: "Serves the pages of `error-statuses` if there is no `fallback-service`. With the library `ingress-nginx`, it also serves a host's unmatched paths."}
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.

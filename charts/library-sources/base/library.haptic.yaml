@@ -38,6 +38,7 @@ spec:
       fields: [time, client, method, scheme, host, path, protocol, status, reason, bytes_sent, bytes_received, duration_ms, request_ms,
         queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service, route, server, request_id]
       request_headers: [User-Agent]
+      own_fields: {}
       log_format: ""
     request_tracing:
       enabled: false
@@ -168,7 +169,7 @@ spec:
           minItems: 1
           items:
             type: string
-            enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, reason, bytes_sent, bytes_received,
+            enum: [time, client, method, scheme, host, path, query, uri, protocol, tls_version, status, reason, bytes_sent, bytes_received,
               duration_ms, request_ms, queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service,
               backend, server, server_address, request_id, route, trace_id, span_id]
         request_headers:
@@ -176,8 +177,14 @@ spec:
           type: array
           maxItems: 4
           items: {type: string, pattern: "^[A-Za-z][A-Za-z0-9-]{0,63}$"}
+        own_fields:
+          description: Up to eight further fields, each with a sample expression that is evaluated at the response.
+          type: object
+          maxProperties: 8
+          propertyNames: {pattern: "^[a-z][a-z0-9_]{0,63}$"}
+          additionalProperties: {type: string, pattern: "^[^\\x00-\\x1f]{1,256}$"}
         log_format:
-          description: An HAProxy log format that replaces `format` and `fields`.
+          description: An HAProxy log format that replaces `format` and `fields`. `${NAME}` inserts a field.
           type: string
           maxLength: 4096
           pattern: "^[^\\x00-\\x1f]*$"

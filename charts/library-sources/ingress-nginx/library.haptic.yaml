@@ -123,9 +123,9 @@ spec:
           auth-tls-error-page: {option: client-error-page, form: location, class: approximated, text: Redirects clients without a valid certificate., difference: Only clients without any certificate are redirected.}
           auth-tls-pass-certificate-to-upstream: {option: client-pass-certificate, form: boolean, text: Sends the certificate to the backend in `ssl-client-cert`.}
           auth-tls-match-cn: {option: client-subject-pattern, form: regex, access: true, text: Rejects clients with 403 unless their certificate's subject matches this expression.}
-          enable-modsecurity: &firewall {class: unsupported, access: true, harmless: ["false"], text: "Select a firewall with `haptic.rs/firewall`, and remove this key."}
-          enable-owasp-core-rules: *firewall
-          modsecurity-snippet: {class: unsupported, access: true, harmless: ["secruleengine off", "secruleengine detectiononly"], text: "Select a firewall with `haptic.rs/firewall`, and remove this key."}
+          enable-modsecurity: {option: nginx-modsecurity, form: boolean, access: true, harmless: ["false"], text: &firewall "Closes the routes, unless they have `haptic.rs/firewall` or the snippet sets `SecRuleEngine` to `DetectionOnly` or `Off`."}
+          enable-owasp-core-rules: {option: nginx-core-rules, form: boolean, access: true, harmless: ["false"], text: *firewall}
+          modsecurity-snippet: {option: nginx-modsecurity-snippet, form: lines, access: true, text: "Like `enable-modsecurity`. Its rules are not applied, so copy them to the firewall."}
           modsecurity-transaction-id: {class: no-effect, text: It only labels the log of the firewall.}
           ssl-ciphers: {class: unsupported, text: Ciphers apply to all hosts. Use the setting `tls_ciphers`.}
           ssl-prefer-server-ciphers: {class: no-effect, text: HAProxy always prefers its own order.}
@@ -169,7 +169,7 @@ spec:
           session-cookie-change-on-failure: {option: nginx-change-on-failure, form: boolean, class: approximated, text: Moves a session to another server if its own fails., difference: This always happens.}
           session-cookie-conditional-samesite-none: {class: no-effect, text: It concerns browsers from before 2020.}
           default-backend: {option: fallback-service, form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `custom-http-errors`."}
-          custom-http-errors: {option: error-statuses, form: statuses, class: approximated, text: Replaces responses that have these statuses with a page from the default backend., difference: "It needs `default-backend`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`."}
+          custom-http-errors: {option: error-statuses, form: statuses, class: approximated, text: Replaces responses that have these statuses with a page from the default backend., difference: "It needs `default-backend` or `haptic.rs/error-service`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`."}
           disable-proxy-intercept-errors: {option: nginx-keep-errors, form: boolean, text: Turns `custom-http-errors` off for the backend's responses.}
           mirror-target: {option: mirror-url, form: url, class: approximated, text: Sends a copy of each request to this URL., difference: A request is copied only if its body has a `Content-Length` of at most `max_header_bytes`.}
           mirror-host: {form: template, text: The `Host` header of the copies.}

@@ -294,6 +294,12 @@
     GlobalSettingLost:
       cause: The generated values lack a global setting that this Ingress's class had.
       fix: Set it as an annotation of the Ingress.
+    NewlyServed:
+      cause: haptic would serve an Ingress that ingress-nginx ignores because of its class.
+      fix: Delete it if it must stay unreachable, or set `spec.ingressClassName`.
+    NotServed:
+      cause: ingress-nginx serves an Ingress without a class, and haptic would not.
+      fix: Set `spec.ingressClassName`, or make the IngressClass the default one.
     LessProtected:
       cause: >-
         The Ingress would lose access control that came from another Ingress of its host, a global setting, or a policy of another

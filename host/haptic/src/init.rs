@@ -1,5 +1,6 @@
 //! `haptic init`.
 
+mod advice;
 mod exposure;
 mod files;
 mod import;

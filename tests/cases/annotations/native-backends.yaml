@@ -226,6 +226,14 @@ cases:
       - {path: /protected, expect: 403}
       - {path: [/foreign, /missing], expect: {status: 503, backend: none}}
 
+  - name: error-service
+    annotations: {error-service: errors, error-statuses: "404"}
+    ingresses:
+      - {paths: [/down], service: empty, annotations: {error-service: errors}}
+    requests:
+      - {headers: {Mock-Status: 404, Errors-Mock-Status: 404}, expect: {status: 404, body: errors}}
+      - {path: /down, expect: {status: 503, backend: none}}
+
   - name: error-statuses
     annotations: {fallback-service: errors, error-statuses: "404, 503"}
     requests:

@@ -99,6 +99,7 @@ async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
 
 fn response(name: &str, body: &str) -> String {
     let length = body.len();
+    let name = name.lines().next().unwrap_or_default();
     format!(
         "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {length}\r\nX-Served-By: {name}\r\n\r\n{body}"
     )

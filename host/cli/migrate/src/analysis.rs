@@ -7,10 +7,10 @@ use haptic_model::{Finding, FindingCode, ObjectRef, detail};
 use super::{
     backends,
     difference::{BehaviourDifference, DifferenceCatalog},
-    findings::{CLOSED, LESS_PROTECTED, is_rejection},
+    findings::{CLOSED, LESS_PROTECTED, NEWLY_SERVED, NOT_SERVED, is_rejection},
     hosts,
     served::ServedIngress,
-    vocabulary::{HAPROXYTECH, KeyReport, SupportClass},
+    vocabulary::{AffectedObjects, HAPROXYTECH, KeyReport, SupportClass},
 };
 
 /// The differences of all Ingresses. Each list is ordered by impact.
@@ -18,7 +18,11 @@ pub(crate) struct Analysis {
     /// The differences that apply to every Ingress of a controller.
     pub(crate) general: Vec<BehaviourDifference>,
     pub(crate) by_ingress: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
+    /// The entries of `general` that change the verdict of each Ingress.
+    pub(crate) from_settings: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
 }
+
+const UNSUPPORTED_SETTING: &str = "unsupported-setting";
 
 /// The details of the warnings about things that the controllers treat in the same way.
 const SAME_RESULT: [&str; 7] = [
@@ -35,7 +39,7 @@ const SAME_RESULT: [&str; 7] = [
 
 impl Analysis {
     /// Adds the differences that have a reason to `findings`.
-    pub(crate) fn new(all: &[ServedIngress<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
+    pub(crate) fn new(all: &[ServedIngress<'_>], settings: &mut [KeyReport], findings: &mut Vec<Finding>) -> Self {
         let catalog = DifferenceCatalog::new();
         let by_object: BTreeMap<_, _> = all
             .iter()
@@ -76,44 +80,83 @@ impl Analysis {
         for differences in by_ingress.values_mut() {
             differences.sort_by_key(|difference| difference.harm);
         }
+
+        accept_unused(settings, all);
+        let mut from_settings: BTreeMap<_, Vec<BehaviourDifference>> = BTreeMap::new();
+        for served in all {
+            let reference = served.ingress.object.reference();
+            let own = by_ingress.get(&reference).map_or(&[][..], Vec::as_slice);
+            let mut differences = inherited(served, settings, &catalog);
+            differences.retain(|difference| own.iter().all(|other| other.id != difference.id));
+            from_settings.entry(reference).or_default().extend(differences);
+        }
         Self {
-            general: general(all, settings, &catalog),
+            general: general(all, from_settings.values().flatten(), &catalog),
             by_ingress,
+            from_settings,
         }
     }
 }
 
-fn general(all: &[ServedIngress<'_>], settings: &[KeyReport], catalog: &DifferenceCatalog) -> Vec<BehaviourDifference> {
-    let mut general: Vec<BehaviourDifference> = Vec::new();
+/// Returns each difference of the controllers once, with those that their settings cause first.
+fn general<'a>(
+    all: &[ServedIngress<'_>],
+    inherited: impl Iterator<Item = &'a BehaviourDifference>,
+    catalog: &DifferenceCatalog,
+) -> Vec<BehaviourDifference> {
     let examples: BTreeMap<_, _> = all
         .iter()
         .rev()
-        .map(|difference| ((difference.library, &difference.ingress.class), difference))
+        .map(|served| ((served.library, &served.ingress.class), served))
         .collect();
-    for difference in examples
+    let of_controllers = examples
         .values()
-        .flat_map(|example| catalog.controller_differences(example))
-    {
-        if !general.iter().any(|other| other.id == difference.id) {
-            general.push(BehaviourDifference {
-                reason: None,
-                ..difference
-            });
+        .flat_map(|example| catalog.controller_differences(example));
+
+    let mut general: Vec<BehaviourDifference> = Vec::new();
+    for mut difference in inherited.cloned().chain(of_controllers) {
+        let is_same = |other: &BehaviourDifference| {
+            other.id == difference.id && (other.id != UNSUPPORTED_SETTING || other.keys == difference.keys)
+        };
+        if !general.iter().any(is_same) {
+            difference.reason = None;
+            general.push(difference);
         }
     }
-    for (setting, example) in settings
-        .iter()
-        .filter(|setting| setting.class == SupportClass::Unsupported)
-        .zip(all.iter().take(1).cycle())
-    {
-        let fields = [
-            ("key", &*setting.key),
-            ("detail", setting.detail.as_deref().unwrap_or_default()),
-        ];
-        general.push(catalog.named("unsupported-setting", &example.target(), &fields));
-    }
-    general.sort_by_key(|difference| difference.harm);
+    general.sort_by_key(|difference| (difference.common, difference.harm));
     general
+}
+
+/// Returns the differences that the controller's settings cause for an Ingress.
+fn inherited(
+    served: &ServedIngress<'_>,
+    settings: &[KeyReport],
+    catalog: &DifferenceCatalog,
+) -> Vec<BehaviourDifference> {
+    let mut differences = catalog.inherited_differences(served);
+    for setting in settings {
+        if setting.class == SupportClass::Unsupported && setting.affects.includes(served, &setting.key) {
+            let fields = [
+                ("key", &*setting.key),
+                ("detail", setting.detail.as_deref().unwrap_or_default()),
+            ];
+            differences.push(catalog.named(UNSUPPORTED_SETTING, &served.target(), &fields));
+        }
+    }
+    differences
+}
+
+/// Lowers the class of the unsupported settings that act only on kinds of Ingress that do not exist.
+fn accept_unused(settings: &mut [KeyReport], all: &[ServedIngress<'_>]) {
+    for setting in settings
+        .iter_mut()
+        .filter(|setting| setting.class == SupportClass::Unsupported)
+    {
+        let is_selective = !matches!(setting.affects, AffectedObjects::All | AffectedObjects::NoIngress);
+        if is_selective && !all.iter().any(|served| setting.affects.includes(served, &setting.key)) {
+            setting.class = SupportClass::Approximated;
+        }
+    }
 }
 
 /// Returns whether the current controller behaves differently from what a finding describes. That is assumed for an
@@ -139,15 +182,15 @@ fn to_difference(finding: &Finding, served: &ServedIngress<'_>, catalog: &Differ
     let id = match finding.reason() {
         CLOSED => "closed",
         LESS_PROTECTED => "global-protection",
+        NEWLY_SERVED => "newly-served",
+        NOT_SERVED => "not-served",
         "GlobalSettingAdded" | "GlobalSettingLost" => "settings-of-class",
         "LimitExceeded" if finding.has_detail(detail::HEADER_BUFFER_TOO_LARGE) => "large-response-headers",
         _ if finding.code == FindingCode::RouteConflict => "contested",
         _ => "not-applied",
     };
-    let difference = catalog.named(id, &served.target(), &[("message", &finding.message)]);
-    BehaviourDifference {
-        hint: finding.hint.clone(),
-        reason: Some(finding.reason().to_owned()),
-        ..difference
-    }
+    let mut difference = catalog.named(id, &served.target(), &[("message", &finding.message)]);
+    difference.hint.clone_from(&finding.hint);
+    difference.reason = Some(finding.reason().to_owned());
+    difference
 }

@@ -30,6 +30,11 @@ pub(crate) struct BehaviourDifference {
     /// The annotations or global settings that cause it, without their prefix.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) keys: BTreeSet<String>,
+    /// Whether every installation of the controller has it, with default settings.
+    pub(crate) common: bool,
+    /// The verdict of an Ingress that gets it from a global setting.
+    #[serde(skip)]
+    pub(crate) inherited_verdict: MigrationVerdict,
 }
 
 /// The impact of a difference, from the most to the least severe. The report calls it `harm`.
@@ -44,6 +49,15 @@ pub(crate) enum Impact {
     Change,
     /// Only unusual requests or the wording of an error differ.
     Detail,
+}
+
+/// The verdict of an Ingress, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum MigrationVerdict {
+    Works,
+    Differs,
+    Unsupported,
 }
 
 /// The known differences.
@@ -65,6 +79,7 @@ struct DifferenceRow {
     new: String,
     hint: Option<String>,
     reason: Option<String>,
+    at_most: Option<MigrationVerdict>,
 }
 
 /// A regular expression for a trimmed value, which ignores case.
@@ -81,6 +96,15 @@ impl DifferenceCatalog {
     pub(crate) fn ingress_differences(&self, served: &ServedIngress<'_>) -> Vec<BehaviourDifference> {
         self.matching(served, |name| served.get(name), |name| served.own(name).is_some())
             .filter(|difference| !difference.keys.is_empty())
+            .collect()
+    }
+
+    /// Returns the differences that the controller's settings cause for an Ingress, as far as they change its verdict.
+    pub(crate) fn inherited_differences(&self, served: &ServedIngress<'_>) -> Vec<BehaviourDifference> {
+        let is_global = |name: &str| served.global(name.trim_start_matches("global:")).is_some();
+        self.matching(served, |name| served.get(name), is_global)
+            .filter(|difference| !difference.common && !difference.keys.is_empty())
+            .filter(|difference| difference.inherited_verdict != MigrationVerdict::Works)
             .collect()
     }
 
@@ -134,6 +158,20 @@ impl DifferenceCatalog {
 // === impl DifferenceRow ===
 
 impl DifferenceRow {
+    fn inherited_verdict(&self) -> MigrationVerdict {
+        let verdict = match self.harm {
+            Impact::Exposure | Impact::Failure => MigrationVerdict::Unsupported,
+            Impact::Change => MigrationVerdict::Differs,
+            Impact::Detail => MigrationVerdict::Works,
+        };
+        verdict.min(self.at_most.unwrap_or(verdict))
+    }
+
+    fn holds_by_default(&self) -> bool {
+        let holds = |condition: &Condition| condition.0.is_match("");
+        self.when.as_ref().is_some_and(|when| when.values().all(holds)) && !self.unless.values().any(holds)
+    }
+
     fn describe(&self, target: &ExampleUrl, fields: &[(&str, &str)]) -> BehaviourDifference {
         let url = target.url();
         let ExampleUrl { host, path, .. } = target;
@@ -151,6 +189,8 @@ impl DifferenceRow {
             new: fill(&self.new),
             hint: self.hint.as_ref().map(fill),
             reason: self.reason.clone(),
+            common: self.holds_by_default(),
+            inherited_verdict: self.inherited_verdict(),
             keys: fields
                 .iter()
                 .filter(|(name, _)| *name == "key")

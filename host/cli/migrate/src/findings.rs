@@ -6,6 +6,8 @@ use super::{ingress::ParsedIngress, objects::split_name};
 
 pub(crate) const CLOSED: &str = "RouteClosed";
 pub(crate) const LESS_PROTECTED: &str = "LessProtected";
+pub(crate) const NEWLY_SERVED: &str = "NewlyServed";
+pub(crate) const NOT_SERVED: &str = "NotServed";
 pub(crate) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
 
 /// Returns the annotation that is itself the cause of a finding.

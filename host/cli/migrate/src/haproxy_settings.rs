@@ -106,6 +106,12 @@ impl HaproxySettings {
             .collect()
     }
 
+    /// Returns a flag of the main class's controller.
+    pub(crate) fn flag(&self, name: &str) -> Option<&str> {
+        let text = self.class_globals(self.main.as_ref())?.flags.get(name)?;
+        Some(text.trim()).filter(|text| !text.is_empty())
+    }
+
     /// Adds the main class's keys to the settings and the default annotations.
     pub(crate) fn add_to_values(
         &self,
@@ -139,7 +145,7 @@ impl HaproxySettings {
             // For the other controller, this key concerns the connections to backends.
             let is_listener = name == "proxy-protocol" && globals.product == HaproxyProduct::Haproxytech;
             let row = if is_listener { "proxy-protocol-sources" } else { name };
-            if !is_protecting
+            if (!is_protecting || is_snippet(name))
                 && settings.add(
                     &table,
                     row,
@@ -180,8 +186,15 @@ impl HaproxySettings {
                 }
             }
         }
+
+        let mut controller = NginxInstallation::default();
+        if settings.context().get("proxy_protocol_sources").is_some() {
+            controller
+                .settings
+                .insert("use-proxy-protocol".to_owned(), "true".to_owned());
+        }
         for (flag, text) in &globals.flags {
-            settings.add(&table, flag, text, &NginxInstallation::default(), input, vocabularies);
+            settings.add(&table, flag, text, &controller, input, vocabularies);
         }
     }
 
@@ -264,7 +277,7 @@ fn lost_access_control(
     }
     for (name, key) in &globals.keys {
         let target = vocabularies.annotation_key(library, name);
-        if !protects(name, key, &target, vocabularies) {
+        if !protects(name, key, &target, vocabularies) || settings.has_snippet(name, &key.text) {
             continue;
         }
         let applies = format!(
@@ -290,7 +303,7 @@ fn lost_access_control(
                 message,
                 "make the annotation at least as strict as the global key",
             ));
-        } else if settings.default_text(&target) != Some(&*key.text) {
+        } else if settings.default_text(&target).as_deref() != Some(&*key.text) {
             findings.push(lost(
                 format!("{applies}. The values do not"),
                 "protect the Ingress with annotations of its own",
@@ -317,9 +330,7 @@ fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
 
 /// Returns why a key cannot be a default annotation.
 fn unsupported_reason(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<&'static str> {
-    if is_snippet(name) {
-        Some("Its directives may restrict access. Rewrite them as annotations or as a snippet of the hook `frontend`.")
-    } else if NOT_CARRIED.iter().any(|start| name.starts_with(start))
+    if NOT_CARRIED.iter().any(|start| name.starts_with(start))
         || !matches!(
             classify_key(key, target, vocabularies),
             Some(SupportClass::Supported | SupportClass::Approximated)

@@ -1,5 +1,6 @@
 //! `haptic migrate`.
 
+mod affected;
 mod analysis;
 mod backends;
 pub mod compare;
@@ -10,6 +11,8 @@ mod custom_resources;
 mod difference;
 mod extensions;
 mod findings;
+mod firewall;
+mod firewall_coverage;
 mod gateways;
 mod haproxy;
 mod haproxy_settings;
@@ -40,6 +43,7 @@ use haptic_command::{
 use self::{
     migration::Migration,
     object_source::{ObjectSource, ReadScope},
+    text::CommonDifferences,
 };
 
 /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
@@ -61,6 +65,9 @@ pub struct MigrateOptions {
     /// Output format
     #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = ReportFormat::Text)]
     output: ReportFormat,
+    /// Also print the differences that every installation of the controller has
+    #[arg(long)]
+    all_differences: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -93,7 +100,8 @@ impl MigrateOptions {
         }
         let report = report?;
         output::print(&match self.output {
-            ReportFormat::Text => text::report(&report)?,
+            ReportFormat::Text if self.all_differences => text::report(&report, CommonDifferences::Printed)?,
+            ReportFormat::Text => text::report(&report, CommonDifferences::Counted)?,
             ReportFormat::Json => text::json(&report)?,
             ReportFormat::Values => text::values(&report)?,
         });

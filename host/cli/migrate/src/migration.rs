@@ -6,6 +6,7 @@ use serde_json::json;
 use super::{
     analysis::Analysis,
     controller::NginxInstallation,
+    firewall, firewall_coverage,
     gateways::GatewaySelection,
     haproxy::HaproxyInstallations,
     haproxy_settings::HaproxySettings,
@@ -25,6 +26,7 @@ pub(crate) struct Migration<'a> {
     pub(crate) controller: NginxInstallation,
     pub(crate) gateways: GatewaySelection<'a>,
     pub(crate) selection: IngressSelection,
+    pub(crate) firewall_agent: Option<String>,
 }
 
 /// The configuration with which haptic would replace the current controllers, and the findings of its render.
@@ -36,6 +38,8 @@ pub(crate) struct ReplacementConfig {
     pub(crate) findings: Vec<Finding>,
     pub(crate) notes: Vec<String>,
 }
+
+const WATCH_NAMESPACE: &str = "--watch-namespace";
 
 // === impl Migration ===
 
@@ -62,7 +66,7 @@ impl Migration<'_> {
         let ReplacementConfig {
             haproxy_settings,
             vocabularies,
-            settings,
+            mut settings,
             mut findings,
             mut notes,
             ..
@@ -76,17 +80,18 @@ impl Migration<'_> {
         } = self;
         notes.extend(gateways.notes());
         let served = ServedIngress::all(input, &selection, &controller, &haproxy_settings, &vocabularies);
-        let Analysis { general, by_ingress } = Analysis::new(&served, &settings.reports, &mut findings);
+        let class_values = selection.chart_values(input, &controller, &mut notes, &mut findings);
+        let mut analysis = Analysis::new(&served, &mut settings.reports, &mut findings);
 
-        let (reports, mut findings) = IngressReport::all(&selection, findings, by_ingress, &vocabularies);
+        let (reports, mut findings) = IngressReport::all(&selection, findings, &mut analysis, &vocabularies);
         findings.extend(input.findings.iter().cloned());
-        let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
+        let values = settings.chart_values(&vocabularies, class_values);
         haproxy_settings.describe(&mut controller);
         Ok(MigrationReport::new(
             controller,
             settings.reports,
             reports,
-            general,
+            analysis.general,
             &findings,
             notes,
             values,
@@ -95,9 +100,13 @@ impl Migration<'_> {
 
     pub(crate) fn derive_config(&mut self) -> anyhow::Result<ReplacementConfig> {
         let input = self.input;
-        let selection = &self.selection;
         let controller = &mut self.controller;
-        let haproxy_settings = HaproxySettings::new(input, &self.installations, selection)?;
+        let haproxy_settings = HaproxySettings::new(input, &self.installations, &self.selection)?;
+        let namespace = haproxy_settings
+            .flag(WATCH_NAMESPACE)
+            .or(controller.get(WATCH_NAMESPACE));
+        let unwatched = namespace.and_then(|namespace| self.selection.keep_namespace(namespace));
+        let selection = &self.selection;
         let loader = haptic_command::offline::plugin_loader()?;
         let find_library = |ingress| haproxy_settings.find_library(ingress, selection, controller);
         let known: Vec<_> = selection.ingresses.iter().map(find_library).collect();
@@ -107,16 +116,22 @@ impl Migration<'_> {
             *controller = NginxInstallation::default();
         }
         let mut notes = report::missing_input(input, controller, &vocabularies);
+        notes.extend(unwatched);
         let mut settings = GlobalSettings::translate(input, controller, &vocabularies);
         haproxy_settings.add_to_values(input, &mut settings, &vocabularies, &mut notes);
         let mut preview = PreviewRenderer::new(input, selection, render::configuration(&vocabularies), loader)?;
 
-        if let Some(probe) = settings.probe() {
-            let findings = preview
-                .render(&settings.context_without_annotations(), &[probe])?
-                .findings;
-            settings.apply_probe(&findings, &vocabularies);
+        if let Some(address) = &self.firewall_agent {
+            settings.add_firewall(address, selection, controller);
+        } else if selection
+            .ingresses
+            .iter()
+            .any(|ingress| ingress.annotations.contains_key(firewall::KEY))
+        {
+            notes.push(format!("Ingresses with {} need --firewall-agent.", firewall::KEY));
         }
+        settings.fit_error_pages(selection, controller);
+        settings.validate(&mut preview, &vocabularies)?;
         settings.allow_passthrough(selection, controller, &vocabularies, &mut notes);
         let ingresses: Vec<_> = selection
             .ingresses
@@ -135,6 +150,9 @@ impl Migration<'_> {
         let mut findings = rendered.findings;
         findings.extend(haproxy_settings.findings(selection, &settings, &vocabularies));
         findings.extend(self.gateways.findings(&selection.ingresses));
+        let served = ServedIngress::all(input, selection, controller, &haproxy_settings, &vocabularies);
+        let has_firewall = settings.default_text(firewall::KEY).is_some();
+        findings.extend(firewall_coverage::findings(&served, controller, has_firewall));
         Ok(ReplacementConfig {
             haproxy_settings,
             vocabularies,

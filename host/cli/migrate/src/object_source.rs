@@ -32,6 +32,9 @@ pub(crate) struct ObjectSource {
     /// ConfigMap of the controller [default: found by the controller's flags, or by its labels or name]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     configmap: Option<String>,
+    /// Address of the SPOE agent that replaces ModSecurity, such as coraza-spoa
+    #[arg(long, value_name = "HOST:PORT")]
+    firewall_agent: Option<String>,
 }
 
 /// The objects to read from a cluster.
@@ -81,6 +84,7 @@ impl ObjectSource {
             controller,
             gateways,
             selection,
+            firewall_agent: self.firewall_agent.clone(),
         })
     }
 }

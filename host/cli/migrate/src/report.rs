@@ -7,8 +7,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
+    analysis::Analysis,
     controller::NginxInstallation,
-    difference::{BehaviourDifference, Impact},
+    difference::{BehaviourDifference, Impact, MigrationVerdict},
     findings::{CLOSED, finding_key, is_rejection},
     ingress::ParsedIngress,
     input::MigrationInput,
@@ -45,16 +46,10 @@ pub(crate) struct IngressReport {
     pub(crate) closed: bool,
     /// Ordered by impact.
     pub(crate) differences: Vec<BehaviourDifference>,
+    /// The controller's settings that change its responses. The report's own `differences` describe them.
+    pub(crate) settings: BTreeSet<String>,
     pub(crate) keys: Vec<KeyReport>,
     pub(crate) findings: Vec<FindingReport>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum MigrationVerdict {
-    Works,
-    Differs,
-    Unsupported,
 }
 
 #[derive(Serialize)]
@@ -157,7 +152,7 @@ impl IngressReport {
     pub(crate) fn all(
         selection: &IngressSelection,
         findings: Vec<Finding>,
-        mut differences: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
+        analysis: &mut Analysis,
         vocabularies: &Vocabularies,
     ) -> (Vec<Self>, Vec<Finding>) {
         let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
@@ -166,8 +161,15 @@ impl IngressReport {
         }
         let report = |ingress: &ParsedIngress| {
             let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
-            let differences = differences.remove(&ingress.object.reference()).unwrap_or_default();
-            Self::new(ingress, findings, differences, vocabularies)
+            let differences = analysis
+                .by_ingress
+                .remove(&ingress.object.reference())
+                .unwrap_or_default();
+            let inherited = analysis
+                .from_settings
+                .remove(&ingress.object.reference())
+                .unwrap_or_default();
+            Self::new(ingress, findings, differences, &inherited, vocabularies)
         };
         let reports = selection.ingresses.iter().map(report).collect();
         (reports, by_object.into_values().flatten().collect())
@@ -177,6 +179,7 @@ impl IngressReport {
         ingress: &ParsedIngress,
         mut findings: Vec<Finding>,
         differences: Vec<BehaviourDifference>,
+        inherited: &[BehaviourDifference],
         vocabularies: &Vocabularies,
     ) -> Self {
         let annotations = &ingress.annotations;
@@ -207,9 +210,12 @@ impl IngressReport {
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
         // ingress-nginx also gives a contested route to the older Ingress.
         let is_error = |finding: &Finding| is_rejection(finding) && finding.code != FindingCode::RouteConflict;
-        let verdict = if closed || has_unsupported_key || findings.iter().any(is_error) {
+        let has_harmful_setting = inherited
+            .iter()
+            .any(|difference| difference.inherited_verdict == MigrationVerdict::Unsupported);
+        let verdict = if closed || has_unsupported_key || has_harmful_setting || findings.iter().any(is_error) {
             MigrationVerdict::Unsupported
-        } else if differences.is_empty() {
+        } else if differences.is_empty() && inherited.is_empty() {
             MigrationVerdict::Works
         } else {
             MigrationVerdict::Differs
@@ -221,6 +227,10 @@ impl IngressReport {
             verdict,
             closed,
             differences,
+            settings: inherited
+                .iter()
+                .flat_map(|difference| difference.keys.clone())
+                .collect(),
             keys,
             findings: findings.iter().map(FindingReport::new).collect(),
         }

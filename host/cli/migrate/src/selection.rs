@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
+use haptic_model::{Finding, Severity};
 use haptic_store::RawObject;
 use serde_json::{Value, json};
 
 use super::{
     controller::{DEFAULT_CONTROLLER_CLASS, NginxInstallation},
+    findings::{NEWLY_SERVED, NOT_SERVED, finding},
     gateways::GatewaySelection,
     ingress::ParsedIngress,
     input::MigrationInput,
@@ -29,6 +31,7 @@ struct IngressClass {
 }
 
 pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
+const KEEP_UNSERVED: &str = "delete it if it must stay unreachable, or set spec.ingressClassName";
 
 // === impl IngressSelection ===
 
@@ -96,6 +99,19 @@ impl IngressSelection {
         Ok(selection)
     }
 
+    /// Removes the Ingresses of all other namespaces, and returns a note if there were any.
+    pub(crate) fn keep_namespace(&mut self, namespace: &str) -> Option<String> {
+        let before = self.ingresses.len();
+        for list in [&mut self.ingresses, &mut self.also_served] {
+            list.retain(|ingress| *ingress.object.namespace == *namespace);
+        }
+
+        let removed = before - self.ingresses.len();
+        (removed > 0).then(|| {
+            format!("Neither controller serves the Ingresses outside the namespace {namespace} ({removed} here).")
+        })
+    }
+
     pub(crate) fn class_names(&self) -> BTreeSet<&str> {
         self.ingresses
             .iter()
@@ -111,13 +127,14 @@ impl IngressSelection {
         })
     }
 
-    /// Returns the chart values that serve the most used class while its controller still runs. Adds a note about the
-    /// selected Ingresses that they do not cover.
+    /// Returns the chart values that serve the most used class while its controller still runs. Reports the
+    /// Ingresses that only one of them serves.
     pub(crate) fn chart_values(
         &self,
         input: &MigrationInput,
         controller: &NginxInstallation,
         notes: &mut Vec<String>,
+        findings: &mut Vec<Finding>,
     ) -> Value {
         let count = |name: Option<&str>| {
             self.ingresses
@@ -167,7 +184,12 @@ impl IngressSelection {
                 others.join(", ")
             ));
         }
-        notes.extend(self.class_notes(input, controller, default.is_some_and(is_served)));
+        if controller.workload.is_some() {
+            notes.extend(self.unchecked_class(input, controller));
+            if are_classes_known {
+                findings.extend(self.class_findings(controller, default.is_some_and(is_served)));
+            }
+        }
         if default.is_some_and(is_served) {
             extra.push("");
         } else if count(None) > 0 {
@@ -186,52 +208,52 @@ impl IngressSelection {
     }
 
     /// Reports the Ingresses that only one of ingress-nginx and haptic serves, as far as the flags show that.
-    fn class_notes(&self, input: &MigrationInput, controller: &NginxInstallation, serves_default: bool) -> Vec<String> {
-        if controller.workload.is_none() {
-            return Vec::new();
-        }
+    fn class_findings(&self, controller: &NginxInstallation, serves_default: bool) -> Vec<Finding> {
         let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true);
-        let annotated_class = |object: &RawObject| {
-            let value = object.value();
-            let class = value["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
-            class
-                .filter(|_| value["spec"]["ingressClassName"].is_null())
-                .map(str::to_owned)
-        };
-        let is_newly_served = |ingress: &&ParsedIngress| match annotated_class(&ingress.object) {
-            Some(class) => {
+        let mut findings = Vec::new();
+        for ingress in &self.ingresses {
+            let has_ignored_annotation = annotated_class(&ingress.object).is_some_and(|class| {
                 class != controller.class_name()
                     && self.class_controller(Some(&class)) == Some(controller.controller_class())
-            }
-            None => ingress.class.is_none() && serves_default && !takes_classless,
-        };
-        let added = self.ingresses.iter().filter(is_newly_served).count();
-        let is_selected = self.class_names().contains(controller.class_name());
-        let has_own_class = |object: &RawObject| annotated_class(object).as_deref() == Some(controller.class_name());
-        let lost = if is_selected {
-            0
-        } else {
-            input
-                .objects_by_kind("Ingress")
-                .filter(|object| has_own_class(object))
-                .count()
-        };
+            });
+            let (reason, message, hint) = match (&ingress.class, takes_classless, serves_default) {
+                (None, true, false) => (
+                    NOT_SERVED,
+                    "it has no class, and the IngressClass is not the default one",
+                    "set spec.ingressClassName, or make the IngressClass the default one",
+                ),
+                (None, false, true) => (
+                    NEWLY_SERVED,
+                    "it has no class, and the IngressClass is the default one",
+                    KEEP_UNSERVED,
+                ),
+                _ if has_ignored_annotation => (
+                    NEWLY_SERVED,
+                    "its class annotation names the IngressClass",
+                    KEEP_UNSERVED,
+                ),
+                _ => continue,
+            };
+            findings.push(finding(ingress, Severity::Error, reason, message.to_owned()).hint(hint));
+        }
+        findings
+    }
 
-        let mut notes = Vec::new();
-        if added > 0 {
-            notes.push(format!(
-                "haptic serves Ingresses that ingress-nginx ignores ({added} here): those without a class, or with a class \
-                 annotation other than --ingress-class. Delete the ones that must stay unreachable."
-            ));
+    /// Returns a note if ingress-nginx also serves Ingresses that are not selected.
+    fn unchecked_class(&self, input: &MigrationInput, controller: &NginxInstallation) -> Option<String> {
+        let class = controller.class_name();
+        let ingresses = input.objects_by_kind("Ingress");
+        let count = ingresses
+            .filter(|object| annotated_class(object).as_deref() == Some(class))
+            .count();
+        if count == 0 || self.class_names().contains(class) {
+            return None;
         }
-        if lost > 0 {
-            notes.push(format!(
-                "ingress-nginx also serves the Ingresses with the class annotation {} ({lost} here), which were not checked. \
-                 Give them a selected class.",
-                controller.class_name().escape_debug()
-            ));
-        }
-        notes
+        Some(format!(
+            "ingress-nginx also serves the Ingresses with the class annotation {} ({count} here), which were not checked. \
+             Give them a selected class.",
+            class.escape_debug()
+        ))
     }
 
     /// Returns the controller of the IngressClass with this name, or of the default one.
@@ -242,6 +264,13 @@ impl IngressSelection {
         );
         class.map(|class| class.controller.as_str())
     }
+}
+
+/// Returns the class annotation, unless the field replaces it.
+fn annotated_class(ingress: &RawObject) -> Option<String> {
+    let value = ingress.value();
+    let class = value["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str()?;
+    value["spec"]["ingressClassName"].is_null().then(|| class.to_owned())
 }
 
 // === impl IngressClass ===

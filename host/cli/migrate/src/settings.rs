@@ -1,29 +1,33 @@
 //! Translates the ConfigMap and the flags of a controller into chart values, by the tables in `settings/`.
 
+mod converted;
+mod defaults;
 mod form;
+mod log_format;
 mod shutdown;
+mod table;
+mod tcp_services;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_config::BundledLibrary;
-use haptic_model::{Finding, Severity};
-use haptic_store::RawObject;
+use haptic_model::Finding;
 use haptic_util::json::items;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use self::{form::SettingForm, shutdown::ShutdownValue};
+pub(crate) use self::table::SettingsTable;
+use self::{converted::Converted, defaults::DefaultAnnotations, shutdown::ShutdownValue, table::SettingRow};
 use super::{
     controller::NginxInstallation,
-    findings::{NOT_PERMITTED, finding_key, is_rejection, referenced},
-    input::{MigrationInput, boolean, table},
-    objects::object,
+    findings::{NOT_PERMITTED, referenced},
+    firewall,
+    input::{MigrationInput, boolean},
+    render::PreviewRenderer,
     selection::IngressSelection,
     vocabulary::{KeyReport, SupportClass, Vocabularies},
 };
+
+/// The value of `max_header_bytes` with which a Service's error page may have 50 KB.
+const ERROR_PAGE_HEADER_BYTES: u64 = 48 << 10;
 
 /// The headers in which an authenticating proxy in front, such as oauth2-proxy, names the user.
 const IDENTITY_HEADERS: [&str; 5] = [
@@ -39,40 +43,12 @@ pub(crate) struct GlobalSettings {
     pub(crate) reports: Vec<KeyReport>,
     /// `extraContext`, without `default_annotations`.
     context: Value,
-    annotations: BTreeMap<String, DefaultAnnotation>,
-    /// Invalid default annotations that restrict access. Without them the routes would be open, so they stay in the
-    /// chart values, which the load gate then rejects.
-    blocking: BTreeMap<String, String>,
+    annotations: DefaultAnnotations,
+    /// The chart values that are not in `extraContext`.
+    chart: Value,
+    /// The keys whose HAProxy directives are in the chart values, with their texts.
+    snippets: BTreeMap<String, String>,
     shutdown: Vec<ShutdownValue>,
-}
-
-struct DefaultAnnotation {
-    text: String,
-    /// The original settings that the text comes from.
-    sources: Vec<String>,
-}
-
-/// The rows for one kind of controller, and the schemas of the settings that they refer to.
-pub(crate) struct SettingsTable {
-    rows: Vec<SettingRow>,
-    schemas: Map<String, Value>,
-}
-
-/// A row of the table. `settings/table.yaml` describes the fields.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SettingRow {
-    keys: Vec<String>,
-    #[serde(default)]
-    settings: Vec<String>,
-    annotation: Option<String>,
-    #[serde(default)]
-    form: SettingForm,
-    #[serde(default)]
-    class: SupportClass,
-    note: Option<String>,
-    #[serde(default)]
-    same: Vec<String>,
 }
 
 // === impl GlobalSettings ===
@@ -87,8 +63,9 @@ impl GlobalSettings {
         let mut settings = Self {
             reports: Vec::new(),
             context: json!({}),
-            annotations: BTreeMap::new(),
-            blocking: BTreeMap::new(),
+            annotations: DefaultAnnotations::default(),
+            chart: json!({}),
+            snippets: BTreeMap::new(),
             shutdown: shutdown::values(controller),
         };
         // The keys of the ConfigMap come before the flags.
@@ -103,6 +80,7 @@ impl GlobalSettings {
             }
         }
         settings.keep_forwarded_headers();
+        settings.keep_backend_tls();
         for value in &settings.shutdown {
             if let Some(report) = settings.reports.iter_mut().find(|report| report.key == value.source) {
                 report.values.push(format!("haproxy.{}", value.name));
@@ -122,6 +100,14 @@ impl GlobalSettings {
         }
     }
 
+    /// Keeps TLS 1.2 for backends, to which `ssl-protocols` does not apply.
+    fn keep_backend_tls(&mut self) {
+        if self.context["minimum_tls_version"] == "TLSv1.3" {
+            self.chart["config"]["templateSnippets"]["global/60-backend-tls"]["template"] =
+                "ssl-default-server-options ssl-min-ver TLSv1.2\n".into();
+        }
+    }
+
     /// Translates and reports one key. Returns whether the table has it.
     pub(crate) fn add(
         &mut self,
@@ -136,13 +122,17 @@ impl GlobalSettings {
             return false;
         };
         let text = text.trim();
-        let report = if text.is_empty() || row.is_same(text) {
+        let mut report = if text.is_empty() || row.is_same(text) {
             KeyReport::new(key, SupportClass::Supported, None)
         } else {
-            let value = row.form.convert(text, controller, input);
-            let applied = value.and_then(|value| self.apply(row, key, value, &table.schemas, vocabularies));
+            let converted = row.form.convert(text, controller, input);
+            let applied = converted.and_then(|converted| self.apply(row, key, converted, &table.schemas, vocabularies));
             applied.unwrap_or_else(|reason| KeyReport::new(key, SupportClass::Unsupported, Some(reason)))
         };
+        if row.snippet.is_some() && !report.values.is_empty() {
+            self.snippets.insert(key.to_owned(), text.to_owned());
+        }
+        report.affects = row.affects;
         self.reports.push(report);
         true
     }
@@ -157,59 +147,69 @@ impl GlobalSettings {
         }
         report.values.push(format!("default_annotations[{target}]"));
         self.reports.push(report);
-        let annotation = DefaultAnnotation {
-            text: text.to_owned(),
-            sources: vec![source.to_owned()],
-        };
-        self.annotations.insert(target, annotation);
+        self.annotations.add(target, text, source, None);
     }
 
     /// Returns the text of a default annotation in the chart values.
-    pub(crate) fn default_text(&self, key: &str) -> Option<&str> {
+    pub(crate) fn default_text(&self, key: &str) -> Option<String> {
+        self.annotations.text(key)
+    }
+
+    /// Returns whether the chart values have the HAProxy directives of a key.
+    pub(crate) fn has_snippet(&self, key: &str, text: &str) -> bool {
+        self.snippets.get(key).is_some_and(|own| own == text.trim())
+    }
+
+    /// Removes the default annotations that haptic rejects, and marks their settings as unsupported.
+    pub(crate) fn validate(
+        &mut self,
+        preview: &mut PreviewRenderer,
+        vocabularies: &Vocabularies,
+    ) -> anyhow::Result<()> {
         self.annotations
-            .get(key)
-            .map(|annotation| &annotation.text)
-            .or(self.blocking.get(key))
-            .map(String::as_str)
+            .validate(preview, &self.context, &mut self.reports, vocabularies)
     }
 
-    /// Returns an Ingress that has the default annotations as its own, so that a render validates them.
-    pub(crate) fn probe(&self) -> Option<Arc<RawObject>> {
-        let backend = json!({ "service": { "name": "probe", "port": { "number": 80 } } });
-        let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
-        let probe = json!({
-            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-            "metadata": { "name": "probe", "namespace": "haptic", "annotations": self.annotation_texts() },
-            "spec": { "rules": [{ "host": "probe.invalid", "http": { "paths": paths } }] },
-        });
-        object(&probe).filter(|_| !self.annotations.is_empty())
+    /// Declares the firewall agent, and makes it the default if ModSecurity protects all Ingresses.
+    pub(crate) fn add_firewall(&mut self, address: &str, selection: &IngressSelection, controller: &NginxInstallation) {
+        let selected = selection
+            .ingresses
+            .iter()
+            .filter_map(|ingress| ingress.annotations.get(firewall::KEY));
+        let mut applications: BTreeSet<_> = selected
+            .map(|name| name.trim())
+            .filter(|name| !name.is_empty())
+            .collect();
+
+        let global = self
+            .reports
+            .iter_mut()
+            .find(|report| report.key == firewall::GLOBAL_KEY);
+        if let Some(report) = global.filter(|_| firewall::may_block(controller, None)) {
+            applications.insert(firewall::DEFAULT_APPLICATION);
+            report.values.push(format!("default_annotations[{}]", firewall::KEY));
+            self.annotations.add(
+                firewall::KEY.to_owned(),
+                firewall::DEFAULT_APPLICATION,
+                &report.key,
+                None,
+            );
+        }
+        if !applications.is_empty() {
+            self.context["firewall_agents"]["firewall"] = json!({ "address": address, "applications": applications });
+        }
     }
 
-    /// Marks the settings that the render of [`Self::probe`] rejected as unsupported.
-    pub(crate) fn apply_probe(&mut self, findings: &[Finding], vocabularies: &Vocabularies) {
-        let rejections = || findings.iter().filter(|finding| is_rejection(finding));
-        for (key, annotation) in std::mem::take(&mut self.annotations) {
-            let found: Vec<_> = rejections()
-                .filter(|finding| finding_key(finding) == Some(&*key))
-                .collect();
-            let is_invalid = found.iter().any(|finding| finding.severity == Severity::Error);
-            let is_blocking = is_invalid && vocabularies.restricts_access(&key);
-            let mut reasons: Vec<_> = found.iter().map(|finding| finding.message.as_str()).collect();
-            reasons.extend(is_blocking.then_some("haptic rejects the values until you correct it"));
-            for report in self
-                .reports
-                .iter_mut()
-                .filter(|report| !found.is_empty() && annotation.sources.contains(&report.key))
-            {
-                report.class = SupportClass::Unsupported;
-                report.detail = Some(reasons.join("; "));
-                report.values.retain(|_| is_blocking || !is_invalid);
-            }
-            if is_blocking {
-                self.blocking.insert(key, annotation.text);
-            } else if !is_invalid {
-                self.annotations.insert(key, annotation);
-            }
+    /// Enlarges HAProxy's buffers if a Service has error pages, each of which must fit into one.
+    pub(crate) fn fit_error_pages(&mut self, selection: &IngressSelection, controller: &NginxInstallation) {
+        let is_key = |key: &String| key.ends_with("custom-http-errors");
+        let mut own_keys = selection
+            .ingresses
+            .iter()
+            .flat_map(|ingress| ingress.annotations.keys());
+        let is_used = controller.get("custom-http-errors").is_some() || own_keys.any(is_key);
+        if is_used && self.context["max_header_bytes"].as_u64() < Some(ERROR_PAGE_HEADER_BYTES) {
+            self.context["max_header_bytes"] = ERROR_PAGE_HEADER_BYTES.into();
         }
     }
 
@@ -289,15 +289,11 @@ impl GlobalSettings {
         }
     }
 
-    pub(crate) fn context_without_annotations(&self) -> Value {
-        self.context.clone()
-    }
-
     /// Returns `extraContext`.
     pub(crate) fn context(&self) -> Value {
         let mut context = self.context.clone();
-        if !self.annotations.is_empty() {
-            context["default_annotations"] = self.annotation_texts();
+        for (key, text) in self.annotations.valid_texts() {
+            context["default_annotations"][key] = text.into();
         }
         context
     }
@@ -305,9 +301,10 @@ impl GlobalSettings {
     /// Returns the chart values, followed by the entries of `others`.
     pub(crate) fn chart_values(&self, vocabularies: &Vocabularies, others: Value) -> Value {
         let mut values = json!({ "libraries": vocabularies.libraries() });
+        merge(&mut values, &self.chart);
         for (name, value) in self.context().as_object().into_iter().flatten() {
             if name == "tcp_services" {
-                values["haproxy"]["tcpServices"] = form::chart_tcp_services(value);
+                values["haproxy"]["tcpServices"] = tcp_services::chart_value(value);
             } else {
                 values["config"]["extraContext"][name] = value.clone();
             }
@@ -315,7 +312,7 @@ impl GlobalSettings {
         for value in &self.shutdown {
             values["haproxy"][value.name] = value.seconds.into();
         }
-        for (key, text) in &self.blocking {
+        for (key, text) in &self.annotations.blocking {
             values["config"]["extraContext"]["default_annotations"][key] = text.as_str().into();
         }
         for (name, value) in others.as_object().into_iter().flatten() {
@@ -324,172 +321,98 @@ impl GlobalSettings {
         values
     }
 
-    fn annotation_texts(&self) -> Value {
-        self.annotations
-            .iter()
-            .map(|(key, annotation)| (key.clone(), annotation.text.clone()))
-            .collect()
-    }
-
     /// Stores a converted value in the targets of its row. `Null` sets nothing.
     fn apply(
         &mut self,
         row: &SettingRow,
         key: &str,
-        value: Value,
+        Converted { value, skipped }: Converted,
         schemas: &Map<String, Value>,
         vocabularies: &Vocabularies,
     ) -> Result<KeyReport, String> {
         let mut report = KeyReport::new(key, row.class, row.note.clone());
-        if value.is_null() {
-            return Ok(report);
+        if !value.is_null() {
+            for path in &row.settings {
+                self.set(path, &value, schemas)?;
+                report.values.push(path.replace("tcp_services", "haproxy.tcpServices"));
+            }
+            if let Some(path) = &row.chart {
+                slot(&mut self.chart, path).clone_from(&value);
+                report.values.push(path.clone());
+            }
+            if let Some(snippet) = &row.snippet {
+                let template = snippet.template.as_deref().or(value.as_str());
+                self.chart["config"]["templateSnippets"][&snippet.name]["template"] = template.into();
+                report.values.push(format!("templateSnippets[{}]", snippet.name));
+            }
+            if let (Some(name), Some(text)) = (&row.annotation, value.as_str()) {
+                self.add_annotation(name, text, row, &mut report, vocabularies);
+            }
         }
-        for path in &row.settings {
-            let mut context = self.context.clone();
-            let slot = path.split('.').fold(&mut context, |parent, name| &mut parent[name]);
-            // Where two keys set one limit, the larger value wins.
-            if slot.as_u64() <= value.as_u64() {
-                slot.clone_from(&value);
-            }
-            let errors = haptic_api::settings::check(schemas, context.as_object().expect("the context is an object"));
-            if let Some(error) = errors.first() {
-                return Err(format!(
-                    "haptic rejects the value: {}",
-                    error.message.trim_start_matches("spec.")
-                ));
-            }
-            self.context = context;
-            report.values.push(if path == "tcp_services" {
-                "haproxy.tcpServices".to_owned()
-            } else {
-                path.clone()
-            });
-        }
-        if let (Some(name), Value::String(text)) = (&row.annotation, value) {
-            let name = if name == "same" {
-                key.trim_start_matches("global-")
-            } else {
-                name
-            };
-            let prefix = vocabularies
-                .nginx_prefix()
-                .filter(|_| !name.contains('/'))
-                .unwrap_or_default();
-            let target = format!("{prefix}{name}");
-            let classed = vocabularies.classify(&target, &[(target.clone(), text.clone())].into());
-            if let Some(classed) = classed.filter(|classed| classed.class > report.class) {
-                report.class = classed.class;
-                report.detail = classed.detail;
-            }
-            if matches!(report.class, SupportClass::Supported | SupportClass::Approximated) {
-                report.values.push(format!("default_annotations[{target}]"));
-                let empty = DefaultAnnotation {
-                    text: String::new(),
-                    sources: Vec::new(),
-                };
-                let annotation = self.annotations.entry(target).or_insert(empty);
-                // Several keys can add to one list.
-                if annotation.text != text {
-                    let separator = if annotation.text.is_empty() { "" } else { "," };
-                    annotation.text = format!("{}{separator}{text}", annotation.text);
-                }
-                annotation.sources.push(key.to_owned());
-            }
+
+        if !skipped.is_empty() {
+            report.class = report.class.max(row.form.class_of_skipped());
+            report.detail = Some(skipped.join(" "));
         }
         Ok(report)
     }
-}
 
-// === impl SettingRow ===
-
-impl SettingRow {
-    fn has(&self, key: &str) -> bool {
-        self.keys.iter().any(|pattern| match pattern.split_once('*') {
-            Some((start, end)) => key.starts_with(start) && key.ends_with(end),
-            None => pattern == key,
-        })
-    }
-
-    fn is_same(&self, text: &str) -> bool {
-        self.same
-            .iter()
-            .any(|same| same == text || (boolean(same).is_some() && boolean(same) == boolean(text)))
-    }
-}
-
-// === impl SettingsTable ===
-
-impl SettingsTable {
-    pub(crate) fn haproxy() -> Self {
-        Self::new(include_str!("settings/haproxy.yaml"))
-    }
-
-    fn nginx() -> Self {
-        Self::new(include_str!("settings/table.yaml"))
-    }
-
-    fn new(yaml: &str) -> Self {
-        let libraries = ["base", "ssl", "tcp", "ingress-nginx"]
-            .into_iter()
-            .filter_map(BundledLibrary::find);
-        let schemas = libraries.filter_map(|library| {
-            library.object().value()["spec"]["extraContextSchema"]
-                .as_object()
-                .cloned()
-        });
-        Self {
-            rows: table(yaml),
-            schemas: schemas.flatten().collect(),
+    /// Sets a path of `extraContext`, unless the libraries reject the value.
+    fn set(&mut self, path: &str, value: &Value, schemas: &Map<String, Value>) -> Result<(), String> {
+        let mut context = self.context.clone();
+        let slot = slot(&mut context, path);
+        // Where two keys set one limit, the larger value wins.
+        if slot.as_u64() <= value.as_u64() {
+            merge(slot, value);
         }
-    }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_key_of_the_table_has_one_reachable_row_with_existing_targets() {
-        [SettingsTable::nginx(), SettingsTable::haproxy()]
-            .into_iter()
-            .for_each(check);
+        let errors = haptic_api::settings::check(schemas, context.as_object().expect("the context is an object"));
+        if let Some(error) = errors.first() {
+            return Err(format!(
+                "haptic rejects the value: {}",
+                error.message.trim_start_matches("spec.")
+            ));
+        }
+        self.context = context;
+        Ok(())
     }
 
-    fn check(SettingsTable { rows: table, schemas }: SettingsTable) {
-        let read_keys = |library: &str, vocabulary: &str| {
-            let manifest = BundledLibrary::find(library)
-                .expect("the library is bundled")
-                .object()
-                .value();
-            manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()
+    fn add_annotation(
+        &mut self,
+        name: &str,
+        text: &str,
+        row: &SettingRow,
+        report: &mut KeyReport,
+        vocabularies: &Vocabularies,
+    ) {
+        let name = if name == "same" {
+            report.key.trim_start_matches("global-")
+        } else {
+            name
         };
-        let native = read_keys("annotations", "haptic");
-        let nginx = read_keys("ingress-nginx", "ingress-nginx");
-        for (index, row) in table.iter().enumerate() {
-            for key in &row.keys {
-                assert_eq!(
-                    table.iter().position(|other| other.has(key)),
-                    Some(index),
-                    "{key} is hidden"
-                );
-                assert!(
-                    row.class == SupportClass::Supported || row.note.is_some(),
-                    "{key} has no note"
-                );
-                for path in &row.settings {
-                    let exists = |name| schemas.contains_key(name) || name == "annotation_vocabularies";
-                    assert!(path.split('.').next().is_some_and(exists), "{key}: {path}");
-                }
-                let entry = row
-                    .annotation
-                    .as_deref()
-                    .map(|name| match name.strip_prefix("haptic.rs/") {
-                        Some(name) => &native[name],
-                        None if name == "same" => &nginx[key.trim_start_matches("global-")],
-                        None => &nginx[name],
-                    });
-                assert!(entry.is_none_or(Value::is_object), "{key} names no annotation");
-            }
+        let prefix = vocabularies.nginx_prefix().filter(|_| !name.contains('/'));
+        let target = format!("{}{name}", prefix.unwrap_or_default());
+
+        let classed = vocabularies.classify(&target, &[(target.clone(), text.to_owned())].into());
+        if let Some(classed) = classed.filter(|classed| classed.class > report.class) {
+            report.class = classed.class;
+            report.detail = classed.detail;
         }
+        if matches!(report.class, SupportClass::Supported | SupportClass::Approximated) {
+            report.values.push(format!("default_annotations[{target}]"));
+            self.annotations.add(target, text, &report.key, row.separator);
+        }
+    }
+}
+
+fn slot<'a>(root: &'a mut Value, path: &str) -> &'a mut Value {
+    path.split('.').fold(root, |parent, name| &mut parent[name])
+}
+
+/// Sets the fields of an object, or else the whole value.
+fn merge(target: &mut Value, value: &Value) {
+    match (target.as_object_mut(), value.as_object()) {
+        (Some(fields), Some(added)) => fields.extend(added.clone()),
+        _ => target.clone_from(value),
     }
 }

@@ -4,16 +4,29 @@ use haptic_model::Severity;
 
 use super::{
     control_characters::printable,
-    difference::BehaviourDifference,
-    report::{AffectedIngresses, FindingReport, IngressReport, MigrationReport, MigrationSummary, MigrationVerdict},
+    difference::{BehaviourDifference, Impact, MigrationVerdict},
+    report::{AffectedIngresses, FindingReport, IngressReport, MigrationReport, MigrationSummary},
     vocabulary::{KeyReport, SupportClass},
 };
 
 /// The number of Ingresses that a line of the summary names.
 const NAMED: usize = 3;
 
-pub(crate) fn report(report: &MigrationReport) -> anyhow::Result<String> {
+/// What the report has of the differences that every installation has.
+#[derive(Clone, Copy)]
+pub(crate) enum CommonDifferences {
+    Printed,
+    Counted,
+}
+
+pub(crate) fn report(report: &MigrationReport, detail: CommonDifferences) -> anyhow::Result<String> {
+    let (common, of_settings): (Vec<_>, Vec<_>) = report.differences.iter().partition(|difference| difference.common);
     let mut lines = summary(report);
+    lines.extend(section(
+        "Differences that your settings cause",
+        of_settings.into_iter().flat_map(difference),
+    ));
+
     let mut ingresses: Vec<_> = report.ingresses.iter().collect();
     ingresses.sort_by_key(|ingress| {
         (
@@ -22,9 +35,13 @@ pub(crate) fn report(report: &MigrationReport) -> anyhow::Result<String> {
         )
     });
     lines.extend(ingresses.into_iter().flat_map(ingress));
+    let common = match detail {
+        CommonDifferences::Printed => common.into_iter().flat_map(difference).collect(),
+        CommonDifferences::Counted => count_by_harm(&common),
+    };
     lines.extend(section(
-        "Differences for every Ingress",
-        report.differences.iter().flat_map(difference),
+        "Differences of every installation (--all-differences describes them)",
+        common.into_iter(),
     ));
     if !report.settings.is_empty() {
         let config_map = report.config_map.as_ref().map(|name| format!("ConfigMap {name}"));
@@ -95,6 +112,13 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
         MigrationVerdict::Unsupported => "unsupported",
     };
     let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
+    if !ingress.settings.is_empty() {
+        lines.push(format!(
+            "  {:<13} {}",
+            "settings",
+            haptic_util::join(&ingress.settings, ", ")
+        ));
+    }
     lines.extend(
         ingress
             .differences
@@ -131,6 +155,21 @@ fn difference(difference: &BehaviourDifference) -> Vec<String> {
     [format!("  {:<13} {id}: {request}", harm.label())]
         .into_iter()
         .chain(details.map(|detail| continuation(&detail)))
+        .collect()
+}
+
+/// Names the differences, except for the details. The list is ordered by impact.
+fn count_by_harm(differences: &[&BehaviourDifference]) -> Vec<String> {
+    let line = |group: &[&BehaviourDifference]| {
+        let text = match group[0].harm {
+            Impact::Detail => group.len().to_string(),
+            _ => haptic_util::join(group.iter().map(|difference| &difference.id), ", "),
+        };
+        format!("  {:<13} {text}", group[0].harm.label())
+    };
+    differences
+        .chunk_by(|one, other| one.harm == other.harm)
+        .map(line)
         .collect()
 }
 
@@ -186,11 +225,6 @@ fn summary(report: &MigrationReport) -> Vec<String> {
         "Unsupported settings",
         unsupported.map(|setting| format!("  {}", setting.key)),
     ));
-    lines.push(format!(
-        "Differences that apply to every Ingress: {}, listed after the Ingresses.",
-        report.differences.len()
-    ));
-    lines.push(String::new());
     lines
 }
 

@@ -60,6 +60,25 @@ pub(crate) struct KeyReport {
     /// The chart values that replace a global setting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) values: Vec<String>,
+    #[serde(skip)]
+    pub(crate) affects: AffectedObjects,
+}
+
+/// The Ingresses on which a global setting acts.
+#[derive(Clone, Copy, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum AffectedObjects {
+    #[default]
+    All,
+    /// It concerns logs, traces or other ports.
+    NoIngress,
+    DefaultBackends,
+    ExternalNames,
+    Tls,
+    /// Those with a path that starts with an item of the setting.
+    ListedPaths,
+    /// Those with an annotation that contains an item of the setting.
+    ListedWords,
 }
 
 pub(crate) const NGINX: &str = "ingress-nginx";
@@ -229,10 +248,10 @@ impl Vocabularies {
             .map(|text| text.trim().to_lowercase())
             .unwrap_or_default();
         match SupportClass::from(entry.class) {
-            SupportClass::Supported => Some(KeyReport::new(key, SupportClass::Supported, None)),
-            SupportClass::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
+            class if entry.harmless.contains(&text) || (text.is_empty() && class == SupportClass::Unsupported) => {
                 report(SupportClass::NoEffect, "This value leaves the feature off.")
             }
+            SupportClass::Supported => Some(KeyReport::new(key, SupportClass::Supported, None)),
             class => report(class, &without_links(entry.difference.as_ref().unwrap_or(&entry.text))),
         }
     }
@@ -326,6 +345,7 @@ impl KeyReport {
             class,
             detail,
             values: Vec::new(),
+            affects: AffectedObjects::All,
         }
     }
 }

@@ -15,6 +15,7 @@ mod pod;
 mod private;
 mod requirements;
 mod settings;
+mod shared_caches;
 mod spoe_conflicts;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -69,6 +70,8 @@ pub struct Candidate {
     pub ignore_fields: Vec<String>,
     pub http_sources: Arc<HttpSources>,
     pub tests: BTreeMap<String, ValidationTest>,
+    /// The watched resources for which a test of the user's has fixtures.
+    pub own_fixtures: BTreeSet<String>,
     /// In the order of the configuration's `plugins`.
     pub plugins: Vec<NamedPlugin>,
     /// The built-in plugins that only libraries name. They have no object, and therefore no status.
@@ -252,6 +255,7 @@ impl ConfigObjects {
         }
 
         let mut warnings = self.unused_libraries(&config);
+        warnings.extend(shared_caches::check(&libraries, &templates));
         let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
         Ok(Candidate {

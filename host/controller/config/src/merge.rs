@@ -99,6 +99,12 @@ pub(crate) fn candidate(
     let mut merged = Merged::default();
     let min_haproxy = MinHaproxy::from_libraries(&libraries, raw);
     let is_bundled_only = libraries.iter().all(LoadedLibrary::is_unedited) && !has_own_text(&config.spec);
+    let own_libraries = libraries.iter().filter(|library| library.original.is_none());
+    let own_fixtures = own_libraries
+        .flat_map(|library| library.spec.validation_tests.values())
+        .chain(config.spec.validation_tests.values())
+        .flat_map(|test| test.fixtures.keys().cloned())
+        .collect();
     let mut layers = Vec::new();
     let mut authors = Layers::default();
     for library in libraries {
@@ -215,6 +221,7 @@ pub(crate) fn candidate(
         ignore_fields: spec.watched_resources_ignore_fields,
         http_sources: Arc::new(http_sources),
         tests: merged.tests.into_iter().map(|(name, (_, test))| (name, test)).collect(),
+        own_fixtures,
         plugins,
         required_plugins: Vec::new(),
         attached: Vec::new(),

@@ -78,6 +78,10 @@ fn rejected_line(
             .0
             .hint(hint);
     }
+    if message.text.contains("too many words") {
+        finding =
+            finding.hint("put the values into a file, as in `-f {{ file(\"names.list\", names | join(\"\\n\")) }}`");
+    }
     if finding.object.is_none() {
         finding.hint = sandbox::hint(message, rendered).or(finding.hint);
     }

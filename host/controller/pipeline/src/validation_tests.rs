@@ -119,6 +119,7 @@ impl TestRun<'_> {
     pub fn run(&self, selection: &TestSelection) -> TestResults {
         let mut candidate = self.candidate.clone();
         candidate.templates.write_access.move_to(Installation::default());
+        fixtures::replace_certificates(&mut candidate);
         // The same templates have already compiled, and the installation cannot change that.
         let renderer = Renderer::compile(candidate.templates.clone(), self.plugins.clone());
         let renderer = renderer.map_or_else(|_| self.renderer.clone(), Arc::new);

@@ -5,7 +5,10 @@ mod constant;
 use std::{fmt, net::IpAddr, ops::RangeInclusive, sync::Arc};
 
 use haptic_model::{BindRecord, FindingCode, syntax};
-use minijinja::{Error, Value, value::Kwargs};
+use minijinja::{
+    Error, Value,
+    value::{Kwargs, ValueKind},
+};
 
 pub(crate) use self::constant::ConstantBinds;
 use crate::{
@@ -70,9 +73,17 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
     let fallback = flag("fallback_certificate")?;
     let address = kwargs.get::<Option<String>>("address")?.unwrap_or_default();
     let further_words = syntax::words(kwargs.get::<Option<&str>>("options")?.unwrap_or_default());
+    let certificates = certificates(&kwargs)?;
     let keywords = blocks::keywords(
         &kwargs,
-        &["address", "quic", "dual_stack", "fallback_certificate", "options"],
+        &[
+            "address",
+            "quic",
+            "dual_stack",
+            "fallback_certificate",
+            "options",
+            "crt",
+        ],
     )?;
     let further = syntax::texts(&further_words);
     let has = |name: &str| further.contains(&name) || keywords.iter().any(|keyword| &*keyword.name == name);
@@ -86,6 +97,10 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
     for word in &further {
         options.push(' ');
         options.push_str(&sink::literal(word).map_err(Cause::unsafe_value)?);
+    }
+    for path in &certificates {
+        options.push_str(" crt ");
+        options.push_str(&sink::literal(path).map_err(Cause::unsafe_value)?);
     }
     blocks::write_keywords(&mut options, &keywords)?;
 
@@ -130,6 +145,20 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
     };
     with(|session| session.records().binds.push(line))?;
     Ok(safe(text))
+}
+
+/// Reads `crt`, which is one path or a list of them.
+fn certificates(kwargs: &Kwargs) -> Result<Vec<String>, Error> {
+    let given = kwargs.get::<Option<Value>>("crt")?;
+    let paths = match given.filter(|value| value.kind() != ValueKind::Bool || value.is_true()) {
+        None => Vec::new(),
+        Some(path) if path.as_str().is_some() => vec![path],
+        Some(list) => list.try_iter()?.collect(),
+    };
+
+    let text = |path: &Value| path.as_str().map(str::to_owned);
+    let texts: Option<_> = paths.iter().map(text).collect();
+    texts.ok_or_else(|| Cause::usage("`crt` takes a path, or a list of paths").into())
 }
 
 /// Parses `unix@PATH`, `/PATH`, `abns@NAME` or `abnsz@NAME`. Returns `None` for any other address.

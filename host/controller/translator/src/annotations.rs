@@ -16,6 +16,7 @@ mod haproxytech;
 mod ingress_nginx;
 pub(crate) mod invalid;
 mod list_source;
+pub(crate) mod modsecurity;
 mod nginx_snippets;
 mod pending;
 pub(crate) mod precedence;

@@ -2,6 +2,7 @@
 
 mod defaults;
 mod groups;
+mod passwords;
 mod position;
 
 use crate::checks::open_issuers;
@@ -59,6 +60,13 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
             .into_iter()
             .map(|check| encoder.declare_check(translation, &parsed.name, check));
         parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
+    }
+
+    if encoder.support == Support::Policies
+        && let Ok(route) = &mut parsed
+        && let Some(problem) = passwords::declare(translation, route)?
+    {
+        parsed = Err(problem);
     }
 
     if encoder.support == Support::Policies

@@ -27,6 +27,7 @@ use haptic_model::translation::{TranslationError, TranslationHost, Translator};
 pub use self::{
     annotations::{
         Table,
+        modsecurity::ModSecurityMode,
         precedence::{KeyResolution, resolve_keys},
     },
     stages::snippets::{Snippet, stage_snippets},

@@ -14,11 +14,11 @@ use haptic_haproxy::{
 };
 use haptic_model::{
     host_names,
-    servers::ServerDefaults,
     syntax::{self, Word},
 };
 
 use super::{
+    advice::Adviser,
     exposure::{Port, Sections},
     files::{ImportedFiles, as_template, read_limited},
     logs::{LogChange, SectionLogs},
@@ -38,7 +38,6 @@ const HAPROXY_VARIABLES: [&str; 7] = [
 ];
 
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts about the file")]
 pub(super) struct Import {
     pub(super) template: String,
     pub(super) files: ImportedFiles,
@@ -55,8 +54,7 @@ pub(super) struct Import {
     unset: BTreeSet<String>,
     has_chroot: bool,
     logs: SectionLogs,
-    has_consistent_hash: bool,
-    has_peers: bool,
+    adviser: Adviser,
 }
 
 /// Returns the files that `haproxy -f` reads for a path: of a directory, those named `*.cfg` in lexical order.
@@ -132,8 +130,10 @@ impl Import {
             "{sources} has no section such as `frontend` or `listen`; pass a haproxy.cfg, or a directory of .cfg files"
         );
         let mut import = Self {
-            has_consistent_hash: has_keyword(|keyword| keyword == "hash-type"),
-            has_peers: has_keyword(|keyword| keyword == "peers"),
+            adviser: Adviser {
+                has_consistent_hash: has_keyword(|keyword| keyword == "hash-type"),
+                has_peers: has_keyword(|keyword| keyword == "peers"),
+            },
             ..Self::default()
         };
         for (text, path) in &configs {
@@ -184,7 +184,7 @@ impl Import {
             self.files.start_section(&texts);
         }
         self.sections.read_line(&texts, notes);
-        notes.extend(self.advice(line, &texts).map(str::to_owned));
+        notes.extend(self.adviser.note(section, line, &texts).map(str::to_owned));
         if let Some(reason) = self.read_setting(section, &texts) {
             notes.push(format!("commented out `{}`: {reason}", texts[0]));
             return commented_out(line);
@@ -245,39 +245,6 @@ impl Import {
         notes.push("the socket's owner now applies only where haptic runs as root".to_owned());
         replacements.extend(owners);
         if_root(&converted, Some(&syntax::replace_words(line, replacements)))
-    }
-
-    /// Returns a note about a line that stays as it is, but behaves differently under haptic or in a cluster.
-    fn advice(&self, line: &str, words: &[&str]) -> Option<&'static str> {
-        Some(match words {
-            ["lua-prepend-path", _, "cpath"] | ["command", ..] | ["external-check", "command", ..] => {
-                "programs and native modules are not copied; add them to the HAProxy image"
-            }
-            ["user", _, .., "insecure-password", _] | ["stats", "auth", ..] if !line.contains("\"$") => {
-                "this password is now in the template; consider reading it from a Secret"
-            }
-            ["stats", "admin", ..] => {
-                "a change on the stats page reaches one pod, and is undone within a minute; \
-                 see `haptic docs own-configuration#changes-by-hand`"
-            }
-            ["stats", "socket", address, ..] if !address.contains('/') => {
-                "this socket stays off the Service; changes through it are undone within a minute"
-            }
-            ["stick-table", ..] if !self.has_peers => {
-                "each HAProxy pod has its own table, which a reload empties; for sessions, prefer a cookie or a hash"
-            }
-            ["balance", algorithm, ..]
-                if !self.has_consistent_hash
-                    && *algorithm != "static-rr"
-                    && !ServerDefaults::from_lines([line]).is_dynamic() =>
-            {
-                "add `hash-type consistent`, or each change of a Service's pods reloads and moves most clients"
-            }
-            ["load", ..] if words.contains(&"acme") => {
-                "haptic undoes HAProxy's own renewals; remove `acme`, and renew the certificate's Secret instead"
-            }
-            _ => return None,
-        })
     }
 
     /// Splits a line with this process's environment, and records the variables that it reads.

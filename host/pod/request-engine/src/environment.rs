@@ -95,6 +95,11 @@ pub trait Environment {
         b"00000000-0000-4000-8000-000000000000".to_vec()
     }
 
+    /// Returns the time since 1970.
+    fn now(&mut self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns whether load balancers should stop sending requests to this pod.
     fn is_draining(&mut self) -> Result<bool, Interrupt> {
         Ok(false)

@@ -31,6 +31,7 @@ pub(crate) enum ResponseEdit {
     Remove(Vec<u8>),
     /// Removes a header of the backend, but not one of a reply.
     Hide(Vec<u8>),
+    RemoveOnSuccess(Vec<u8>),
     Add(Vec<u8>, Vec<u8>),
     AddOnSuccess(Vec<u8>, Vec<u8>),
     /// The position at which a reply's own headers or the [`BackendEdits`] are applied.
@@ -171,6 +172,7 @@ fn apply(edits: &[ResponseEdit], status: u16, reply: Option<&Reply>, headers: &m
         match edit {
             ResponseEdit::Remove(name) => headers.remove_unseen(name),
             ResponseEdit::Hide(name) if reply.is_none() => headers.remove_unseen(name),
+            ResponseEdit::RemoveOnSuccess(name) if SUCCESSES.contains(&status) => headers.remove_unseen(name),
             ResponseEdit::Add(name, value) => headers.add(name, &**value),
             ResponseEdit::AddOnSuccess(name, value) if SUCCESSES.contains(&status) => headers.add(name, &**value),
             ResponseEdit::Origin => {
@@ -187,6 +189,7 @@ fn apply(edits: &[ResponseEdit], status: u16, reply: Option<&Reply>, headers: &m
                 headers.set("cache-control", b"no-store");
             }
             ResponseEdit::Hide(_)
+            | ResponseEdit::RemoveOnSuccess(_)
             | ResponseEdit::AddOnSuccess(..)
             | ResponseEdit::EndOuter
             | ResponseEdit::CheckPlaceholder(_) => {}

@@ -4,7 +4,7 @@ use std::{
     cell::RefCell,
     rc::Rc,
     sync::LazyLock,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use bstr::ByteSlice as _;
@@ -288,6 +288,10 @@ impl Environment for EngineHost<'_> {
 
     fn create_request_id(&mut self) -> Vec<u8> {
         self.worker.random.uuid()
+    }
+
+    fn now(&mut self) -> Duration {
+        UNIX_EPOCH.elapsed().unwrap_or_default()
     }
 
     fn is_draining(&mut self) -> Result<bool, Interrupt> {

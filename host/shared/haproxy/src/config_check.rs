@@ -32,6 +32,7 @@ use thiserror::Error;
 
 pub use crate::config_check::{
     cancellation::Cancellation,
+    fallback::certificate as throwaway_certificate,
     jail::{Enforcement, JailReport},
     output::{ConfigCheckMessage, ConfigCheckSeverity, NamedFile, load_messages},
     pod::{PodContents, PodPorts},

@@ -24,7 +24,7 @@ const NO_EFFECT: &str = "access_log aio aio_write client_body_buffer_size client
 const NO_EFFECT_FAMILIES: &str = "open_file_cache_";
 
 /// Features for which `off` is HAProxy's behaviour.
-const OFF_BY_DEFAULT: &str = "autoindex brotli charset expires grpc_ssl_verify gzip modsecurity opentelemetry \
+const OFF_BY_DEFAULT: &str = "autoindex brotli charset grpc_ssl_verify gzip modsecurity opentelemetry \
     opentracing proxy_cache proxy_cookie_domain proxy_cookie_flags proxy_cookie_path proxy_intercept_errors \
     proxy_redirect proxy_ssl_verify proxy_store ssl_early_data ssl_verify_client ssi";
 /// Directives for which `off` keeps something from the backend or the client. For all others, it cannot restrict.

@@ -9,6 +9,8 @@ use crate::{
 /// The hop-by-hop and framing headers, which HAProxy manages.
 const MANAGED: &str = "connection content-length keep-alive proxy-connection te trailer transfer-encoding upgrade";
 const MAX_HEADERS: usize = 64;
+const DAY_SECONDS: u32 = 86_400;
+const YEAR_SECONDS: u32 = 365 * DAY_SECONDS;
 
 /// Translates `proxy_set_header`, `grpc_set_header`, `more_set_input_headers` or `more_clear_input_headers`.
 pub(crate) fn request(directive: &Directive, variables: &Variables) -> Result<Vec<[String; 2]>, String> {
@@ -33,6 +35,43 @@ pub(crate) fn response(directive: &Directive, variables: &Variables) -> Result<V
         .into_iter()
         .map(|[name, value]| [operation.to_owned(), name, value])
         .collect())
+}
+
+/// Translates `expires`. The entry has the value of `Cache-Control`, which is empty for `off`.
+pub(crate) fn expires(words: &[&str]) -> Result<[String; 3], String> {
+    const EXPECTED: &str = "expected a time such as `1h`, or `off`, `epoch` or `max`";
+    let cache_control = match words {
+        ["off"] => String::new(),
+        ["epoch"] => "no-cache".to_owned(),
+        ["max"] => format!("max-age={}", 10 * YEAR_SECONDS),
+        [time] => match seconds(time.trim_start_matches(['+', '-'])).ok_or(EXPECTED)? {
+            1.. if time.starts_with('-') => "no-cache".to_owned(),
+            seconds => format!("max-age={seconds}"),
+        },
+        _ => return Err(EXPECTED.into()),
+    };
+    Ok(["expires".to_owned(), "Cache-Control".to_owned(), cache_control])
+}
+
+/// Parses a time of nginx, such as `1h 30m`.
+fn seconds(time: &str) -> Option<u32> {
+    let mut total = None;
+    for part in time.split_inclusive(char::is_alphabetic) {
+        let number = part.trim_end_matches(char::is_alphabetic);
+        let unit = match &part[number.len()..] {
+            "" | "s" => 1,
+            "m" => 60,
+            "h" => 3600,
+            "d" => DAY_SECONDS,
+            "w" => 7 * DAY_SECONDS,
+            "M" => 30 * DAY_SECONDS,
+            "y" => YEAR_SECONDS,
+            _ => return None,
+        };
+        let seconds = number.trim_start().parse::<u32>().ok()?.checked_mul(unit)?;
+        total = Some(seconds.checked_add(total.unwrap_or_default())?);
+    }
+    total
 }
 
 /// Returns whether the directive only sets up WebSocket or keep-alive connections, which HAProxy does by itself.
@@ -101,4 +140,32 @@ fn header(name: &str, value: &str, variables: &Variables) -> Result<[String; 2],
         return Err(format!("HAProxy manages the header `{name}`; remove the directive"));
     }
     Ok([name.to_owned(), variables.line(value, ExtraVariables::None)?])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expires_reads_the_times_of_nginx() {
+        for (time, expected) in [
+            ("1h", Some("max-age=3600")),
+            ("+1h 30m", Some("max-age=5400")),
+            ("1M", Some("max-age=2592000")),
+            ("90", Some("max-age=90")),
+            ("0", Some("max-age=0")),
+            ("max", Some("max-age=315360000")),
+            ("-1", Some("no-cache")),
+            ("epoch", Some("no-cache")),
+            ("off", Some("")),
+            ("", None),
+            ("1ms", None),
+            ("999y", None),
+            ("@15h", None),
+            ("$time", None),
+        ] {
+            let translated = expires(&[time]).ok().map(|[.., value]| value);
+            assert_eq!(translated.as_deref(), expected, "{time}");
+        }
+    }
 }

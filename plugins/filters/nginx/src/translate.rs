@@ -32,7 +32,7 @@ impl BlockKind {
             "rewrite" | "break" => !matches!(self, Self::Auth | Self::AuthIf),
             "if" | "proxy_set_header" | "grpc_set_header" => main || self == Self::Auth,
             "more_set_input_headers" | "more_clear_input_headers" => self != Self::ServerIf,
-            "add_header" | "more_set_headers" | "more_clear_headers" => main || self == Self::LocationIf,
+            "add_header" | "expires" | "more_set_headers" | "more_clear_headers" => main || self == Self::LocationIf,
             "allow" | "deny" | "auth_request_set" | "default_type" | "location" | "proxy_hide_header" => main,
             "internal" | "proxy_pass" => matches!(self, Self::IngressPath | Self::Location),
             _ => return None,
@@ -201,6 +201,7 @@ impl Translator {
             ("proxy_pass", _) => {
                 return Err("only `http://upstream_balancer` is supported; add an Ingress path for the target".into());
             }
+            ("expires", words) => block.response.push(headers::expires(words)?),
             ("add_header" | "proxy_hide_header" | "more_set_headers" | "more_clear_headers", _) => {
                 block.response.extend(headers::response(directive, variables)?);
             }

@@ -6,7 +6,7 @@ use crate::{model::printable, syntax::Directive};
 
 /// The built-in variables that HAProxy expands.
 const SUPPORTED: &str = "args best_http_host binary_remote_addr content_length content_type document_uri \
-    escaped_request_uri host https ingress_name is_args namespace pass_access_scheme proxy_add_x_forwarded_for \
+    escaped_request_uri host https ingress_name is_args msec namespace pass_access_scheme proxy_add_x_forwarded_for \
     query_string remote_addr remote_user req_id request_id request_method request_uri scheme server_name server_port \
     server_protocol service_name service_port ssl_cipher ssl_client_escaped_cert ssl_client_fingerprint \
     ssl_client_i_dn ssl_client_s_dn ssl_client_serial ssl_client_verify ssl_protocol uri";
@@ -17,7 +17,7 @@ const AUTH_RESPONSE_FAMILIES: &str = "upstream_cookie_ upstream_http_";
 const RESERVED: &str = "ancient_browser balancer_ewma_score body_bytes_sent bytes_sent connection \
     connection_requests connection_time connection_upgrade date_gmt date_local document_root full_x_forwarded_for \
     global_rate_limit_exceeding gzip_ratio hostname http2 http3 invalid_referer limit_conn_status limit_rate \
-    limit_req_status literal_dollar location_path loggable modern_browser msec msie nginx_version pass_port \
+    limit_req_status literal_dollar location_path loggable modern_browser msie nginx_version pass_port \
     pass_server_port pid pipe proxy_alternative_upstream_name proxy_host proxy_port proxy_upstream_name realpath_root \
     remote_port request request_body request_body_file request_completion request_filename request_length request_time \
     secure_link secure_link_expires server_addr ssl_alpn_protocol ssl_ciphers ssl_curve \

@@ -3,6 +3,8 @@
 mod convert;
 mod differences;
 mod haproxy;
+mod served;
+mod verdicts;
 
 use std::{fs, process::Command};
 
@@ -353,7 +355,9 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
     let report = report(&objects, &[], 0)?;
     let expected = json!({
         "libraries": ["base", "ssl", "ingress", "ingress-nginx"],
-        "config": { "extraContext": {
+        "config": { "templateSnippets": {
+            "global/60-backend-tls": { "template": "ssl-default-server-options ssl-min-ver TLSv1.2\n" },
+        }, "extraContext": {
             "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"], "backend_idle_seconds": 30,
             "max_header_bytes": 65536, "compression": { "enabled": true }, "minimum_tls_version": "TLSv1.3",
             "default_certificate": { "namespace": "edge", "name": "wildcard" }, "tls_passthrough": true,
@@ -369,7 +373,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
                 "edge.example.com/auth-url": "https://login.example/check",
                 "edge.example.com/denylist-source-range": "198.51.100.0/24,203.0.113.7",
                 "haptic.rs/hsts": "max-age=600; includeSubDomains; preload",
-                "haptic.rs/response-headers": "X-Frame-Options: DENY\nX-Id: $req_id\n",
+                "haptic.rs/response-headers": "X-Frame-Options: DENY\nX-Id: $req_id",
             },
         } },
         "haproxy": { "tcpServices": {
@@ -402,7 +406,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
 fn skips_a_bad_setting_unless_that_would_open_routes() -> Result<()> {
     let data = json!({
         "proxy-body-size": "lots", "ssl-ciphers": "HIGH", "keep-alive": "soon", "add-headers": "edge/absent",
-        "block-user-agents": "curl", "whitelist-source-range": "office",
+        "block-user-agents": "~(curl", "whitelist-source-range": "office",
     });
     let objects = [on_own_host("web", &[]), config_map("edge", "nginx-configuration", data)];
     let report = report(&objects, &[], 1)?;

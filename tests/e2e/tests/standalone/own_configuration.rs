@@ -3,6 +3,7 @@
 mod findings;
 mod import;
 mod patterns;
+mod real_sizes;
 mod servers;
 mod sites;
 

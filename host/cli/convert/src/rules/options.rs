@@ -250,6 +250,16 @@ impl IngressConverter<'_> {
         if !self.installation.is_behind_proxy() {
             converted.take(OptionName::HstsBehindProxy);
         }
+        let options = &converted.options;
+        if let Some(statuses) = options
+            .get(OptionName::ErrorStatuses)
+            .filter(|list| !items(list).is_empty())
+            && options.has(OptionName::ErrorService)
+            && !options.has(OptionName::FallbackService)
+        {
+            // A RoutePolicy's only Service for error pages would also get the requests during an outage.
+            self.report_unconverted_option(OptionName::ErrorStatuses.as_str(), statuses);
+        }
         converted.remove_unused(inherited);
         if let prefix @ Value::String(_) = converted.take(OptionName::ForwardedPrefix) {
             converted.append(OptionName::RequestHeaders, json!(["X-Forwarded-Prefix", prefix]));

@@ -16,6 +16,9 @@
 #   request    The method, the URL and the circumstances. <url>, <host> and <path> come from the Ingress.
 #   old, new   The results.
 #   reason     Also reports the row as a finding with this reason.
+#   at_most    A global value makes its Ingresses `differs` if the harm is `change`, and `unsupported` if it is worse. This limits
+#              that verdict: to `differs` if the harm depends on something that the command cannot read, and to `works` if
+#              it needs a proxy that the settings do not describe.
 
 # Every controller
 - id: health-path
@@ -34,6 +37,7 @@
   new: the same status with haptic's page
   hint: set error_pages
 - id: auth-certificate
+  at_most: differs
   libraries: [ingress-nginx, haproxy-ingress]
   when: {"auth-url|global-auth-url": ^https://}
   unless: {"auth-url|global-auth-url": &service-url '^https://[\w-]+(\.[\w-]+\.svc(\.[\w.-]*)?)?([:/?]|$)'}
@@ -52,6 +56,7 @@
   new: it gets none
   hint: for a private CA, set haptic.rs/mirror-ca-secret
 - id: external-name-certificate
+  at_most: differs
   libraries: *all
   when: {"@external-name": ., "server-crt|secure-backends|server-ssl|backend-protocol": .}
   unless:
@@ -192,6 +197,13 @@
   request: GET <url>, if its backend has TLS and proxy-ssl-server-name is not on
   old: the backend gets no SNI name
   new: it gets proxy-ssl-name, or SERVICE.NAMESPACE.svc
+- id: unusual-request-id
+  libraries: *nginx
+  when: {}
+  harm: detail
+  request: GET <url> with an X-Request-ID that has a space, a double quote, a backslash or more than 128 characters
+  old: the backend gets it
+  new: it gets a generated one
 - id: default-server-health
   libraries: *nginx
   when: {}
@@ -240,6 +252,7 @@
   new: it gets the default certificate
   hint: add the alias to the certificate
 - id: real-ip-only
+  at_most: works
   libraries: *nginx
   when: {global:enable-real-ip: *on}
   unless: {global:use-forwarded-headers: *on, global:use-proxy-protocol: *on}
@@ -248,6 +261,7 @@
   old: the header is ignored
   new: it sets the scheme
 - id: untrusted-proxy
+  at_most: works
   libraries: *nginx
   when: {global:use-forwarded-headers: *on, global:proxy-real-ip-cidr: .}
   unless: {global:proxy-real-ip-cidr: 0\.0\.0\.0/0}
@@ -257,6 +271,7 @@
   new: it counts as HTTP, and may be redirected
   hint: add every load balancer to trusted_proxies
 - id: unlisted-balancer
+  at_most: works
   libraries: *nginx
   when: {global:use-proxy-protocol: *on, global:proxy-real-ip-cidr: .}
   unless: {global:proxy-real-ip-cidr: '0\.0\.0\.0/0'}
@@ -272,6 +287,34 @@
   request: GET <url> without X-Request-ID
   old: the backend gets none
   new: it gets a generated one
+- id: port-in-redirects
+  libraries: *nginx
+  when: {global:use-port-in-redirects: *on}
+  harm: change
+  request: GET http://<host><path>, if it is redirected to HTTPS
+  old: the Location has the port of the controller's pod
+  new: it has public_https_port, unless that is 443
+- id: invalid-header-names
+  libraries: *nginx
+  when: {global:ignore-invalid-headers: *off}
+  harm: change
+  request: GET <url> with a header whose name has a dot or a similar character
+  old: the backend gets it
+  new: it is dropped
+- id: topology-hints
+  libraries: *nginx
+  when: {global:--enable-topology-aware-routing: *on}
+  harm: change
+  request: GET <url>, if its Service has topology hints
+  old: a pod in the controller's zone responds
+  new: any pod may respond, unless the Service has a trafficDistribution
+- id: rejected-handshake
+  libraries: *nginx
+  when: {global:ssl-reject-handshake: *on, global:--default-ssl-certificate: .}
+  harm: change
+  request: GET https://ADDRESS/ without a known host such as <host>
+  old: the handshake fails
+  new: the client gets the default certificate
 - id: limit-status
   libraries: *nginx
   when: {"global:limit-req-status-code|global:limit-conn-status-code": .}
@@ -279,14 +322,6 @@
   request: GET <url> over a connection limit
   old: the status in limit-conn-status-code
   new: the status in limit-req-status-code
-- id: default-backend-service
-  libraries: *all
-  when: {global:--default-backend-service: .}
-  harm: change
-  request: GET http://ADDRESS/ without a known host such as <host>
-  old: the Service in --default-backend-service responds
-  new: "404"
-  hint: create an Ingress that has only a defaultBackend
 - id: later-tls-versions
   libraries: *nginx
   when: {global:ssl-protocols: .}
@@ -333,6 +368,7 @@
   old: "Server: nginx/VERSION"
   new: no such header
 - id: block-cidrs-and-allow-list
+  at_most: differs
   libraries: *nginx
   when: {global:block-cidrs: ., "allowlist-source-range|whitelist-source-range": .}
   unless: {own:denylist-source-range: .}
@@ -341,6 +377,7 @@
   old: the request is served, because an allow list replaces block-cidrs
   new: "403"
 - id: block-cidrs-and-deny-list
+  at_most: differs
   libraries: *nginx
   when: {global:block-cidrs: ., global:denylist-source-range: .}
   harm: failure
@@ -355,6 +392,7 @@
   old: "403"
   new: "404"
 - id: ipv6-proxy
+  at_most: works
   libraries: *nginx
   when: {global:use-forwarded-headers: *on}
   unless: {global:proxy-real-ip-cidr: ":"}
@@ -378,23 +416,6 @@
   request: GET <url> with the header in forwarded-for-header
   old: the backend's X-Original-Forwarded-For is a copy of it
   new: it is a copy of X-Forwarded-For
-- id: proxy-protocol-on-tcp
-  libraries: *nginx
-  when: {global:use-proxy-protocol: *on, global:--tcp-services-configmap: .}
-  harm: failure
-  request: GET http://<host>:PORT/ on the port of a TCP service, or any other connection there without a PROXY header
-  old: the connection is forwarded
-  new: it is closed, because proxy_protocol_sources applies to all ports
-  hint: let the load balancer send the header on those ports too
-- id: backend-tls-version
-  libraries: *nginx
-  when: {global:ssl-protocols: .}
-  unless: {global:ssl-protocols: 'TLSv1(\.[12]|\s|$)'}
-  harm: failure
-  request: GET <url>, if its backend has TLS, but not version 1.3
-  old: the request is served
-  new: 503, because minimum_tls_version also applies to backends
-  hint: add `ssl-default-server-options ssl-min-ver TLSv1.2` to the hook `global`
 - id: cipher-exclusions
   libraries: *nginx
   when: {global:ssl-ciphers: '!([ak]?RSA|SHA|CBC|AES|[ak]?(EC)?DH|ECDSA|SSLv3|TLSv1|CAMELLIA|CHACHA|MEDIUM)'}
@@ -548,6 +569,7 @@
   new: the backend gets the TLS connection
   hint: remove ssl-passthrough
 - id: rewrite-stays-on-route
+  at_most: differs
   libraries: *nginx
   when:
     "@paths": .
@@ -688,6 +710,15 @@
   request: GET <url> without an affinity cookie
   old: Set-Cookie has Expires
   new: it has only Max-Age
+- id: firewall
+  libraries: *nginx
+  when: {enable-modsecurity: *on}
+  unless: {modsecurity-snippet: 'SecRuleEngine\s+(DetectionOnly|Off)'}
+  harm: change
+  request: POST <url> with more than about 38 KB
+  old: the rules of ModSecurity decide
+  new: the firewall gives 413, and its own rules decide on smaller requests
+  hint: copy the rules to the firewall, and set partial_body if there are uploads
 - id: large-error-page
   libraries: *nginx
   when: {custom-http-errors: ., "default-backend|--default-backend-service": .}
@@ -833,6 +864,7 @@
   new: it gets HTTP/1.1
   hint: "for gRPC, set server-proto to h2"
 - id: backend-name
+  at_most: differs
   libraries: *haproxytech
   when: {server-ca: .}
   harm: failure
@@ -849,6 +881,7 @@
   new: the pod gets it, because each HAProxy pod has the whole limit
   hint: divide pod-maxconn by the number of HAProxy pods
 - id: check-headers
+  at_most: differs
   libraries: *haproxytech
   when: {check-http: \s\S+\s+\S}
   harm: failure
@@ -902,6 +935,7 @@
   new: it is `*`, so the browser rejects the response
   hint: list the origins
 - id: limits-count-requests
+  at_most: differs
   libraries: *haproxy-ingress
   when: {"limit-rps|limit-connections": "^0*[1-9]"}
   harm: failure
@@ -916,6 +950,7 @@
   old: only the allow list uses that address
   new: the limits and the backend's X-Forwarded-For use it too
 - id: auth-service-tls
+  at_most: differs
   libraries: *haproxy-ingress
   when: {auth-url: "^(svc|service)://", "secure-backends|backend-protocol": ^(true|.*ssl|https|grpcs)$}
   harm: failure
@@ -940,6 +975,7 @@
   old: X-SSL-Client-DN has the form /O=b/CN=a, and X-SSL-Client-SHA1 is in upper case
   new: it has the form CN=a,O=b, and the fingerprint is in lower case
 - id: backend-name
+  at_most: differs
   libraries: *haproxy-ingress
   when: {secure-verify-ca-secret: .}
   unless: {"secure-verify-hostname|secure-sni": .}
@@ -1114,6 +1150,16 @@
   request: GET <url> from a client that the global access control denies
   old: the request is denied
   new: "it may be served: <message>"
+- id: newly-served
+  harm: exposure
+  request: GET <url>
+  old: the controller ignores the Ingress
+  new: it is served, because <message>
+- id: not-served
+  harm: failure
+  request: GET <url>
+  old: the Ingress is served
+  new: 404, because <message>
 - id: settings-of-class
   harm: change
   request: GET <url>

@@ -1,15 +1,18 @@
 //! Converts the text of a global setting into the value that haptic expects.
 
-use std::collections::BTreeMap;
-
+use haptic_config::BundledLibrary;
+use haptic_model::syntax;
+use route_model::{pattern, regex};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::{converted::Converted, log_format, tcp_services};
 use crate::{
     control_characters::is_control,
     controller::NginxInstallation,
     input::{MigrationInput, boolean},
-    objects::split_name,
+    objects::{is_name_character, split_name},
+    vocabulary::SupportClass,
 };
 
 #[derive(Clone, Copy, Default, Deserialize)]
@@ -55,24 +58,44 @@ pub(super) enum SettingForm {
     TcpServices,
     /// The name of a ConfigMap of UDP services, which must be empty.
     UdpServices,
+    /// The keys of an nginx `map`, as regular expressions.
+    MapKeys,
+    /// A switch for the header `X-Original-URI`.
+    OriginalUri,
+    /// A switch for the chart value `haproxy.tracing`, which the keys `otlp-*` and `otel-*` describe.
+    Tracing,
+    /// A namespace, as the watched resource of Ingresses.
+    WatchedIngresses,
+    /// A log format of nginx, as the setting `access_log`.
+    NginxLog,
+    /// A log format of HAProxy, which may be quoted.
+    HaproxyLog,
+    /// HAProxy directives, as a template.
+    Directives,
 }
 
 const SEND_TIMEOUT_SECONDS: u32 = 60;
 const DEFAULT_HEADER_BYTES: u64 = 32 << 10;
 const MAX_HEADER_BYTES: u64 = 256 << 10;
-/// The ports on which the chart's HAProxy pods already listen.
-const POD_PORTS: [u16; 5] = [5555, 5557, 8080, 8404, 8443];
 
 // === impl SettingForm ===
 
 impl SettingForm {
-    /// Returns the value, `Null` if nothing needs to be set, or the reason why the text cannot be translated.
+    /// Returns the class of a setting of which an entry is skipped.
+    pub(super) fn class_of_skipped(self) -> SupportClass {
+        match self {
+            Self::NginxLog => SupportClass::Approximated,
+            _ => SupportClass::Unsupported,
+        }
+    }
+
+    /// Returns the value, or the reason why the text cannot be translated.
     pub(super) fn convert(
         self,
         text: &str,
         controller: &NginxInstallation,
         input: &MigrationInput,
-    ) -> Result<Value, String> {
+    ) -> Result<Converted, String> {
         let switch = || boolean(text).ok_or_else(|| expected("true or false"));
         let words = || text.split([' ', '\t', '\n', ',']).filter(|word| !word.is_empty());
         let config_map = || {
@@ -80,7 +103,7 @@ impl SettingForm {
                 .config_map(text)
                 .ok_or_else(|| format!("The ConfigMap {text} was not found."))
         };
-        Ok(match self {
+        let value = match self {
             Self::Text => plain(text)?.replace('\t', " ").replace('\r', "").into(),
             Self::Boolean => switch()?.into(),
             Self::Negated => (!switch()?).into(),
@@ -120,7 +143,7 @@ impl SettingForm {
             },
             Self::Proxies => Value::Null,
             Self::RealIp if controller.switch("use-proxy-protocol") == Some(true) => Value::Null,
-            Self::RealIp => Self::Proxies.convert(text, controller, input)?,
+            Self::RealIp => return Self::Proxies.convert(text, controller, input),
             Self::ClientTimeout => format!("{}s", seconds(text)?.max(SEND_TIMEOUT_SECONDS)).into(),
             Self::OldestProtocol => {
                 let oldest = words().min().ok_or_else(|| expected("TLS versions"))?;
@@ -144,76 +167,122 @@ impl SettingForm {
                     .collect();
                 (!lines.is_empty()).then_some(plain(&lines)?).into()
             }
-            Self::TcpServices => tcp_services(&config_map()?)?,
+            Self::TcpServices => {
+                let accepts_proxy = controller.switch("use-proxy-protocol") == Some(true);
+                return Ok(tcp_services::convert(&config_map()?, accepts_proxy));
+            }
             Self::UdpServices if config_map()?.is_empty() => Value::Null,
             Self::UdpServices => return Err("HAProxy does not forward UDP.".to_owned()),
+            Self::MapKeys => return Ok(map_keys(plain(text)?)),
+            Self::OriginalUri => switch()?.then_some("X-Original-URI: $request_uri").into(),
+            Self::Tracing if switch()? => tracing(controller)?,
+            Self::Tracing => Value::Null,
+            Self::WatchedIngresses => watched_ingresses(text)?,
+            Self::NginxLog => return Ok(log_format::convert(plain(text)?)),
+            Self::HaproxyLog => match syntax::texts(&syntax::words(plain(text)?))[..] {
+                [word] => word.into(),
+                _ => text.trim_matches('\'').replace("\\ ", " ").into(),
+            },
+            Self::Directives => directives(plain(text)?)?.into(),
+        };
+        Ok(Converted {
+            value,
+            skipped: Vec::new(),
         })
     }
 }
 
-/// Turns the setting `tcp_services` into the chart value `haproxy.tcpServices`.
-pub(super) fn chart_tcp_services(services: &Value) -> Value {
-    let mut chart = json!({});
-    for (name, service) in services.as_object().into_iter().flatten() {
-        let backend =
-            json!({ "namespace": service["namespace"], "name": service["service"], "port": service["service_port"] });
-        chart[name] = json!({ "port": service["port"], "backend": backend, "sendProxy": service["send_proxy"] });
-        let public = name.strip_prefix("tcp-").and_then(|port| port.parse::<u16>().ok());
-        if let Some(port) = public.filter(|port| service["port"] != *port) {
-            chart[name]["servicePort"] = port.into();
+/// nginx compares a key without case, unless it is a pattern after `~` or `~*`.
+fn map_keys(text: &str) -> Converted {
+    let mut patterns = Vec::new();
+    let mut skipped = Vec::new();
+    for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
+        let key = entry.trim_matches(['"', '\'']);
+        let pattern = if let Some(pattern) = key.strip_prefix("~*") {
+            format!("(?i:{pattern})")
+        } else if let Some(pattern) = key.strip_prefix('~') {
+            format!("(?:{pattern})")
+        } else {
+            format!("(?i:^{}$)", pattern::escape(key, " "))
+        };
+
+        if pattern::is_pcre(&pattern) && !pattern.contains('\n') {
+            patterns.push(pattern);
+        } else {
+            skipped.push(format!("The entry {entry} is skipped, because it is no valid pattern."));
         }
     }
-    chart
+    Converted {
+        value: (!patterns.is_empty()).then_some(patterns).into(),
+        skipped,
+    }
 }
 
-/// Parses entries of the form `PORT: NAMESPACE/SERVICE:PORT[:PROXY[:PROXY]]`.
-fn tcp_services(entries: &BTreeMap<String, String>) -> Result<Value, String> {
-    let mut services = Value::Null;
-    let mut taken: Vec<u16> = entries
-        .keys()
-        .filter_map(|port| port.parse().ok())
-        .chain(POD_PORTS)
-        .collect();
-    for (key, target) in entries {
-        let invalid = || format!("The entry {key} is not of the form PORT: NAMESPACE/SERVICE:PORT.");
-        let public: u16 = key
-            .parse()
-            .ok()
-            .filter(|port| ![0, 80, 443].contains(port))
-            .ok_or_else(invalid)?;
-        let parts: Vec<&str> = target.trim().split(':').collect();
-        let [service, service_port, options @ ..] = parts.as_slice() else {
-            return Err(invalid());
-        };
-        let (namespace, service) = split_name(service).ok_or_else(invalid)?;
-        if options.first() == Some(&"PROXY") {
-            return Err(format!(
-                "The entry {key} expects a PROXY header. Use proxy_protocol_sources, for all ports."
-            ));
+fn tracing(controller: &NginxInstallation) -> Result<Value, String> {
+    let host = controller
+        .get("otlp-collector-host")
+        .ok_or("otlp-collector-host is not set.")?;
+    // 4317 is the standard port for gRPC, and 4318 that for HTTP.
+    let port = controller
+        .get("otlp-collector-port")
+        .filter(|port| *port != "4317")
+        .unwrap_or("4318");
+    let percent = match controller.get("otel-sampler").unwrap_or("AlwaysOn") {
+        "AlwaysOn" => 100.0,
+        "AlwaysOff" => 0.0,
+        _ => {
+            let ratio = controller.get("otel-sampler-ratio").unwrap_or("0.01");
+            let ratio: f64 = ratio.parse().map_err(|_| "otel-sampler-ratio is not a number.")?;
+            (ratio.clamp(0.0, 1.0) * 1e6).round() / 1e4
         }
-        if options.iter().any(|option| !["", "PROXY"].contains(option)) {
-            return Err(format!(
-                "The entry {key} has an option for TLS, checks or PROXY version 2. Use a Gateway."
-            ));
-        }
-        // HAProxy runs unprivileged, so the Service maps a low port to a high one.
-        let port = if public < 1024 || POD_PORTS.contains(&public) {
-            (10000 + public..=u16::MAX)
-                .find(|port| !taken.contains(port))
-                .ok_or_else(invalid)?
-        } else {
-            public
-        };
-        taken.push(port);
-        let service_port = service_port
-            .parse::<u16>()
-            .map_or_else(|_| json!(service_port), Value::from);
-        services[format!("tcp-{public}")] = json!({
-            "port": port, "namespace": namespace, "service": service, "service_port": service_port,
-            "send_proxy": options.get(1) == Some(&"PROXY"),
-        });
+    };
+
+    let mut tracing =
+        json!({ "otlpEndpoint": format!("http://{}:{}", plain(host)?, plain(port)?), "samplePercent": percent });
+    let keys = ["opentelemetry-trust-incoming-span", "otel-sampler-parent-based"];
+    if keys.iter().all(|key| controller.switch(key) != Some(false)) {
+        tracing["trustedSources"] = json!(["0.0.0.0/0", "::/0"]);
     }
-    Ok(services)
+    Ok(tracing)
+}
+
+fn watched_ingresses(namespace: &str) -> Result<Value, String> {
+    if !namespace.chars().all(is_name_character) {
+        return Err(expected("the name of a namespace"));
+    }
+
+    let library = BundledLibrary::find("ingress").expect("the library is bundled");
+    let mut watched = library.object().value()["spec"]["watchedResources"]["ingresses"].take();
+    watched["namespaces"] = json!([namespace]);
+    Ok(watched)
+}
+
+/// Rejects directives that depend on the rest of the controller's configuration, where they could silently stop matching.
+fn directives(text: &str) -> Result<String, String> {
+    let code: Vec<_> = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .collect();
+    let code = code.join("\n");
+    for variable in regex!(r"(?:^|[^-])var\(([\w.]+)").captures_iter(&code) {
+        let name = &variable[1];
+        if !code.contains(&format!("set-var({name}")) && !code.contains(&format!("set-var-fmt({name}")) {
+            return Err(format!(
+                "It reads the controller's variable {name}. Rewrite it in config.templateSnippets."
+            ));
+        }
+    }
+    if regex!(r"[\s(]/(?:etc|var|usr|run)/\w+[/.]|\b(?:use_backend|default_backend|lua-load)\b|endraw").is_match(&code)
+    {
+        return Err("It needs the controller's files or backends. Rewrite it in config.templateSnippets.".to_owned());
+    }
+
+    let text = text.replace('\r', "");
+    Ok(if regex!(r"\{[{%#]").is_match(&text) {
+        format!("{{% raw %}}\n{}\n{{% endraw %}}\n", text.replace("endraw", ""))
+    } else {
+        text + "\n"
+    })
 }
 
 fn hsts(controller: &NginxInstallation) -> Result<String, String> {

@@ -58,11 +58,23 @@
   note: Give such paths an Ingress of their own, without redirects.
 - {keys: [drain-support], same: ["false"], class: unsupported, note: Sessions do not stay on a pod that is not ready.}
 - {keys: [cross-namespace-*], class: no-effect, note: Other namespaces may use the objects in shared_secrets and shared_services.}
+- keys: [global-config-snippet, config-global]
+  form: directives
+  snippet: {name: global/60-migrated}
+  class: approximated
+  note: &copied The directives are copied, and run beside haptic's own. `haptic preflight` checks them with HAProxy.
+- {keys: [config-defaults], form: directives, snippet: {name: defaults/60-migrated}, class: approximated, note: *copied}
+- {keys: [config-sections], form: directives, snippet: {name: sections/60-migrated}, class: approximated, note: *copied}
+- {keys: [config-frontend-early], form: directives, snippet: {name: frontend/39-migrated}, class: approximated, note: *copied}
+- {keys: [frontend-config-snippet, config-frontend], form: directives, snippet: {name: frontend/40-migrated}, class: approximated, note: *copied}
+- {keys: [config-frontend-late], form: directives, snippet: {name: frontend/41-migrated}, class: approximated, note: *copied}
+- {keys: [backend-config-snippet, config-backend], form: directives, snippet: {name: route-backend/60-migrated}, class: approximated, note: *copied}
 - keys: [config-*, "*-config-snippet", cr-*]
   class: unsupported
-  note: Move it into config.templateSnippets.
+  note: Rewrite it in config.templateSnippets.
 
 # Logs and internals
+- {keys: [log-format, http-log-format], settings: [access_log.log_format], form: haproxy-log, same: [default], affects: no-ingress}
 - keys: [syslog-*, log-format*, "*-log-format", logasap, dontlognull, request-capture*]
   class: approximated
   note: The access log is JSON on the pod's standard output. The setting access_log selects its fields or another format.
@@ -85,11 +97,22 @@
   class: approximated
   note: Ingresses without a class are served if the IngressClass is the default one.
 - keys: [--default-backend-service]
-  class: approximated
-  note: For requests that match no Ingress, create an Ingress that has only a defaultBackend.
-- {keys: [--configmap-tcp-services, --tcp-services-configmap], settings: [tcp_services], form: tcp-services}
+  settings: [default_backend_service]
+  snippet:
+    name: units/50-default-backend-service
+    template: |
+      {% from "route-declarations" import declare_route, declare_backend %}
+      {% set owner, name = default_backend_service | split("/") %}
+      {% set service = resources.services.get_single(owner, name) %}
+      {% set port = service.spec.ports[0].port if service else 80 %}
+      {% set backend = [owner, "unknown-hosts", name, port] | join("_") %}
+      {{ declare_backend(backend, {"namespace": owner, "name": name, "port": port}) }}
+      {{ declare_route({"name": owner ~ "/unknown-hosts", "hosts": [""], "match": {"type": "default"}, "yields": true,
+          "targets": [{"backend": backend}]}) }}
+- {keys: [--configmap-tcp-services, --tcp-services-configmap], settings: [tcp_services], form: tcp-services, affects: no-ingress}
 - {keys: [--configmap-errorfiles], class: unsupported, note: Copy the pages into the setting error_pages.}
-- keys: [--namespace-whitelist, --namespace-blacklist, --watch-namespace]
+- {keys: [--watch-namespace], chart: config.watchedResources.ingresses, form: watched-ingresses}
+- keys: [--namespace-whitelist, --namespace-blacklist]
   class: unsupported
   note: haptic would serve all namespaces. List the namespaces in config.watchedResources.
 - keys: [--disable-service-external-name, --disable-external-name, --disable-config-keywords, --disable-config-snippets,

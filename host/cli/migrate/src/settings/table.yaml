@@ -4,6 +4,10 @@
 #   settings    The paths in extraContext that get the value.
 #   annotation  The entry of default_annotations that gets it. A name without a prefix is one of ingress-nginx, and `same` is
 #               the key's own name without `global-`. If the library's table gives it a worse class, that one applies.
+#   separator   The character between the entries of that annotation. An invalid entry is then skipped alone.
+#   chart       The path in the chart values that gets it.
+#   snippet     The `name` of an entry of config.templateSnippets, and its `template` unless that is the value.
+#   affects     The Ingresses that are unsupported if the key is; see `AffectedObjects`. The default is all.
 #   form        The conversion of the text; see form.rs.
 #   class       As in the libraries' tables. Every class but `supported` needs a `note`.
 #   same        The texts with which haptic already behaves like ingress-nginx.
@@ -14,18 +18,21 @@
     proxy-cookie-path, proxy-cookie-domain, proxy-redirect-from, proxy-redirect-to, proxy-next-upstream,
     proxy-next-upstream-tries, proxy-next-upstream-timeout, proxy-buffering, proxy-request-buffering, proxy-buffers-number,
     proxy-busy-buffers-size, proxy-max-temp-file-size, client-body-buffer-size, proxy-http-version, preserve-trailing-slash,
-    disable-proxy-intercept-errors, enable-modsecurity, modsecurity-snippet, enable-opentelemetry,
+    disable-proxy-intercept-errors,
     relative-redirects, proxy-read-timeout, proxy-send-timeout,
     global-auth-url, global-auth-method, global-auth-signin, global-auth-signin-redirect-param, global-auth-response-headers,
     global-auth-request-redirect, global-auth-snippet, global-auth-cache-key, global-auth-cache-duration,
     global-auth-always-set-cookie]
   annotation: same
-- {keys: [allowlist-source-range, upstream-hash-by], class: no-effect, note: ingress-nginx ignores this key in its ConfigMap.}
-- {keys: [enable-owasp-modsecurity-crs], annotation: enable-owasp-core-rules}
+- {keys: [allowlist-source-range, app-root, upstream-hash-by*], class: no-effect, note: ingress-nginx ignores this key in its ConfigMap.}
+- keys: [enable-modsecurity, enable-owasp-modsecurity-crs, modsecurity-snippet]
+  same: ["false"]
+  class: approximated
+  note: haptic has no ModSecurity. With --firewall-agent, the agent's application `default` replaces it. Copy the rules there.
 - {keys: [hsts, hsts-max-age, hsts-include-subdomains, hsts-preload], annotation: haptic.rs/hsts, form: hsts}
-- {keys: [add-headers], annotation: haptic.rs/response-headers, form: headers}
-- {keys: [proxy-set-headers], annotation: haptic.rs/request-headers, form: headers}
-- {keys: [hide-headers], annotation: haptic.rs/remove-response-headers}
+- {keys: [add-headers], annotation: haptic.rs/response-headers, form: headers, separator: "\n"}
+- {keys: [proxy-set-headers], annotation: haptic.rs/request-headers, form: headers, separator: "\n"}
+- {keys: [hide-headers], annotation: haptic.rs/remove-response-headers, separator: ","}
 - {keys: [http-redirect-code], annotation: haptic.rs/https-redirect-code, same: ["308"]}
 - {keys: [location-snippet], annotation: configuration-snippet}
 - {keys: [server-snippet], annotation: server-snippet}
@@ -40,10 +47,19 @@
   class: approximated
   note: Connection limits use the status of limit-req-status-code.
 - keys: [--default-backend-service]
-  annotation: default-backend
-  class: approximated
-  note: It serves error pages and the Services without ready endpoints. For requests that match no Ingress, create an Ingress
-    that has only a defaultBackend.
+  annotation: haptic.rs/error-service
+  settings: [default_backend_service]
+  snippet:
+    name: units/50-default-backend-service
+    template: |
+      {% from "route-declarations" import declare_route, declare_backend %}
+      {% set owner, name = default_backend_service | split("/") %}
+      {% set service = resources.services.get_single(owner, name) %}
+      {% set port = service.spec.ports[0].port if service else 80 %}
+      {% set backend = [owner, "unknown-hosts", name, port] | join("_") %}
+      {{ declare_backend(backend, {"namespace": owner, "name": name, "port": port}) }}
+      {{ declare_route({"name": owner ~ "/unknown-hosts", "hosts": [""], "match": {"type": "default"}, "yields": true,
+          "targets": [{"backend": backend}]}, default_auth=false) }}
 
 # Clients and proxies
 - {keys: [use-forwarded-headers], settings: [trusted_proxies], form: proxies, same: ["false"]}
@@ -56,10 +72,11 @@
   class: approximated
   note: X-Forwarded-For holds only the client's address.
 - {keys: [generate-request-id], same: ["true"], class: approximated, note: Every request gets an X-Request-ID.}
-- keys: [proxy-add-original-uri-header]
-  same: ["false"]
+- {keys: [proxy-add-original-uri-header], annotation: haptic.rs/request-headers, form: original-uri, separator: "\n"}
+- keys: [forwarded-host-header, forwarded-for-proxy-protocol-header]
+  same: [X-Forwarded-Host, X-Forwarded-For-Proxy-Protocol]
   class: unsupported
-  note: "Add `X-Original-URI: $request_uri` to haptic.rs/request-headers in default_annotations."
+  note: Set the header in a snippet of the hook `frontend`.
 - {keys: [enable-underscores-in-headers], settings: [nginx_defaults.underscores_in_headers], form: boolean, same: ["false"]}
 - {keys: [allow-backend-server-header], settings: [nginx_defaults.backend_server_header], form: boolean, same: ["false"]}
 - {keys: [use-port-in-redirects], same: ["false"], class: approximated, note: Redirects use the setting public_https_port.}
@@ -118,7 +135,17 @@
   class: approximated
   note: Handshakes for unknown names succeed while default_certificate is set.
 - {keys: [use-http2], settings: [alpn], form: alpn}
-- {keys: [enable-ocsp], same: ["false"], class: unsupported, note: HAProxy staples no OCSP responses.}
+- keys: [enable-ocsp]
+  same: ["false"]
+  form: boolean
+  snippet: {name: global/60-ocsp, template: "ocsp-update.mode on\n"}
+  class: approximated
+  note: HAProxy requests the URL in each certificate. A certificate that has one needs its issuer in tls.crt.
+- keys: [--enable-ssl-chain-completion]
+  same: ["false"]
+  affects: tls
+  class: unsupported
+  note: haptic sends only the certificates in tls.crt. Add the intermediate ones, and remove the flag.
 - {keys: [ssl-early-data], same: ["false"], class: no-effect, note: Early data is not accepted.}
 - keys: [ssl-ecdh-curve, ssl-session-cache, ssl-session-tickets, ssl-session-timeout]
   same: [auto]
@@ -155,15 +182,34 @@
   same: ["false"]
   class: approximated
   note: TCP connections are not logged either.
-- keys: [log-format-*, access-log-params, skip-access-log-urls, enable-access-log-for-default-backend, disable-stream-access-log]
+- keys: [log-format-upstream]
+  settings: [access_log]
+  form: nginx-log
+  affects: no-ingress
   class: approximated
-  note: The access log is JSON. The setting access_log selects its fields or another format.
+  note: Sizes include the headers, and $upstream_response_time ends with the response's headers.
+- keys: [log-format-escape-*]
+  class: no-effect
+  note: Client text is always escaped as in JSON.
+- keys: [log-format-stream, access-log-params, skip-access-log-urls, enable-access-log-for-default-backend, enable-auth-access-log,
+    disable-stream-access-log]
+  class: approximated
+  note: The setting access_log applies to all requests and connections.
 - keys: [access-log-path, http-access-log-path, stream-access-log-path, error-log-*, enable-syslog, syslog-*]
   same: ["false"]
   class: approximated
   note: All logs go to the pod's standard output.
+- keys: [enable-opentelemetry]
+  chart: haproxy.tracing
+  form: tracing
+  same: ["false"]
+  affects: no-ingress
+  class: approximated
+  note: haptic exports OTLP over HTTP, so port 4317 becomes 4318. The spans have other attributes.
+- keys: [otlp-collector-*, otel-sampler*, opentelemetry-trust-incoming-span]
 - keys: [enable-opentracing]
   same: ["false"]
+  affects: no-ingress
   class: unsupported
   note: haptic exports spans over OTLP. Set the chart's `haproxy.tracing`.
 - keys: [opentelemetry-*, otlp-*, otel-*, opentracing-*, zipkin-*, jaeger-*, datadog-*]
@@ -171,17 +217,32 @@
   note: It only configures tracing. Set the chart's `haproxy.tracing` instead.
 
 # Access control and custom code
-- keys: [block-user-agents, block-referers]
-  class: unsupported
-  note: These clients are not blocked. Add an `http-request deny` rule to the hook `frontend`.
+- keys: [block-user-agents]
+  settings: [blocked_user_agents]
+  form: map-keys
+  snippet:
+    name: frontend/40-block-user-agents
+    template: |
+      {% set patterns = file("block-user-agents.list", blocked_user_agents | join("\n")) %}
+      http-request deny if { req.fhdr(user-agent) -m reg -f {{ patterns }} }
+      http-request deny if !{ req.fhdr(user-agent) -m found } { str() -m reg -f {{ patterns }} }
+- keys: [block-referers]
+  settings: [blocked_referers]
+  form: map-keys
+  snippet:
+    name: frontend/40-block-referers
+    template: |
+      {% set patterns = file("block-referers.list", blocked_referers | join("\n")) %}
+      http-request deny if { req.fhdr(referer) -m reg -f {{ patterns }} }
+      http-request deny if !{ req.fhdr(referer) -m found } { str() -m reg -f {{ patterns }} }
 - keys: [no-auth-locations, no-tls-redirect-locations]
   same: [/.well-known/acme-challenge]
+  affects: listed-paths
   class: unsupported
   note: Give such paths an Ingress of their own, with enable-global-auth or ssl-redirect set to false.
-- keys: [main-snippet, http-snippet, stream-snippet, plugins]
-  class: unsupported
-  note: Rewrite it for HAProxy in config.templateSnippets.
-- {keys: [use-geoip, use-geoip2], same: ["false"], class: unsupported, note: There are no GeoIP variables.}
+- {keys: [main-snippet, http-snippet, plugins], class: unsupported, note: Rewrite it for HAProxy in config.templateSnippets.}
+- {keys: [stream-snippet], affects: no-ingress, class: unsupported, note: Use haproxy.tcpServices or a Gateway.}
+- {keys: [use-geoip, use-geoip2], same: ["false"], class: no-effect, note: There are no GeoIP variables. Each use of one is reported.}
 - {keys: [limit-conn-zone-variable], same: [$binary_remote_addr], class: unsupported, note: Limits count by client address.}
 - {keys: [global-rate-limit-*], class: unsupported, note: Each HAProxy pod counts its own requests.}
 - {keys: [retry-non-idempotent], same: ["false"], class: approximated, note: Only idempotent requests are repeated.}
@@ -194,6 +255,7 @@
   class: approximated
   note: Other namespaces may use only the Secrets in shared_secrets.
 - keys: [annotation-value-word-blocklist]
+  affects: listed-words
   class: unsupported
   note: haptic would serve the Ingresses whose annotations have these words. Deny them with an admission policy.
 - keys: [annotations-risk-level, strict-validate-path-type, global-allowed-response-headers,
@@ -214,8 +276,8 @@
   settings: [annotation_vocabularies.ingress-nginx.prefixes]
   form: prefix
   same: [nginx.ingress.kubernetes.io]
-- {keys: [--tcp-services-configmap], settings: [tcp_services], form: tcp-services}
-- {keys: [--udp-services-configmap], form: udp-services}
+- {keys: [--tcp-services-configmap], settings: [tcp_services], form: tcp-services, affects: no-ingress}
+- {keys: [--udp-services-configmap], form: udp-services, affects: no-ingress}
 - keys: [--configmap, --controller-class, --ingress-class]
 - keys: [--watch-ingress-without-class]
   same: ["false"]
@@ -225,13 +287,16 @@
   same: ["false"]
   class: approximated
   note: haptic serves the IngressClasses that have the controller name in ingressClass.controller.
-- keys: [--watch-namespace, --watch-namespace-selector]
+- {keys: [--watch-namespace], chart: config.watchedResources.ingresses, form: watched-ingresses}
+- keys: [--watch-namespace-selector]
   class: unsupported
   note: haptic would serve all namespaces. List the namespaces in config.watchedResources.
-- keys: [--disable-svc-external-name, --disable-catch-all]
+- keys: [--disable-svc-external-name]
   same: ["false"]
+  affects: external-names
   class: unsupported
-  note: haptic would serve these Ingresses. Deny them with an admission policy.
+  note: &denied haptic would serve these Ingresses. Deny them with an admission policy.
+- {keys: [--disable-catch-all], same: ["false"], affects: default-backends, class: unsupported, note: *denied}
 - {keys: [--enable-topology-aware-routing], same: ["false"], class: approximated, note: The endpoints of all zones get requests.}
 - keys: [--http-port, --https-port]
   same: ["80", "443"]

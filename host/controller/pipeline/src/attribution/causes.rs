@@ -9,7 +9,7 @@ use haptic_model::{CONFIG_PATH, Finding, Rendered, Severity, syntax};
 use haptic_render::Renderer;
 use regex::Regex;
 
-use super::{LineSource, message_finding, read_line, without_line_numbers, without_rendered_location};
+use super::{LineSource, message_finding, without_line_numbers, without_rendered_location};
 use crate::config_check::ConfigCheckMessage;
 
 static MISPLACED: LazyLock<Regex> =
@@ -42,20 +42,9 @@ pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, render
             .0
         }
     };
-    let relevant = messages
-        .iter()
-        .filter(|message| !is_about_response_order(message, rendered, renderer));
-    let mut findings = relevant.map(convert).collect();
+    let mut findings = messages.iter().map(convert).collect();
     remove_repeats(&mut findings);
     findings
-}
-
-/// Returns whether HAProxy warns that a bundled `tcp-response` rule runs before the `http-response` rules above it. That
-/// is the intended order.
-fn is_about_response_order(message: &ConfigCheckMessage, rendered: &Rendered, renderer: &Renderer) -> bool {
-    MISPLACED.is_match(&message.text)
-        && read_line(&message.file, message.line, rendered).is_some_and(|line| syntax::keyword(&line) == "tcp-response")
-        && !LineSource::locate(CONFIG_PATH, message.line, rendered, renderer).is_users()
 }
 
 /// Keeps one of the findings that a template line causes in several sections.

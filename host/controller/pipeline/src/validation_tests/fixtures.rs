@@ -35,3 +35,16 @@ fn identity(object: &Value) -> [Option<&str>; 4] {
     ["/apiVersion", "/kind", "/metadata/namespace", "/metadata/name"]
         .map(|pointer| object.pointer(pointer).and_then(Value::as_str))
 }
+
+/// Replaces each certificate that comes from objects without fixtures. A library's tests cannot have those objects.
+pub(super) fn replace_certificates(candidate: &mut haptic_config::Candidate) {
+    for template in candidate.templates.certificates.values_mut() {
+        let reads = |resource: &String| template.source.contains(&format!("resources.{resource}."));
+        if candidate.watched.keys().any(reads)
+            && !candidate.own_fixtures.iter().any(reads)
+            && let Ok(pem) = haptic_haproxy::config_check::throwaway_certificate()
+        {
+            template.source = pem.into();
+        }
+    }
+}

@@ -248,7 +248,7 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
         text(&rendered, "ssl/https.crtlist"),
         "ssl/shop_one.pem *.c.example b.example\n"
     );
-    let bind = "bind :8443 alpn h2,http/1.1 crt ssl/default.pem crt-list ssl/https.crtlist ssl\n";
+    let bind = "bind :8443 crt ssl/default.pem alpn h2,http/1.1 crt-list ssl/https.crtlist ssl\n";
     assert!(text(&rendered, "haproxy.cfg").contains(bind));
     assert!(findings(&rendered)[0].contains("Secret shop/gone does not exist"));
 }

@@ -99,6 +99,18 @@ fn computed_bind_line_is_an_error_with_its_line() {
 }
 
 #[test]
+fn bind_takes_several_certificates_in_their_order() {
+    let fixture = Fixture::new(
+        "frontend x\n  {{ bind('x', 443, ssl=true, crt=['b.pem', 'a.pem']) }}\n",
+        &[],
+    );
+    assert!(text(&fixture.render("{}"), "haproxy.cfg").contains("bind :443 crt b.pem crt a.pem ssl"));
+
+    let fixture = Fixture::new("frontend x\n  {{ bind('x', 443, crt=[1]) }}\n", &[]);
+    assert!(fixture.failure("{}")[0].contains("list of paths"));
+}
+
+#[test]
 fn transparent_bind_is_not_in_the_plan() {
     let fixture = Fixture::new(
         "frontend x\n  {{ bind('x', 80) }}\n  {{ bind('x', 81, address='192.0.2.1', transparent=true) }}\n",

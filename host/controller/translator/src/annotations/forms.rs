@@ -25,7 +25,7 @@ const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response respon
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
     https args query_string is_args uri request_uri escaped_request_uri document_uri request_method remote_addr \
     binary_remote_addr remote_user proxy_add_x_forwarded_for req_id request_id content_type content_length namespace \
-    ingress_name service_name service_port ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn \
+    ingress_name msec service_name service_port ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn \
     ssl_client_s_dn_cn ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
 
 /// Returns the option's value, or null if the annotation is invalid.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::translation::{Detail, FIX_ANNOTATION, Finding, Reason, pair, to_text};
 use route_model::{Replacement, pattern, regex};
 
-use super::{Origin, forms, list_source::ListSource, nginx_snippets, reader::TableReader};
+use super::{Origin, forms, list_source::ListSource, modsecurity, nginx_snippets, reader::TableReader};
 use crate::{
     ingress::Path,
     options::{BackendProtocol, Fields as _, HttpsRedirect, Options, Rate, fields, is_on, positive},
@@ -64,6 +64,9 @@ fields!(Parameters("nginx-") {
     cookie_expires: u64,
     keep_errors: bool,
     header_size: u64,
+    modsecurity: bool,
+    core_rules: bool,
+    modsecurity_snippet: String,
 });
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
@@ -72,6 +75,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let nginx = reader.parameters::<Parameters>()?;
     let effective: Parameters = reader.with_defaults()?;
     check(reader, &given, &nginx);
+    modsecurity::check(reader, &nginx);
     let mut derived = nginx_snippets::read(reader, &given, &nginx);
     // ingress-nginx skips a rewrite to the path itself, but it has appended a slash to a prefix by then.
     let splits_prefixes = !is_on(given.use_regex);

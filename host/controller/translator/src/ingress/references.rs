@@ -45,6 +45,7 @@ pub(crate) struct ResolvedReferences {
     pub(crate) auth: Option<Destination>,
     pub(crate) mirror: Option<Destination>,
     pub(crate) fallback: Option<String>,
+    pub(crate) errors: Option<String>,
     /// The backend's directives, if the operator allows them.
     pub(crate) directives: Option<String>,
     /// The object's own checks, in their order.
@@ -100,6 +101,10 @@ impl References<'_> {
             let is_operators = DEFAULT_OPTIONS.find_field(translation, (), "auth-url") == options.auth_url;
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
+        if let Some(service) = &options.error_service {
+            let protocol = Trust::Default.service_protocol("http", None);
+            resolved.errors = self.share_service(translation, ReferringOption("error-service", service), protocol)?;
+        }
         if let Some(service) = &options.fallback_service {
             let protocol = Trust::Default.service_protocol("http", None);
             resolved.fallback =
@@ -108,13 +113,14 @@ impl References<'_> {
                 let dependency = Dependency::new(Purpose::Fallback, split_port(service).0);
                 resolved.services.fallback = Some(dependency.named_by("fallback-service"));
             }
-        } else if options
-            .error_statuses
-            .as_ref()
-            .is_some_and(|statuses| !statuses.is_empty())
+        } else if options.error_service.is_none()
+            && options
+                .error_statuses
+                .as_ref()
+                .is_some_and(|statuses| !statuses.is_empty())
         {
             let message = "the backend's errors are not replaced, because no Service has the error pages";
-            let hint = "set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting \
+            let hint = "set haptic.rs/error-service or a default backend, on the Ingress or in the setting \
                 default_annotations";
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
         }
@@ -271,7 +277,7 @@ impl References<'_> {
     }
 
     /// Returns whether anybody can log in.
-    fn declare_users(self, translation: &mut Translation, secret: &str, format: UserFormat) -> Result<bool> {
+    pub(crate) fn declare_users(self, translation: &mut Translation, secret: &str, format: UserFormat) -> Result<bool> {
         let data = self.read_secret(translation, ReferringOption("basic-auth-secret", secret), format)?;
         let namespace = secret
             .split_once('/')

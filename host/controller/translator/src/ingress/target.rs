@@ -216,7 +216,7 @@ impl TargetInput<'_> {
                 .map(u64::to_string)
                 .collect(),
         )?;
-        let backend = self.references.fallback.clone()?;
+        let backend = self.references.fallback.clone().or(self.references.errors.clone())?;
         let service = self.service?;
         let destination = Destination {
             backend,

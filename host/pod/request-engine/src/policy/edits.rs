@@ -1,6 +1,10 @@
 //! A policy's edits of the request, and the plan for the response.
 
-use std::{mem::take, rc::Rc};
+use std::{
+    mem::take,
+    rc::Rc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use route_model::{Block, Filters};
 
@@ -89,6 +93,11 @@ impl PolicyEvaluation<'_> {
         }
         let blocks = self.rules.blocks.clone();
         let mut edits = Vec::new();
+        let mut lines = blocks.iter().flat_map(|block| &block.response);
+        if let Some([.., cache_control]) = lines.rfind(|[kind, ..]| kind == "expires") {
+            edits.extend(expiry_edits(cache_control, self.environment.now()));
+        }
+
         for kinds in [&["hide"][..], &["add", "always"], &["set"]] {
             let is_of_kind = |[kind, ..]: &&[String; 3]| kinds.contains(&kind.as_str());
             let innermost = blocks
@@ -237,4 +246,25 @@ impl PolicyEvaluation<'_> {
             checks: self.response_checks(),
         }
     }
+}
+
+/// Returns the edits of nginx's `expires`, which is off if `cache_control` is empty.
+fn expiry_edits(cache_control: &str, now: Duration) -> Vec<ResponseEdit> {
+    if cache_control.is_empty() {
+        return Vec::new();
+    }
+
+    let max_age = cache_control.strip_prefix("max-age=");
+    let end = match max_age.and_then(|seconds| seconds.parse::<u32>().ok()) {
+        Some(seconds) => now + Duration::from_secs(seconds.into()),
+        None => Duration::from_secs(1),
+    };
+    let date = httpdate::fmt_http_date(UNIX_EPOCH + end);
+
+    let mut edits = Vec::new();
+    for (name, value) in [("expires", date.as_str()), ("cache-control", cache_control)] {
+        edits.push(ResponseEdit::RemoveOnSuccess(name.into()));
+        edits.push(ResponseEdit::AddOnSuccess(name.into(), value.into()));
+    }
+    edits
 }

@@ -92,6 +92,10 @@ impl PolicyEvaluation<'_> {
             "scheme" | "pass_access_scheme" => self.scheme(),
             "https" => if self.is_https { "on" } else { "" }.as_bytes(),
             "request_id" | "req_id" => request.id,
+            "msec" => {
+                let now = self.environment.now();
+                return Ok(format!("{}.{:03}", now.as_secs(), now.subsec_millis()).into());
+            }
             "request_method" => request.method,
             "request_uri" => target,
             "escaped_request_uri" => return Ok(escape_except(target, b"._~!*'()-")),

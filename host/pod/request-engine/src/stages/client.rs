@@ -11,7 +11,7 @@ const MAX_REQUEST_ID_BYTES: usize = 128;
 /// The bytes that a header's name may have.
 const NAME_BYTES: [bool; 256] = alphanumeric_or(b"!#$%&'*+-.^_`|~");
 /// The bytes of a request ID that a log can have as they are.
-const REQUEST_ID_BYTES: [bool; 256] = alphanumeric_or(b"._:+/=@-");
+const REQUEST_ID_BYTES: [bool; 256] = alphanumeric_or(b"!#$%&'()*+,-./:;<=>?@[]^_`{|}~");
 
 impl StageRun<'_, '_> {
     /// Repeats the checks that HAProxy skips in order to admit bytes above 127 in a URL.

@@ -155,6 +155,12 @@ fn a_request_id_is_kept_only_if_a_log_can_have_it() {
     let long = format!("x-request-id: {}", "a".repeat(129));
     for (lines, id) in [
         ("x-request-id: a-1.B", "a-1.B"),
+        (
+            "x-request-id: Root=1-67891233-abcdef;Sampled=1",
+            "Root=1-67891233-abcdef;Sampled=1",
+        ),
+        ("x-request-id: |4bf92f35.{a},b", "|4bf92f35.{a},b"),
+        ("x-request-id: a\\b", ID),
         ("x-request-id: a b", ID),
         ("x-request-id: ", ID),
         ("x-request-id: a\nx-request-id: a", ID),

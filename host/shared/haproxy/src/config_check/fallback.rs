@@ -12,7 +12,7 @@ pub(super) const VARIABLE: &str = "HAPTIC_FALLBACK_TLS";
 pub(super) const FILE_NAME: &str = "@fallback.pem";
 
 /// Returns a self-signed ECDSA P-256 certificate and its key in PEM format, generated once per process.
-pub(super) fn certificate() -> Result<&'static str, rcgen::Error> {
+pub fn certificate() -> Result<&'static str, rcgen::Error> {
     static PEM: OnceLock<String> = OnceLock::new();
     if let Some(pem) = PEM.get() {
         return Ok(pem);

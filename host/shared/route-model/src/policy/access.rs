@@ -48,6 +48,7 @@ pub struct BasicAuth {
     /// `NAMESPACE/NAME:FORMAT` of the Secret, which is the prefix of its users' keys in `credentials.map`.
     pub secret: String,
     /// The realm of the challenge.
+    #[serde(default)]
     pub realm: String,
     /// Whether the backend gets the header `Authorization`.
     #[serde(default, skip_serializing_if = "is_default")]

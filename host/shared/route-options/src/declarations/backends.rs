@@ -285,7 +285,7 @@ macro_rules! backends {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [FallbackService],
                 key: Some(NativeKey::form(
                     Form::Statuses,
-                    "Replaces backend responses that have these statuses with a page from `fallback-service`.",
+                    "Replaces backend responses that have these statuses with a page from `fallback-service` or `error-service`.",
                 )),
             }
             FallbackService(fallback_service: String) = "fallback-service" {
@@ -293,6 +293,15 @@ macro_rules! backends {
                 key: Some(NativeKey::form(
                     Form::Service,
                     "Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`.",
+                )),
+            }
+            ErrorService(error_service: String) = "error-service" {
+                access: None, scope: Ingress("`fallbackService`, which also gets the requests during an outage"),
+                effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Service,
+                    "Serves the pages of `error-statuses` if there is no `fallback-service`. With the library \
+                     `ingress-nginx`, it also serves a host's unmatched paths.",
                 )),
             }
             MirrorUrl(mirror_url: String) = "mirror-url" {

@@ -309,7 +309,7 @@ fn global_keys_have_no_further_effect() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
-fn a_note_names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
+fn names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
     let annotated = |name: &str, class: &str| {
         let mut object = tenant(name, 0, &format!("{name}.example/"), &[]);
         object["spec"]["ingressClassName"] = Value::Null;
@@ -322,10 +322,8 @@ fn a_note_names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
     });
     let controller = workload("edge", &["--ingress-class=legacy"]);
     let objects = [annotated("old", "legacy"), annotated("new", "nginx"), class, controller];
-    let notes = report(&objects, &["--class", "nginx"], 0)?["notes"].to_string();
-    assert!(
-        notes.contains("ingress-nginx ignores (1 here)") && notes.contains("legacy (1 here)"),
-        "{notes}"
-    );
+    let report = report(&objects, &["--class", "nginx"], 1)?;
+    assert_eq!(ids(&report, "new"), "newly-served");
+    assert!(report["notes"].to_string().contains("legacy (1 here)"), "{report:#}");
     Ok(())
 }

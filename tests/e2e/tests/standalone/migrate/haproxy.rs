@@ -25,13 +25,13 @@ fn controller(image: &str) -> Value {
     object
 }
 
-fn ingress_with_class(class: &str, name: &str, annotations: Annotations<'_>) -> Value {
+pub(super) fn ingress_with_class(class: &str, name: &str, annotations: Annotations<'_>) -> Value {
     let mut object = on_own_host(name, annotations);
     object["spec"]["ingressClassName"] = class.into();
     object
 }
 
-fn haproxytech(data: Value) -> Vec<Value> {
+pub(super) fn haproxytech(data: Value) -> Vec<Value> {
     let image = "registry.example:5000/haproxytech/kubernetes-ingress:3.2.11";
     vec![
         class("haproxy", HAPROXYTECH, None),
@@ -89,7 +89,10 @@ async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
 fn reports_global_protection_that_the_values_lack() -> Result<()> {
     for (key, text) in [
         ("client-ca", "edge/ca"),
-        ("frontend-config-snippet", "http-request deny if { path_beg /admin }"),
+        (
+            "frontend-config-snippet",
+            "http-request deny if { var(txn.path) -m beg /admin }",
+        ),
         ("cr-frontend-https", "edge/rules"),
         ("auth-secret", "users"),
     ] {
@@ -273,7 +276,7 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
     let data = json!({
         "timeout-client": "10s", "timeout-server": "90000", "maxconn": "5000", "proxy-protocol": "10.0.0.0/8, 192.0.2.1",
         "ssl-redirect-code": "301", "response-set-header": "X-Edge a", "scale-server-slots": "10", "syslog-server": "stdout",
-        "global-config-snippet": "tune.bufsize 32768", "tpyo": "1",
+        "global-config-snippet": "ca-base /etc/ssl/certs", "tpyo": "1",
     });
     let own = ingress_with_class("haproxy", "own", &[("haproxy.org/response-set-header", "X-Own b")]);
     let report = report(

@@ -10,7 +10,7 @@ use super::{DEFAULTS, PAGE, bundled, example, manifest};
 use crate::first_use::Directory;
 
 /// Returns the exit code, and each finding as JSON.
-fn validate(haproxy: &HaproxyBuild, spec: &Value) -> Result<(i32, Vec<String>)> {
+pub(super) fn validate(haproxy: &HaproxyBuild, spec: &Value) -> Result<(i32, Vec<String>)> {
     let directory = Directory::new()?;
     fs::write(directory.0.path().join("config.yaml"), manifest(spec))?;
     let output = directory.run(&format!(

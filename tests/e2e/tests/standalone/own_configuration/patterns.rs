@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, process::Stdio, time::Duration};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Echo, HaproxyBuild, Haptic, Shop, eventually, get, ingress, on_haproxy};
+use haptic_e2e::{Echo, HaproxyBuild, Haptic, Shop, builds, eventually, get, ingress, on_haproxy};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -14,12 +14,12 @@ use tokio::{
 
 use super::{PAGE, bundled, example, port, serve, write_service};
 
-const PATTERNS: &str = include_str!("../../../../../docs/haproxy/patterns.md");
+pub(super) const PATTERNS: &str = include_str!("../../../../../docs/haproxy/patterns.md");
 const HOST: &str = "shop.localhost";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Serves the shop with these parts of a `spec`.
-async fn serve_with(shop: &Shop, haproxy: &HaproxyBuild, parts: &[&str]) -> Result<Haptic> {
+pub(super) async fn serve_with(shop: &Shop, haproxy: &HaproxyBuild, parts: &[&str]) -> Result<Haptic> {
     let libraries = bundled(&["base", "ssl", "annotations", "service-servers"]);
     let mut spec = json!({ "libraryRefs": libraries, "extraContext": { "bind_address": shop.address(1) } });
     for part in parts {
@@ -50,6 +50,7 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
         "Maintenance mode from a ConfigMap",
         "Your own annotation",
         "A cache",
+        "A header on every response",
         "Your own Lua",
     ];
     let parts = headings
@@ -62,7 +63,7 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
             "robots",
             "robots.test",
             "/",
-            &[("example.com/robots", "noindex, 100%")],
+            &[("example.com/robots", "noindex,\n  100%\n")],
             "web",
         )],
     )?;
@@ -81,16 +82,37 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
             .is_some()
     );
 
+    let unknown = get(shop.http(), "unknown.test", "/").await?;
+    assert_eq!(
+        (unknown.status, unknown.header("x-content-type-options")),
+        (404, Some("nosniff"))
+    );
+    let warnings: Vec<_> = haptic
+        .lines()
+        .into_iter()
+        .filter(|line| line.contains("\"WARN\""))
+        .collect();
+    assert!(warnings.is_empty(), "{warnings:#?}");
+
     wait_for_body(port(&shop, 8090), "new-1").await;
     write_service(&shop, "portal", [80, 9003], &[])?;
     wait_for_body(port(&shop, 8090), "new-2").await;
 
     let metadata = json!({ "namespace": "shop", "name": "maintenance" });
+    let notice = "Zurück um 10:00 + 5 %.\n\n".repeat(40);
+    let data = json!({ HOST: notice, "Robots.test": "", "long.test": "x".repeat(100_000) });
     shop.apply(
         "maintenance",
-        &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { HOST: "Back soon" } })],
+        &[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data })],
     )?;
-    wait_for_body(shop.http(), "Back soon").await;
+    wait_for_body(shop.http(), notice.trim()).await;
+    assert_eq!(get(shop.http(), "robots.test", "/").await?.status, 503);
+    assert_eq!(
+        get(shop.http(), HOST, "/.well-known/acme-challenge/token")
+            .await?
+            .status,
+        200
+    );
     assert_eq!(haptic.processes()?.worker, worker);
     Ok(())
 }
@@ -98,6 +120,40 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
 on_haproxy!(http_patterns:
     #[ignore = "make test-proxy"] http_patterns_on_3_4 = "3.4",
     #[ignore = "make test-proxy"] http_patterns_on_3_2 = "3.2",
+);
+
+async fn cache_of_two_routes(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let protected = [
+        ("haptic.rs/replace-prefix", "/"),
+        ("haptic.rs/allow-list", "127.0.0.0/8"),
+    ];
+    let routes = [
+        ingress("admin", "files.test", "/admin", &protected, "web"),
+        ingress("public", "files.test", "/", &[], "web"),
+    ];
+    shop.apply("files", &routes)?;
+    let _haptic = serve_with(&shop, &haproxy, &[example(PATTERNS, "A cache")?]).await?;
+
+    for (path, is_cached) in [
+        ("/admin/static/app.js", false),
+        ("/admin/static/app.js", true),
+        ("/static/app.js", false),
+        ("/static/app.js", true),
+    ] {
+        let response = get(shop.http(), "files.test", path).await?;
+        assert_eq!(
+            (response.status, response.header("age").is_some()),
+            (200, is_cached),
+            "{path}"
+        );
+    }
+    Ok(())
+}
+
+on_haproxy!(cache_of_two_routes:
+    #[ignore = "make test"] a_cache_keeps_routes_apart_on_3_4 = "3.4",
+    #[ignore = "make test-proxy"] a_cache_keeps_routes_apart_on_3_2 = "3.2",
 );
 
 async fn block_list(haproxy: HaproxyBuild) -> Result<()> {
@@ -114,6 +170,41 @@ on_haproxy!(block_list:
     #[ignore = "make test-proxy"] block_list_on_3_4 = "3.4",
     #[ignore = "make test-proxy"] block_list_on_3_2 = "3.2",
 );
+
+#[tokio::test]
+#[ignore = "make test-proxy"]
+async fn a_large_map_changes_without_a_reload() -> Result<()> {
+    let shop = Shop::open().await?;
+    let list = |country: &str| {
+        let networks = (0..60_000).map(|number| format!("10.{}.{}.0/24\tXX\r\n", number / 256, number % 256));
+        format!("# networks\n\n{}127.0.0.0/8 {country}", networks.collect::<String>())
+    };
+    let server = Echo::start(&list("DE"), port(&shop, 9100)).await?;
+    let part = example(PATTERNS, "A large map from a URL")?
+        .replace("https://lists.example.com", &format!("http://{}", port(&shop, 9100)))
+        .replace("maxSize:", "interval: 1s, maxSize:");
+    let haptic = serve_with(&shop, &builds(&["3.4"])[0], &[&part]).await?;
+    let worker = haptic.processes()?.worker;
+    let wait_for = async |country| {
+        let received = async || shop.curl(HOST, "/").reflect().await.ok();
+        eventually(country, async || {
+            received()
+                .await
+                .filter(|request| request.header("x-country") == Some(country))
+        })
+        .await
+    };
+
+    wait_for("DE").await;
+    drop(server);
+    let _server = eventually("a free port", async || {
+        Echo::start(&list("AT"), port(&shop, 9100)).await.ok()
+    })
+    .await;
+    wait_for("AT").await;
+    assert_eq!(haptic.processes()?.worker, worker);
+    Ok(())
+}
 
 async fn peers(haproxy: HaproxyBuild) -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?];

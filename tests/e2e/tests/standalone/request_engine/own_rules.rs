@@ -68,7 +68,12 @@ on_haproxy!(same_responses:
 );
 
 async fn denials_come_first(haproxy: HaproxyBuild) -> Result<()> {
-    let limited = route("limited", "/", "haptic.rs/", &[("rate-limit", "1/h"), ("limit-status", "429")])?;
+    let limited = route(
+        "limited",
+        "/",
+        "haptic.rs/",
+        &[("rate-limit", "1/h"), ("limit-status", "429")],
+    )?;
     let shop = open_with_tests(vec![limited]).await?;
     shop.edit(CONFIG, SNIPPETS, OUTCOME)?;
     let _haptic = deploy(&shop, &haproxy, RunOptions::default()).await?;

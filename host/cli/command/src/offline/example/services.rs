@@ -78,7 +78,7 @@ impl ServiceReferences {
             "backendRefs" => items(field)
                 .iter()
                 .for_each(|reference| self.add_backend(reference, namespace)),
-            "default-backend" | "fallback-service" | "fallbackService" => {
+            "default-backend" | "error-service" | "fallback-service" | "fallbackService" => {
                 let (service, port) = text(field).split_once(':').unwrap_or((text(field), ""));
                 let (namespace, name) = service.split_once('/').unwrap_or((namespace, service));
                 self.add(namespace, name, &port.into());

@@ -126,7 +126,8 @@ impl Planner<'_> {
                 let is_default = |_: &String| {
                     DEFAULT_OPTIONS.find_field(translation, (), "fallback-service") == main.options.fallback_service
                 };
-                let backend = resolved.fallback.clone().filter(is_default).unwrap_or(target.backend);
+                let default_fallback = resolved.fallback.clone().filter(is_default);
+                let backend = resolved.errors.clone().or(default_fallback).unwrap_or(target.backend);
                 target = Target {
                     backend,
                     ..self.annotated.targets[index].clone()
