@@ -85,8 +85,23 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [dump, values, release] = ["dump.yaml", "values.yaml", "release.yaml"].map(|name| directory.path().join(name));
     let mut objects = ingress_nginx("shop", "haptic");
-    objects[2]["data"]["global-auth-url"] = "https://login.example/check".into();
-    objects[2]["data"]["whitelist-source-range"] = "10.0.0.0/8".into();
+    for (key, text) in [
+        ("global-auth-url", "https://login.example/check"),
+        ("whitelist-source-range", "10.0.0.0/8"),
+        ("enable-modsecurity", "true"),
+        ("enable-ocsp", "true"),
+        ("enable-opentelemetry", "true"),
+        ("otlp-collector-host", "collector.example"),
+        ("block-user-agents", "~*bot,{{ text }}"),
+        ("log-format-upstream", "$remote_addr \"$request\" $request_time"),
+        ("disable-access-log", "false"),
+    ] {
+        objects[2]["data"][key] = text.into();
+    }
+    let flags = objects[1]["spec"]["template"]["spec"]["containers"][0]["args"].as_array_mut();
+    flags
+        .context("the flags are missing")?
+        .extend(["--default-backend-service=shop/pages", "--watch-namespace=shop"].map(Value::from));
     objects.push(serde_json::from_str(&ingress("web", "web.example", "/", &[], "web"))?);
     fs::write(
         &dump,
@@ -96,7 +111,7 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     fs::write(
         &values,
         run(Command::new(binary())
-            .args(["migrate", "--output=values", "--resources"])
+            .args(["migrate", "--output=values", "--firewall-agent=192.0.2.1:9000", "--resources"])
             .arg(&dump))?,
     )?;
     let manifests = run(Command::new(tool("helm4"))
