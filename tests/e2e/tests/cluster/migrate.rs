@@ -111,7 +111,12 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     fs::write(
         &values,
         run(Command::new(binary())
-            .args(["migrate", "--output=values", "--firewall-agent=192.0.2.1:9000", "--resources"])
+            .args([
+                "migrate",
+                "--output=values",
+                "--firewall-agent=192.0.2.1:9000",
+                "--resources",
+            ])
             .arg(&dump))?,
     )?;
     let manifests = run(Command::new(tool("helm4"))

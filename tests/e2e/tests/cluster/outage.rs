@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use futures_util::future::join_all;
 use haptic_e2e::{
     Load,
     cluster::{Component, DEPLOYMENT, ENDPOINT_SLICE, LEASE, POD},
@@ -144,9 +145,9 @@ async fn controllers_catch_up_after_network_partition() -> Result<()> {
     let tunnels = stack.tunnels(HTTP).await?;
     let all_route_to = async |pod: usize| {
         for (_, tunnel) in &tunnels {
-            for name in &names {
-                get(tunnel.address(), name, "/")
-                    .await
+            // Under load, each connection through a tunnel takes about 300 ms.
+            for response in join_all(names.iter().map(|name| get(tunnel.address(), name, "/"))).await {
+                response
                     .ok()?
                     .pod()
                     .filter(|pod_name| web[pod]["metadata"]["name"] == *pod_name)?;

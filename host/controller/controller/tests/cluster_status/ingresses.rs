@@ -91,7 +91,11 @@ async fn ingress_gets_addresses_once_every_pod_serves_it_and_keeps_foreign_entri
 async fn keeps_a_shared_address_that_another_controller_wrote() -> Result<()> {
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } })).await?;
     fixture.ingress("theirs", "theirs.example").await?;
-    let status = format!("{}/theirs/status", fixture.room.path(GROUP, "ingresses"));
+    // By its user agent, the test's client would count as an older release of haptic.
+    let status = format!(
+        "{}/theirs/status?fieldManager=other",
+        fixture.room.path(GROUP, "ingresses")
+    );
     let patch = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } } });
     let theirs = fixture.room.send(Method::PATCH, &status, &patch).await?;
     let mut unserved = theirs.clone();
