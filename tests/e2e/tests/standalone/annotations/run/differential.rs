@@ -126,7 +126,9 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
         // The release verifies no server, ignores a mistyped redirect, and isolates no tenants by default.
         let has_changed = ["verification.yaml", "mistyped-redirect"];
-        let is_comparable = !has_changed.iter().any(|name| source.label.contains(name)) && !source.case.isolated;
+        let is_new = ["auth-cache", "error-service"];
+        let is_named = |name: &&str| source.label.contains(name);
+        let is_comparable = !has_changed.iter().chain(&is_new).any(is_named) && !source.case.isolated;
         if (wants_all || is_sampled) && is_comparable && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
