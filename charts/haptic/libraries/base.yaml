@@ -768,9 +768,14 @@ spec:
               "_logging": _logging}) }}
         {% endmacro %}
 
+        {# Returns the fields that `access_log.log_format` inserts, or else `access_log.fields`. #}
+        {% macro logged_fields() %}
+          {{ returns(access_log.log_format | regex_findall("\\$\\{([a-z0-9_]+)\\}") if access_log.log_format else access_log.fields) }}
+        {% endmacro %}
+
         {# Returns the documented variables that no rule reads after the decision. An action of the engine sets all of them. #}
         {% macro unread_variables() %}
-          {% set logged = (access_log.fields if access_log.enabled else []) + (["scheme", "request_id"] if request_tracing.enabled else []) %}
+          {% set logged = (result_of(logged_fields) if access_log.enabled else []) + (["scheme", "request_id"] if request_tracing.enabled else []) %}
           {% set has_own_scheme = "scheme" in logged and (trusted_proxies or proxy_protocol_sources or request_tracing.enabled) %}
           {% set unread = ["txn.host", "txn.path"] + ([] if has_own_scheme else ["txn.scheme"]) + ([] if "request_id" in logged else ["txn.request_id"]) %}
           {{ returns(unread if _is_bundled_only is true else []) }}
@@ -781,7 +786,7 @@ spec:
         {% from "log-macros" import log_target, log_line, log_value, log_errors %}
         {% from "_span-record" import span_record %}
         {% from "_reasons" import derive_reason %}
-        {% from "_stages" import unread_variables %}
+        {% from "_stages" import logged_fields, unread_variables %}
         {% set owner = {"namespace": "%[var(txn.backend),field(-4,_),url_enc]",
             "ingress": "%[var(txn.backend),field(-3,_),url_enc]", "service": "%[var(txn.backend),field(-2,_),url_enc]"} %}
         {# Behind a hop inside HAProxy, `txn.hop_NAME` has the value. For other requests, the first expression sets it and prints nothing. #}
@@ -851,8 +856,8 @@ spec:
           {% endif %}
         {% endfor %}
         {% set formats, saved = dict(formats, **added.formats), dict(saved, **added.saved) %}
-        {% set names = (access_log.log_format | regex_findall("\\$\\{([a-z0-9_]+)\\}") if access_log.log_format
-            else access_log.fields + (["checks", "checks_us"] if emitted_anywhere("_request-checks") else []) + added.names) | unique | list %}
+        {% set further = [] if access_log.log_format else (["checks", "checks_us"] if emitted_anywhere("_request-checks") else []) + added.names %}
+        {% set names = (result_of(logged_fields) + further) | unique | list %}
         {% set line = namespace(fields=[], format=access_log.log_format) %}
         {% for name in names if access_log.enabled %}
           {% if name not in formats %}

@@ -80,6 +80,23 @@ on_haproxy!(customised:
     #[ignore = "make test-proxy"] customised_on_3_2 = "3.2",
 );
 
+#[tokio::test]
+#[ignore = "make test-proxy"]
+async fn a_log_format_gets_the_fields_that_it_names() -> Result<()> {
+    let shop = Shop::open().await?;
+    let log = json!({ "fields": ["time"], "log_format": "${uri} ${scheme} ${request_id} ${user_agent}" });
+    let spec = json!({ "extraContext": { "access_log": log } }).to_string();
+    let haptic = serve_with(&shop, &builds(&["3.4"])[0], &[&spec]).await?;
+
+    let request = shop.curl("shop.localhost", "/logged?a").header("X-Request-ID: a;b");
+    request.header("User-Agent: \"c\"").send().await?;
+    assert_eq!(
+        haptic.wait_for_message(0, &["/logged"]).await,
+        r#"/logged?a http a;b \"c\""#
+    );
+    Ok(())
+}
+
 #[test]
 #[ignore = "make test-proxy"]
 fn findings_name_a_cache_that_mixes_routes_and_a_line_that_is_too_long() -> Result<()> {
