@@ -1,7 +1,7 @@
 //! An open page names the cause and the object of each outage, and is healthy again after the repair.
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Certificate, Echo, SLICES, Scripts, eventually, get, ingress, service};
+use haptic_e2e::{Certificate, Echo, SLICES, Scripts, Shop, eventually, get, ingress, service};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::Fixture;
@@ -92,7 +92,9 @@ async fn dead_pod_is_named_with_and_without_health_checks() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-tools"]
 async fn first_row_names_a_dead_dependency_a_missing_secret_and_an_expired_certificate() -> Result<()> {
-    let fixture = Fixture::open(Scripts::On).await?;
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations"])?;
+    let fixture = Fixture::with_shop(shop, Scripts::On).await?;
     let shop = &fixture.shop;
     fixture.navigate("/").await?;
 
