@@ -30,7 +30,7 @@ case ${1:-} in
   test)
     if ! is_built debug; then
       say "The first build of the binary and the tests"
-    elif ! compgen -G "$target/debug/deps/standalone-*[0-9a-f][0-9a-f]" >/dev/null; then
+    elif ! compgen -G "$target/debug/build/haptic-e2e/*/out/standalone-*[0-9a-f][0-9a-f]" >/dev/null; then
       say "The first build of the tests"
     fi
     ;;

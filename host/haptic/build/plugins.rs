@@ -38,8 +38,8 @@ pub(crate) fn embed(repository: &Path, out: &Path) -> Result<String, String> {
     }
     let target = out
         .ancestors()
-        .nth(4)
-        .expect("OUT_DIR is TARGET/PROFILE/build/PACKAGE/out");
+        .nth(5)
+        .expect("OUT_DIR is TARGET/PROFILE/build/PACKAGE/HASH/out");
     let directory = target
         .canonicalize()
         .expect("the target directory exists")

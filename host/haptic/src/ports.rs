@@ -103,9 +103,7 @@ fn listening_sockets(table: &str) -> Vec<TcpNetEntry> {
     let lines = BufReader::new(file).lines().map_while(Result::ok).enumerate();
     let lines = lines.take_while(|(index, line)| *index == 0 || line.split_whitespace().nth(3) == Some(LISTEN));
     let text = haptic_util::join(lines.map(|(_, line)| line), "\n");
-    TcpNetEntries::from_read(text.as_bytes(), procfs::current_system_info())
-        .map(|table| table.0)
-        .unwrap_or_default()
+    TcpNetEntries::from_read(text.as_bytes(), procfs::current_system_info()).map_or_default(|table| table.0)
 }
 
 // === impl Listeners ===

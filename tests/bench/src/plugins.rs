@@ -69,8 +69,7 @@ fn modules(subject: &Subject) -> Result<Vec<PathBuf>> {
 fn name(module: &std::path::Path) -> String {
     module
         .file_stem()
-        .map(|stem| stem.to_string_lossy().into_owned())
-        .unwrap_or_default()
+        .map_or_default(|stem| stem.to_string_lossy().into_owned())
 }
 
 /// Returns a file set with one file, and a plugin set that validates it.

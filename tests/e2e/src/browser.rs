@@ -259,7 +259,7 @@ impl Browser {
     }
 
     async fn exchange(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
-        let body = body.map(Value::to_string).unwrap_or_default();
+        let body = body.map_or_default(Value::to_string);
         let mut stream = TcpStream::connect(self.address)
             .await
             .context("connect to chromedriver")?;

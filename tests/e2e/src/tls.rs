@@ -73,7 +73,7 @@ pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
     let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
     let provider = Arc::new(CryptoProvider {
         kx_groups,
-        ..ring::default_provider()
+        ..haptic_x509::crypto_provider()
     });
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()

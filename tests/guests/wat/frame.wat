@@ -110,7 +110,7 @@
     (canon lift (core func @configure@ "configure") (memory $memory) (realloc $realloc)))
   (func $validate (param "request" $request) (result (result $report (error $plugin-error)))
     (canon lift (core func @validate@ "validate") (memory $memory) (realloc $realloc)
-      (post-return (func @post@ "post"))))
+      (post-return (core func @post@ "post"))))
   (func $declarations (result (list $declaration))
     (canon lift (core func @declarations@ "declarations") (memory $memory) (realloc $realloc)))
   (func $call

@@ -55,8 +55,8 @@ fn reset_scratch() -> PathBuf {
 fn target_directory() -> PathBuf {
     let test = env::current_exe().expect("the test binary has a path");
     test.ancestors()
-        .nth(3)
-        .expect("the test binary is in TARGET/PROFILE/deps")
+        .nth(6)
+        .expect("the test binary is in TARGET/PROFILE/build/PACKAGE/HASH/out")
         .to_owned()
 }
 

@@ -210,13 +210,13 @@ mod tests {
     #[test]
     fn a_child_includes_its_descendants() {
         let graph = graph(&[("a", ""), ("a::x", "use crate::b::B;"), ("b", "use super::a::A;")]);
-        assert!(graph.cyclic_modules().is_empty());
+        assert_eq!(graph.cyclic_modules(), [] as [&str; 0]);
         assert_eq!(graph.between_children("").cyclic_modules(), ["a", "b"]);
     }
 
     #[test]
     fn comments_tests_and_other_crates_are_not_imports() {
         let text = "/// See [`a::A`].\nuse other::{a::A};\n#[cfg(test)]\nmod tests {\n    use crate::a;\n}";
-        assert!(graph(&[("", text), ("a", "")]).edges().is_empty());
+        assert_eq!(graph(&[("", text), ("a", "")]).edges(), []);
     }
 }

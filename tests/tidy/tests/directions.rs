@@ -98,7 +98,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ),
     (
         "haptic-request-checks",
-        &["haptic-request-api", "haptic-http"],
+        &["haptic-request-api", "haptic-http", "haptic-x509"],
         "a check decides on a request, and knows neither SPOP nor Wasm",
     ),
     (
@@ -123,7 +123,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ),
     (
         "haptic-http",
-        &[],
+        &["haptic-x509"],
         "clients and servers of every process share these settings",
     ),
     (
@@ -366,6 +366,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     (
         "haptic",
         &[
+            "haptic-x509",
             "haptic-config",
             "haptic-explain",
             "haptic-command",

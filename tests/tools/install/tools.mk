@@ -51,7 +51,7 @@ site-tools:
 	@tests/tools/install/npm-tool.sh site $(HAPTIC_CACHE)
 
 .PHONY: previous-release
-previous-release: build-debug ## Build the previous release from git history for the upgrade test
+previous-release: ## Build the previous release from git history for the upgrade test
 	tests/tools/install/previous-release.sh $(HAPTIC_CACHE)/previous-release
 
 .PHONY: bench-tools

@@ -49,11 +49,7 @@ fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
     } else {
         Level::WARNING
     };
-    let object = finding
-        .object
-        .as_ref()
-        .map(|object| format!("{object}: "))
-        .unwrap_or_default();
+    let object = finding.object.as_ref().map_or_default(|object| format!("{object}: "));
     let mut group = Group::with_title(level.primary_title(format!("{object}{}", finding.message)));
     if let Some(location) = &finding.location {
         let number = location.line as usize;
@@ -102,8 +98,7 @@ impl ManifestLines {
             let bundled = BUNDLED_LIBRARIES.iter().find(|library| *library.file == *location.file);
             let text = bundled.map(|library| library.text().to_owned());
             text.or_else(|| haptic_store::manifest_text(&location.file))
-                .map(|text| public_lines(&text))
-                .unwrap_or_default()
+                .map_or_default(|text| public_lines(&text))
         });
 
         let line = lines.get((location.line as usize).checked_sub(1)?)?;

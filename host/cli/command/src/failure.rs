@@ -117,7 +117,7 @@ fn first_error(findings: &[Finding]) -> String {
         .iter()
         .find(|finding| finding.severity == Severity::Error)
         .or(findings.first());
-    first.map(ToString::to_string).unwrap_or_default()
+    first.map_or_default(ToString::to_string)
 }
 
 // === impl NegativeResult ===

@@ -98,8 +98,7 @@ fn rendered_objects(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
     let mut objects = rendered
         .owners
         .as_ref()
-        .map(|owners| owners.objects_with_output())
-        .unwrap_or_default();
+        .map_or_default(|owners| owners.objects_with_output());
     objects.extend(rendered.findings.iter().filter_map(|finding| finding.object.as_ref()));
     objects
 }
@@ -131,9 +130,7 @@ impl IgnoredIngressTracker {
                     .filter(|(class, _)| !classes.serves(class.as_deref()))
                     .collect()
             };
-        let known = before
-            .map(|before| unserved(&before, &earlier, snapshot))
-            .unwrap_or_default();
+        let known = before.map_or_default(|before| unserved(&before, &earlier, snapshot));
         let mut by_class = BTreeMap::<ClassName, Vec<ObjectRef>>::new();
         for (class, object) in unserved(classes, snapshot, &earlier).difference(&known) {
             by_class.entry(class.clone()).or_default().push(object.clone());

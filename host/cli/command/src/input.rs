@@ -47,7 +47,7 @@ pub fn open(paths: &[PathBuf]) -> (Vec<PathBuf>, Vec<Finding>) {
             readable.push(path.clone());
             continue;
         };
-        let cause = error.source().map(ToString::to_string).unwrap_or_default();
+        let cause = error.source().map_or_default(ToString::to_string);
         let hint = match path.read_link() {
             Ok(target) if !path.exists() => format!("correct the link, which points to {}", target.display()),
             _ if path.exists() => "make it readable".to_owned(),

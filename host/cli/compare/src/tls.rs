@@ -8,7 +8,6 @@ use rustls::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 use tokio_rustls::TlsConnector;
@@ -33,7 +32,7 @@ pub(crate) fn connector(newest: Protocol) -> TlsConnector {
 
 /// Returns a configuration that accepts every certificate. Never send a secret with it.
 pub fn unverified_tls_config() -> ClientConfig {
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .dangerous()
@@ -74,7 +73,7 @@ impl ServerCertVerifier for AnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider()
+        haptic_x509::crypto_provider()
             .signature_verification_algorithms
             .supported_schemes()
     }

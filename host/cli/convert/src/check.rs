@@ -310,7 +310,7 @@ impl<'a> SafetyCheck<'a> {
                 } else {
                     format!("only {}", names.join(", "))
                 };
-                let hint = last.map(|_| format!("; {ORDERED_HINT}")).unwrap_or_default();
+                let hint = last.map_or_default(|_| format!("; {ORDERED_HINT}"));
                 let reason = format!("a restricted request would pass while {state} is deleted{hint}");
                 // Excluding only the Ingress that must be deleted last lets the others be converted.
                 let candidates = last.map_or_else(

@@ -204,10 +204,7 @@ impl PolicyConverter<'_> {
     }
 
     fn take(&mut self, path: &str) -> Value {
-        self.rest
-            .pointer_mut(&format!("/{path}"))
-            .map(Value::take)
-            .unwrap_or_default()
+        self.rest.pointer_mut(&format!("/{path}")).map_or_default(Value::take)
     }
 
     /// Removes a field if it has the value with which Envoy Gateway behaves as haptic does.
@@ -238,11 +235,7 @@ impl PolicyConverter<'_> {
     /// Denies every request with both a deny list and a fixed status. `satisfy: any` would bypass the list, and an ACME
     /// challenge would bypass the status.
     fn close_routes(&mut self) {
-        let mut denied = self
-            .fields
-            .get("denyList")
-            .map(|list| items(list).to_vec())
-            .unwrap_or_default();
+        let mut denied = self.fields.get("denyList").map_or_default(|list| items(list).to_vec());
         for network in [json!("0.0.0.0/0"), json!("::/0")] {
             if !denied.contains(&network) {
                 denied.push(network);

@@ -267,11 +267,7 @@ fn read_ingress(
     let is_closed = findings.iter().any(|finding| finding.reason() == CLOSED);
     for finding in findings {
         if is_rejection(finding) || (is_closed && finding.code == FindingCode::UnresolvedReference) {
-            let hint = finding
-                .hint
-                .as_ref()
-                .map(|hint| format!("; {hint}"))
-                .unwrap_or_default();
+            let hint = finding.hint.as_ref().map_or_default(|hint| format!("; {hint}"));
             remarks.unconverted.insert(format!("{}{hint}", finding.message));
         } else if ["IgnoredAnnotation", "InvalidValue"].contains(&finding.reason()) {
             remarks.notes.insert(finding.message.clone());

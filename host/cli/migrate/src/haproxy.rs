@@ -180,7 +180,7 @@ impl HaproxyInstallations {
             return Ok(None);
         };
         let workload = installation.and_then(|found| found.workload.clone());
-        let flags = installation.map(|found| found.flags.clone()).unwrap_or_default();
+        let flags = installation.map_or_default(|found| found.flags.clone());
         let mut globals = ClassSettings {
             product,
             workload,

@@ -243,10 +243,7 @@ impl Vocabularies {
                 None
             };
         };
-        let text = annotations
-            .get(key)
-            .map(|text| text.trim().to_lowercase())
-            .unwrap_or_default();
+        let text = annotations.get(key).map_or_default(|text| text.trim().to_lowercase());
         match SupportClass::from(entry.class) {
             class if entry.harmless.contains(&text) || (text.is_empty() && class == SupportClass::Unsupported) => {
                 report(SupportClass::NoEffect, "This value leaves the feature off.")

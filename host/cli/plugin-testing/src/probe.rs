@@ -116,8 +116,7 @@ impl<'p> PluginUnderTest<'p> {
     pub(crate) fn contracts(&self) -> Vec<Contract> {
         self.inspection
             .as_ref()
-            .map(|inspection| inspection.contracts.clone())
-            .unwrap_or_default()
+            .map_or_default(|inspection| inspection.contracts.clone())
     }
 
     pub(crate) fn limits(&self) -> Limits {

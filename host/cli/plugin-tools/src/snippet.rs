@@ -154,13 +154,7 @@ impl PluginManifestSnippet<'_> {
             output_bytes: manifest.limits.output_bytes.unwrap_or(default.output_bytes),
         };
         let is_handler = inspection.contracts.contains(&Contract::Request);
-        let request = is_handler.then(|| {
-            manifest
-                .request
-                .as_ref()
-                .map(ManifestRequest::to_spec)
-                .unwrap_or_default()
-        });
+        let request = is_handler.then(|| manifest.request.as_ref().map_or_default(ManifestRequest::to_spec));
         let spec = HAProxyPluginSpec {
             module,
             sha256: Some(inspection.sha256.to_string()),

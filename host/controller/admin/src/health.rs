@@ -325,9 +325,7 @@ impl IterationStates {
             reason,
             iteration: subject.map(|(number, _)| *number),
             stage: subject.and_then(|(_, iteration)| iteration.stage),
-            components: subject
-                .map(|(_, iteration)| iteration.components.clone())
-                .unwrap_or_default(),
+            components: subject.map_or_default(|(_, iteration)| iteration.components.clone()),
             iterations: self
                 .iterations
                 .iter()

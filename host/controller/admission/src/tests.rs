@@ -258,7 +258,7 @@ fn denial_for_haproxy_error_names_object_template_line_and_hint() {
     ] {
         assert!(reason.contains(expected), "{expected} is not in: {reason}");
     }
-    assert!(allowed(&fixture.review_one(write(&service("good", "deny")))).is_empty());
+    assert_eq!(allowed(&fixture.review_one(write(&service("good", "deny")))), []);
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn fetches_objects_missing_from_store() {
     ]);
     let fixture = Fixture::with(&[secret("key"), service("web", "deny")], api_server, &[]);
     let late = with(service("bad", "deny"), "/spec/secret", "late");
-    assert!(allowed(&fixture.review_one(write(&late))).is_empty());
+    assert_eq!(allowed(&fixture.review_one(write(&late))), []);
     let absent = with(service("bad", "deny"), "/spec/secret", "absent");
     denied(&fixture.review_one(write(&absent)));
 }
@@ -292,8 +292,8 @@ fn denial_names_other_object_that_the_change_breaks() {
     let fixture = Fixture::new(&[secret("key"), secret("unused"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(delete(&secret("key"))));
     assert!(reason.contains("Service shop/web"), "{reason}");
-    assert!(allowed(&fixture.review_one(delete(&secret("unused")))).is_empty());
-    assert!(allowed(&fixture.review_one(delete(&service("web", "deny")))).is_empty());
+    assert_eq!(allowed(&fixture.review_one(delete(&secret("unused")))), []);
+    assert_eq!(allowed(&fixture.review_one(delete(&service("web", "deny")))), []);
 }
 
 #[test]
@@ -307,13 +307,14 @@ fn existing_errors_do_not_deny_other_writes() {
             service("web", "deny"),
         ];
         let fixture = Fixture::with(&objects, FakeApiServer::default(), quarantined);
-        assert!(allowed(&fixture.review_one(write(&service("good", "deny")))).is_empty());
+        assert_eq!(allowed(&fixture.review_one(write(&service("good", "deny")))), []);
         denied(&fixture.review_one(write(&service("good", "rubbish"))));
         // Fixing or deleting a broken object is allowed.
-        assert!(allowed(&fixture.review_one(write(&service("bad", "deny")))).is_empty());
-        assert!(allowed(&fixture.review_one(delete(&service("bad", "nonsense")))).is_empty());
-        assert!(
-            allowed(&fixture.review_one(delete(&with(service("failing", ""), "/spec/secret", "absent")))).is_empty()
+        assert_eq!(allowed(&fixture.review_one(write(&service("bad", "deny")))), []);
+        assert_eq!(allowed(&fixture.review_one(delete(&service("bad", "nonsense")))), []);
+        assert_eq!(
+            allowed(&fixture.review_one(delete(&with(service("failing", ""), "/spec/secret", "absent")))),
+            []
         );
     }
 }
@@ -344,7 +345,7 @@ fn broken_object_accepts_only_changes_that_add_no_error() {
 fn allows_change_invisible_to_templates_without_checks() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let managed = with(service("web", "deny"), "/metadata/resourceVersion", "8");
-    assert!(allowed(&fixture.review_one(write(&managed))).is_empty());
+    assert_eq!(allowed(&fixture.review_one(write(&managed))), []);
     assert!(
         allowed(&fixture.review_one(write(&secret("unused")))).is_empty(),
         "the output is identical"

@@ -31,10 +31,7 @@ pub(crate) struct BrokenAuthority {
 
 impl Authority {
     pub(crate) fn read(secret: &Secret) -> Result<Self, BrokenAuthority> {
-        let bundle = secret
-            .entry(CA)
-            .map(|pem| Certificate::parse_all(&pem))
-            .unwrap_or_default();
+        let bundle = secret.entry(CA).map_or_default(|pem| Certificate::parse_all(&pem));
         let key = |name| {
             let pem = String::from_utf8(secret.entry(name)?).ok()?;
             KeyPair::from_pem(&pem).ok()

@@ -84,9 +84,6 @@ impl Leaf {
 
     /// Returns the CAs in the Secret's trust bundle, from which a lost CA certificate can be recovered.
     pub(crate) fn authorities(secret: &Secret) -> Vec<Certificate> {
-        secret
-            .entry(CA)
-            .map(|pem| Certificate::parse_all(&pem))
-            .unwrap_or_default()
+        secret.entry(CA).map_or_default(|pem| Certificate::parse_all(&pem))
     }
 }

@@ -53,8 +53,7 @@ impl Explainer<'_> {
             .rendered
             .owners
             .as_ref()
-            .map(|owners| owners.objects_with_output())
-            .unwrap_or_default();
+            .map_or_default(|owners| owners.objects_with_output());
         explained.extend(findings.iter().map(|(object, _)| *object));
 
         let notes = findings.into_iter().take(MAX_NOTES).map(|(object, finding)| Note {

@@ -247,7 +247,7 @@ impl Election {
                 }
             };
             // Step down before releasing, so that this process stops acting before another one starts.
-            self.become_follower(Some(Arc::clone(&self.settings.identity)).filter(|_| stop_request == StopMode::Keep));
+            self.become_follower((stop_request == StopMode::Keep).then(|| Arc::clone(&self.settings.identity)));
             if stop_request == StopMode::Release {
                 self.release(term).await;
             }

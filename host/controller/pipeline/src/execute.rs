@@ -188,9 +188,7 @@ impl Pipeline {
         let mut suspects = Suspects::new(memo.suspects.clone());
         let mut tolerance = Tolerance::new(self.validators.rules(), memo.verdicts().clone(), now);
         let validation = self.routes.as_deref();
-        let mut rounds = validation
-            .map(|validation| RouteRounds::new(validation, memo))
-            .unwrap_or_default();
+        let mut rounds = validation.map_or_default(|validation| RouteRounds::new(validation, memo));
         loop {
             let quarantined = rounds.excluded.added_to(exclusions.quarantined.clone());
             let rendered = self.render(snapshot, haproxy, quarantined, memo, &mut timing)?;

@@ -245,9 +245,7 @@ impl RequestChecks for CheckCatalog {
     }
 
     fn granted_secrets(&self, plugin: &str) -> Vec<String> {
-        self.plugin(plugin)
-            .map(|plugin| plugin.secrets.clone())
-            .unwrap_or_default()
+        self.plugin(plugin).map_or_default(|plugin| plugin.secrets.clone())
     }
 
     fn modules(&self) -> RequestModules {

@@ -97,8 +97,7 @@ pub(crate) fn assemble(
     };
     let declared = earlier
         .as_mut()
-        .map(|earlier| std::mem::take(&mut earlier.declared))
-        .unwrap_or_default();
+        .map_or_default(|earlier| std::mem::take(&mut earlier.declared));
     let dropped = shared
         .rejected_claims()
         .filter(|(rejected, _)| rejected.claim.join.is_some());
@@ -126,8 +125,7 @@ pub(crate) fn assemble(
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
     let mut summary = earlier
         .as_mut()
-        .map(|earlier| std::mem::take(&mut earlier.summary))
-        .unwrap_or_default();
+        .map_or_default(|earlier| std::mem::take(&mut earlier.summary));
     let (layout, earlier) = match earlier {
         Some(Assembly {
             layout,
@@ -249,8 +247,7 @@ pub(crate) fn assemble(
         modules: compiled
             .filters
             .request_checks()
-            .map(|checks| checks.modules())
-            .unwrap_or_default(),
+            .map_or_default(|checks| checks.modules()),
     })
 }
 

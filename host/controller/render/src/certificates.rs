@@ -81,9 +81,7 @@ pub(crate) fn dns_names(bundle: &[u8]) -> Vec<String> {
     };
     let der = CertificateDer::from(leaf.contents());
     let parsed = webpki::EndEntityCert::try_from(&der);
-    parsed
-        .map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect())
-        .unwrap_or_default()
+    parsed.map_or_default(|leaf| leaf.valid_dns_names().map(str::to_owned).collect())
 }
 
 /// Returns the SHA-256 digest of the first certificate as hex.

@@ -108,7 +108,7 @@ impl Declared {
                 .cloned()
                 .collect(),
             objects: Vec::new(),
-            kept: declared.map(|declared| declared.kept.clone()).unwrap_or_default(),
+            kept: declared.map_or_default(|declared| declared.kept.clone()),
             failure: Some(Box::new(finding.clone())),
         })
     }
@@ -116,7 +116,7 @@ impl Declared {
     /// Returns the declarations of a skipped unit, with the objects of the earlier version that stays active.
     pub(crate) fn with_objects_from(&self, kept: Option<&Self>) -> Arc<Self> {
         Arc::new(Self {
-            objects: kept.map(|kept| kept.objects.clone()).unwrap_or_default(),
+            objects: kept.map_or_default(|kept| kept.objects.clone()),
             ..self.clone()
         })
     }

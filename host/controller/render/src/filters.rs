@@ -349,7 +349,7 @@ fn b64decode(text: &str) -> Result<String, Error> {
     let bytes = BASE64_STANDARD.decode(joined).map_err(|error| {
         // The decoder's own message quotes a byte, which may be part of a Secret.
         let problem = match error {
-            DecodeError::InvalidByte(offset, _) | DecodeError::InvalidLastSymbol(offset, _) => {
+            DecodeError::InvalidByte(offset, _) | DecodeError::InvalidLastSymbol { offset, .. } => {
                 format!("character {} is invalid", offset + 1)
             }
             DecodeError::InvalidLength(_) | DecodeError::InvalidPadding => "its length is wrong".to_owned(),

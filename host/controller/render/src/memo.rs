@@ -114,8 +114,7 @@ impl Memo {
         let fetched = self
             .snapshot
             .as_ref()
-            .map(|snapshot| snapshot.http().clone())
-            .unwrap_or_default();
+            .map_or_default(|snapshot| snapshot.http().clone());
         LastGood {
             fetched,
             ..self.history.newest.clone()

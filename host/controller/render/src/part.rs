@@ -43,7 +43,7 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
 
     let part = OpenPart::open(field, severity, is_only_for_rejections)?.at(path);
     let text = part.close(caller.call(state, &[]))?;
-    Ok(safe(text.map(|text| text.to_string()).unwrap_or_default()))
+    Ok(safe(text.map_or_default(|text| text.to_string())))
 }
 
 // === impl OpenPart ===

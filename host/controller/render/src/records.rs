@@ -277,8 +277,8 @@ impl Precedence {
         Self {
             without_time: created.is_none(),
             created: created.unwrap_or_default(),
-            namespace: object.map(|o| o.namespace.clone()).unwrap_or_default(),
-            name: object.map(|o| o.name.clone()).unwrap_or_default(),
+            namespace: object.map_or_default(|o| o.namespace.clone()),
+            name: object.map_or_default(|o| o.name.clone()),
         }
     }
 }

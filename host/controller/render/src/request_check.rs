@@ -19,14 +19,10 @@ pub(crate) fn register(env: &mut Environment<'static>, checks: Option<Arc<dyn Re
         Value::from(
             granting
                 .as_ref()
-                .map(|checks| checks.granted_secrets(plugin))
-                .unwrap_or_default(),
+                .map_or_default(|checks| checks.granted_secrets(plugin)),
         )
     });
-    let features = checks
-        .as_ref()
-        .map(|checks| checks.plugin_features())
-        .unwrap_or_default();
+    let features = checks.as_ref().map_or_default(|checks| checks.plugin_features());
     env.add_function("request_plugin_features", move || Value::from(features.clone()));
     env.add_function(DECLARE, move |check: &Value| {
         declare_check(

@@ -127,9 +127,7 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
     kwargs.assert_all_used()?;
     let path = path("ssl", name)?;
     // The line is part of the file, so that it is also stored for a restart.
-    let origin = uid
-        .map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::compute(uid.as_bytes()).short()))
-        .unwrap_or_default();
+    let origin = uid.map_or_default(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::compute(uid.as_bytes()).short()));
     let checked =
         check_pair(&path, certificate, key).map(|pem| File::new(path.clone(), FileKind::Cert, origin.clone() + &pem));
     let file = try_with(|session| {

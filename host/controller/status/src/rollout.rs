@@ -174,11 +174,7 @@ impl Rollout {
                 .status
                 .as_ref()
                 .filter(|status| status.consecutive_errors >= FAILURE_THRESHOLD)?;
-            let error = status
-                .last_error
-                .as_ref()
-                .map(|error| error.message.clone())
-                .unwrap_or_default();
+            let error = status.last_error.as_ref().map_or_default(|error| error.message.clone());
             Some(FailingPod {
                 pod: name.clone(),
                 has_responded: record.has_responded,
@@ -264,11 +260,7 @@ impl PodRecord {
         match status.outcome {
             // A failure also applies to later renders until the pod reports otherwise.
             PodOutcome::Failed => Some(OutOfSyncReason::Failed(
-                status
-                    .last_error
-                    .as_ref()
-                    .map(|error| error.message.clone())
-                    .unwrap_or_default(),
+                status.last_error.as_ref().map_or_default(|error| error.message.clone()),
             )),
             _ if self.plan != Some(plan) => Some(OutOfSyncReason::NoReport),
             PodOutcome::Scheduled => Some(OutOfSyncReason::Scheduled),

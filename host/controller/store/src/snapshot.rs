@@ -401,7 +401,7 @@ impl Snapshot {
             path: path.iter().map(|name| Box::from(*name)).collect(),
             wanted: wanted.to_vec(),
             presence: presence.to_vec(),
-            selected: earlier.map(|earlier| earlier.selected.clone()).unwrap_or_default(),
+            selected: earlier.map_or_default(|earlier| earlier.selected.clone()),
         };
         let Some(earlier) = earlier else {
             for (key, object) in &state.objects {

@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn the_examples_are_valid_command_lines() {
         let examples: Vec<_> = FOOTER.lines().filter_map(|line| line.split_once(" # ")).collect();
-        assert!(!examples.is_empty());
+        assert_ne!(examples, []);
         for (example, _) in examples {
             assert!(Cli::try_parse_from(example.split_whitespace()).is_ok(), "{example}");
         }

@@ -65,7 +65,7 @@ pub(super) fn check(
     if report.checks.is_empty() {
         let message = format!(
             "found no valid JWT or OIDC policy{}",
-            policy.map(|policy| format!(" {policy}")).unwrap_or_default()
+            policy.map_or_default(|policy| format!(" {policy}"))
         );
         report.fail(
             TOPIC,

@@ -142,7 +142,7 @@ impl Sections {
             name: header.get(1).copied().unwrap_or_default().to_owned(),
             management: parent.and_then(|parent| parent.management),
             inherits_management: true,
-            backends: parent.map(|parent| parent.backends.clone()).unwrap_or_default(),
+            backends: parent.map_or_default(|parent| parent.backends.clone()),
             ..Section::default()
         };
         self.sections.push(section);

@@ -82,9 +82,7 @@ fn describe_port(
     }: &Port,
 ) -> String {
     let protocol = if *protocol == PortProtocol::Tcp { "TCP" } else { "UDP" };
-    let management = management.map(|what| format!(", with {what}")).unwrap_or_default();
-    let reason = internal_because
-        .map(|reason| format!(" ({reason})"))
-        .unwrap_or_default();
+    let management = management.map_or_default(|what| format!(", with {what}"));
+    let reason = internal_because.map_or_default(|reason| format!(" ({reason})"));
     format!("  {port}/{protocol}: {section}{management}{reason}")
 }

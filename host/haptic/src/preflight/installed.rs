@@ -293,8 +293,8 @@ mod tests {
         assert_eq!(warnings[0].severity, Severity::Warning);
         assert!(warnings[0].message.contains("legacy_tls_ciphers"), "{warnings:?}");
 
-        assert!(findings(&[config("edge", &installed)], &installed, None).is_empty());
-        assert!(findings(&[config("other", &installed)], &Value::Null, None).is_empty());
+        assert_eq!(findings(&[config("edge", &installed)], &installed, None), []);
+        assert_eq!(findings(&[config("other", &installed)], &Value::Null, None), []);
     }
 
     #[test]
@@ -308,9 +308,15 @@ mod tests {
         assert_eq!(errors.len(), 1, "{errors:?}");
         assert_eq!(errors[0].severity, Severity::Error);
 
-        assert!(findings(&fleet, &Value::Null, None).is_empty());
-        assert!(findings(&[pod("haproxy", "haptic-haproxy:3.2")], &Value::Null, needed).is_empty());
-        assert!(findings(&[pod("other", "haptic-haproxy:3.0")], &Value::Null, needed).is_empty());
+        assert_eq!(findings(&fleet, &Value::Null, None), []);
+        assert_eq!(
+            findings(&[pod("haproxy", "haptic-haproxy:3.2")], &Value::Null, needed),
+            []
+        );
+        assert_eq!(
+            findings(&[pod("other", "haptic-haproxy:3.0")], &Value::Null, needed),
+            []
+        );
     }
 
     #[test]

@@ -10,7 +10,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -117,7 +117,7 @@ async fn respond(
     while let Some(Ok(_)) = body.frame().await {}
     let mut state = state.lock();
     if state.received.len() < MAX_RECEIVED {
-        let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+        let path = head.uri.path_and_query().map_or_default(ToString::to_string);
         let method = head.method.to_string();
         let headers = convert_headers(&head.headers);
         state.received.push(ReceivedRequest {
@@ -139,7 +139,7 @@ async fn respond(
 fn acceptor() -> anyhow::Result<TlsAcceptor> {
     let key = rcgen::KeyPair::generate()?;
     let certificate = rcgen::CertificateParams::new(["mock.invalid".to_owned()])?.self_signed(&key)?;
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(

@@ -240,9 +240,7 @@ fn identity() -> anyhow::Result<String> {
 /// Finds the HAProxy binaries that validate renders: one per minor version, oldest first.
 fn check_binaries(given: &[PathBuf]) -> anyhow::Result<Vec<HaproxyBinary>> {
     let mut binaries: Vec<HaproxyBinary> = if given.is_empty() {
-        offline::haproxy_directory()
-            .map(|directory| HaproxyBinary::all_in(&directory))
-            .unwrap_or_default()
+        offline::haproxy_directory().map_or_default(|directory| HaproxyBinary::all_in(&directory))
     } else {
         given
             .iter()

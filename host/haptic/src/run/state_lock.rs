@@ -48,7 +48,7 @@ pub(crate) fn owner_pid(state: &Path) -> Option<u32> {
 }
 
 fn in_use(state: &Path) -> String {
-    let pid = owner_pid(state).map(|pid| format!(" (PID {pid})")).unwrap_or_default();
+    let pid = owner_pid(state).map_or_default(|pid| format!(" (PID {pid})"));
     let config = fs::read_to_string(state.join("haproxy").join(haptic_model::CONFIG_PATH)).unwrap_or_default();
     let ports = match haptic_util::join(listening_addresses(&config), ", ") {
         addresses if addresses.is_empty() => addresses,

@@ -14,8 +14,7 @@ pub(super) fn without_backend(list: &RouteList, rendered: &Rendered) -> Vec<Find
     let config = rendered
         .files
         .get(CONFIG_PATH)
-        .map(|file| String::from_utf8_lossy(file.content.bytes()))
-        .unwrap_or_default();
+        .map_or_default(|file| String::from_utf8_lossy(file.content.bytes()));
     let name_in = |line| match str::split_whitespace(line).take(2).collect::<Vec<_>>()[..] {
         ["backend" | "listen", name] => Some(name),
         _ => None,

@@ -133,7 +133,7 @@ mod tests {
         let mut history = History::default();
         let mut to_lkg = Journal::default();
         for (number, file) in [(0, "a"), (1, "a"), (2, "a"), (3, "b"), (4, "a")] {
-            assert!(history.push(undo(number, file), 1, &mut to_lkg).is_empty());
+            assert_eq!(history.push(undo(number, file), 1, &mut to_lkg), [] as [u64; 0]);
         }
         assert_eq!(history.promote(set(2).plan, &mut to_lkg), Some(vec![0, 1]));
         assert_eq!(

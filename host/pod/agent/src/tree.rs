@@ -563,7 +563,6 @@ pub(crate) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::E
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
 
     use rustix::thread::{CapabilitySet, CapabilitySets, capabilities, set_capabilities};
 

@@ -54,7 +54,7 @@ pub(crate) fn parse_pem(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 }
 
 pub(crate) fn client_config(private_cas: &[CertificateDer<'static>]) -> Result<ClientConfig, Error> {
-    let provider = crypto::ring::default_provider();
+    let provider = haptic_x509::crypto_provider();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(
         PROCESS_CAS

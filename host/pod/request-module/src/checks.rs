@@ -11,7 +11,7 @@ pub(crate) fn prepare_call(txn: &Txn, call: CheckCall<'_>) -> Result<&'static st
     txn.set("txn.check_ids", call.ids.join(","))?;
     txn.set(
         "txn.check_client",
-        call.client.map(|client| client.to_string()).unwrap_or_default(),
+        call.client.map_or_default(|client| client.to_string()),
     )?;
     txn.set_text("txn.check_headers", &field_block(call.headers.iter()))?;
     if call.is_outer {
@@ -31,11 +31,7 @@ pub(crate) fn review_variables(checks: &ResponseChecks) -> [(&'static str, Vec<u
     [
         (
             "txn.check_client",
-            checks
-                .client
-                .map(|client| client.to_string())
-                .unwrap_or_default()
-                .into(),
+            checks.client.map_or_default(|client| client.to_string()).into(),
         ),
         ("txn.check_method", checks.method.clone()),
         ("txn.check_authority", checks.authority.clone()),

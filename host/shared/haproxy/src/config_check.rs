@@ -135,8 +135,7 @@ impl TimeoutCause {
     fn guess(files: &FileSet) -> Self {
         let config = files
             .get(CONFIG_PATH)
-            .map(|file| String::from_utf8_lossy(&file.content))
-            .unwrap_or_default();
+            .map_or_default(|file| String::from_utf8_lossy(&file.content));
         if config.lines().any(|line| line.trim_start().starts_with("lua-load")) {
             Self::Lua
         } else {

@@ -19,7 +19,7 @@ pub fn withhold(message: &str, is_sensitive: impl Fn(&str) -> bool) -> Option<St
     let line = message
         .rsplit_once(" at line ")
         .and_then(|(_, rest)| rest.split_once(" of file ")?.0.parse::<u32>().ok());
-    let line = line.map(|line| format!("line {line} of ")).unwrap_or_default();
+    let line = line.map_or_default(|line| format!("line {line} of "));
     Some(format!("the message about {line}{path} {WITHHELD}"))
 }
 

@@ -169,9 +169,7 @@ pub(crate) fn parse_version(banner: &str) -> Option<(String, MinorVersion)> {
 }
 
 fn in_directory(directory: Option<&Path>) -> String {
-    directory
-        .map(|directory| format!(" or {}", directory.display()))
-        .unwrap_or_default()
+    directory.map_or_default(|directory| format!(" or {}", directory.display()))
 }
 
 #[cfg(test)]

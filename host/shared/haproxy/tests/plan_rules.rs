@@ -119,13 +119,13 @@ fn short(ops: &[Op]) -> Vec<String> {
 fn runtime(diff: &Diff, ops: &[&str]) {
     assert_eq!(diff.verdict, Verdict::Runtime, "{:?}", diff.reasons);
     assert_eq!(short(&diff.ops), ops);
-    assert!(diff.reasons.is_empty());
+    assert_eq!(diff.reasons, []);
 }
 
 #[track_caller]
 fn reload(diff: &Diff, code: ReasonCode, words: &str) {
     assert_eq!(diff.verdict, Verdict::Reload, "{diff:?}");
-    assert!(diff.ops.is_empty());
+    assert_eq!(diff.ops, []);
     let found = diff
         .reasons
         .iter()

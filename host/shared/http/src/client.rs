@@ -6,7 +6,7 @@ use reqwest::{Client, ClientBuilder, redirect::Policy};
 /// and may receive its credentials.
 pub fn client_builder() -> ClientBuilder {
     // The provider is process-wide. An error means that the same one is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = haptic_x509::crypto_provider().install_default();
     Client::builder()
         .redirect(Policy::none())
         .referer(false)

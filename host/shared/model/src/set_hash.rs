@@ -32,7 +32,7 @@ impl SetHash {
     fn combine(&mut self, member: Digest, operation: impl Fn(u16, u16) -> u16) {
         let mut input = [0; 33];
         input[..32].copy_from_slice(member.as_bytes());
-        for (lanes, counter) in self.0.chunks_exact_mut(16).zip(0..) {
+        for (lanes, counter) in self.0.as_chunks_mut::<16>().0.iter_mut().zip(0..) {
             input[32] = counter;
             let block = Digest::compute(&input);
             for (lane, bytes) in lanes.iter_mut().zip(block.as_bytes().as_chunks::<2>().0) {

@@ -191,8 +191,7 @@ impl Match {
     pub fn named_prefixes(&self) -> Vec<String> {
         self.path_pattern()
             .filter(|_| self.path == "/")
-            .map(prefixes::from_pattern)
-            .unwrap_or_default()
+            .map_or_default(prefixes::from_pattern)
     }
 
     /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.

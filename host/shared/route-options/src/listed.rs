@@ -73,7 +73,7 @@ fn rate(rate: &Value) -> Value {
 
 fn item_name(mut item: Value) -> Value {
     match &mut item {
-        Value::Array(parts) => parts.first_mut().map(Value::take).unwrap_or_default(),
+        Value::Array(parts) => parts.first_mut().map_or_default(Value::take),
         Value::Object(fields) => fields
             .remove("name")
             .or_else(|| fields.remove("pattern"))

@@ -1,9 +1,17 @@
-//! Reads the fields of a certificate that webpki does not expose. It verifies nothing.
+//! Selects the cryptography of TLS, and reads the fields of a certificate that webpki does not expose. It verifies
+//! nothing.
 
+use rustls::crypto::{CryptoProvider, ring};
 use x509_parser::{
     certificate::{X509Certificate, X509CertificateParser},
     nom::Parser as _,
 };
+
+/// Returns the cryptography of haptic's own TLS connections. HAProxy uses its own library for traffic.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange; see SECURITY.md")]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
 
 /// A certificate of any version of X.509.
 pub struct CertificateFields<'a>(X509Certificate<'a>);

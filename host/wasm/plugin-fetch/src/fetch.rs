@@ -343,7 +343,7 @@ impl Fetcher {
         let image: ImageReference = image.parse().map_err(|error: crate::InvalidReference| {
             FetchError::new(Reason::InvalidSource, error.to_string(), "correct module.oci.image")
         })?;
-        let matching = pull_secret.map(|secret| secret.for_image(&image)).unwrap_or_default();
+        let matching = pull_secret.map_or_default(|secret| secret.for_image(&image));
         let pulled = self.pull_with_any(&image, &matching, Some(pin), key).await;
         pulled.map(|(fetched, _)| fetched).map_err(|error| match pull_secret {
             Some(secret) if error.reason == Reason::Unauthorized && matching.is_empty() => {
@@ -558,9 +558,7 @@ fn from_file(path: &Path, limit: u64) -> Result<Bytes, FetchError> {
 }
 
 fn cache_failed(error: &CacheError) -> FetchError {
-    let cause = std::error::Error::source(error)
-        .map(|source| format!(": {source}"))
-        .unwrap_or_default();
+    let cause = std::error::Error::source(error).map_or_default(|source| format!(": {source}"));
     FetchError::new(
         Reason::CacheFailed,
         format!("{error}{cause}"),

@@ -6,7 +6,7 @@ use std::{
 };
 
 use wasmtime::{
-    AsContextMut, Engine, Store, UpdateDeadline,
+    Engine, Store, UpdateDeadline,
     component::{Resource, ResourceTable},
 };
 use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
@@ -80,7 +80,6 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
     let ticks = ticks(limits.timeout);
     store.set_epoch_deadline(ticks);
     store.epoch_deadline_callback(move |mut store| {
-        let mut store = store.as_context_mut();
         let call = store.data_mut();
         if !call.deadline.has_expired() {
             // A request handler's timeout differs for each call, so it is always checked once per tick.

@@ -129,7 +129,7 @@ impl Cost {
         if self.functions > MAX_FUNCTIONS {
             return Err(TooCostly::Functions);
         }
-        let bytes = body.range().len();
+        let bytes = body.as_bytes().len();
         if bytes > MAX_FUNCTION_BYTES {
             return Err(TooCostly::LongFunction { bytes });
         }

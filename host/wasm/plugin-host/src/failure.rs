@@ -45,16 +45,16 @@ pub(crate) fn classify(store: &Store<Call>, error: &wasmtime::Error) -> PluginFa
     match error.downcast_ref::<Trap>() {
         Some(Trap::StackOverflow) => PluginFailureKind::StackLimit,
         Some(Trap::Interrupt) => timeout(call),
+        Some(Trap::HostcallFuelExhausted) => PluginFailureKind::OutputLimit {
+            limit_bytes: call.limits.output_bytes,
+        },
         Some(trap) => PluginFailureKind::Trap {
             message: explain(call, &trap.to_string()),
         },
         None if is_out_of_handles(error, &cause) => PluginFailureKind::HandleLimit {
             limit: MAX_HANDLES as u64,
         },
-        // Wasmtime returns these errors untyped, so match on the message. Tests pin the wording.
-        None if cause.contains("fuel allocated for hostcalls") => PluginFailureKind::OutputLimit {
-            limit_bytes: call.limits.output_bytes,
-        },
+        // Wasmtime returns this error untyped, so match on the message. Tests pin the wording.
         None if cause.starts_with("resource limit exceeded") => PluginFailureKind::PartsLimit { message: cause },
         None => PluginFailureKind::Contract {
             message: crate::report::printable(&cause, MAX_TRAP_BYTES),

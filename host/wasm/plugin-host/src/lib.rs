@@ -52,7 +52,7 @@ mod validate;
 mod wasi;
 
 /// The name and version of the Wasm runtime.
-pub const RUNTIME: &str = "wasmtime 48.0.8";
+pub const RUNTIME: &str = "wasmtime 52.0.1";
 
 pub use cache::CacheError;
 pub use compile_cost::TooCostly;

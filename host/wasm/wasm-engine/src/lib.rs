@@ -2,6 +2,8 @@
 //! an engine loads only images that were compiled with its own settings.
 
 use wasmtime::{Config, OptLevel};
+// Only `haptic-precompile` uses it.
+use zstd as _;
 
 /// Maximum guest stack size.
 pub const MAX_WASM_STACK_BYTES: usize = 512 << 10;

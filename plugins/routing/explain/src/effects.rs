@@ -160,10 +160,7 @@ impl OfflineEnvironment<'_, '_> {
                     .add("hash key", forward.hash.as_deref().unwrap_or_default());
                 self.details.add(
                     "bandwidth",
-                    &forward
-                        .bandwidth
-                        .map(|bandwidth| bandwidth.to_string())
-                        .unwrap_or_default(),
+                    &forward.bandwidth.map_or_default(|bandwidth| bandwidth.to_string()),
                 );
                 forward
                     .mirrors

@@ -95,9 +95,7 @@ pub(crate) fn routes(
             settings: &settings,
             entries,
             facts: FactIndex::new(entries),
-            tls_hosts: ingress
-                .map(|ingress| ingress.unrouted_hosts(&decoded_routes))
-                .unwrap_or_default(),
+            tls_hosts: ingress.map_or_default(|ingress| ingress.unrouted_hosts(&decoded_routes)),
             ingress,
         };
         for decoded in &decoded_routes {

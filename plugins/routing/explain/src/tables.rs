@@ -233,8 +233,7 @@ fn patterns_before(
 ) -> Vec<Candidate> {
     let mut patterns = render
         .entry(ROUTES, root)
-        .map(|entry| parse_candidates(render, &entry))
-        .unwrap_or_default();
+        .map_or_default(|entry| parse_candidates(render, &entry));
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|pointer| pointer.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
     for pattern in &mut patterns {
@@ -271,7 +270,7 @@ pub(crate) fn expand(render: &mut RenderLookups<'_>, text: &str) -> String {
         return text.to_owned();
     }
     Fragments::expand(text, |key| {
-        render.entry(ROUTES, key).map(|entry| entry.value).unwrap_or_default()
+        render.entry(ROUTES, key).map_or_default(|entry| entry.value)
     })
 }
 
@@ -366,7 +365,7 @@ impl WeightedTarget {
             }
         };
         let parameters = fields.nth(1).unwrap_or_default().split('&');
-        let target = Target::decode(text).map(|(target, _)| target).unwrap_or_default();
+        let target = Target::decode(text).map_or_default(|(target, _)| target);
         Self {
             name: name.to_owned(),
             weight,

@@ -107,9 +107,7 @@ pub(crate) fn suggestion<'a>(report: &Findings, word: &str, known: impl IntoIter
         .take(MAX_CANDIDATES)
         .filter(near)
         .min_by_key(|known| distance(word, known));
-    nearest
-        .map(|known| format!("; did you mean `{known}`?"))
-        .unwrap_or_default()
+    nearest.map_or_default(|known| format!("; did you mean `{known}`?"))
 }
 
 /// Returns the Levenshtein distance.

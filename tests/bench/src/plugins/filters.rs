@@ -59,7 +59,7 @@ fn calls(set: &PluginSet) -> Result<()> {
             })
             .map(drop)
     };
-    for batch in values.chunks_exact(BATCH as usize) {
+    for batch in values.as_chunks::<{ BATCH as usize }>().0 {
         new.push(time_per_call(|| batch.iter().try_for_each(&mut call))?);
     }
     let parse = |value: &String| {
@@ -67,7 +67,7 @@ fn calls(set: &PluginSet) -> Result<()> {
             black_box(if address.is_ipv4() { "4" } else { "6" }.to_owned());
         })
     };
-    for batch in values.chunks_exact(BATCH as usize) {
+    for batch in values.as_chunks::<{ BATCH as usize }>().0 {
         native.push(time_per_call(|| batch.iter().try_for_each(parse))?);
     }
     new.print("filter ip_version, distinct values", "0.6 µs");

@@ -61,9 +61,7 @@ fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
     result.with_context(|| {
         let arguments = "logs --namespace haproxy --selector app.kubernetes.io/instance=haptic --prefix --tail 20";
         let output = cluster.kubectl_command().args(arguments.split(' ')).output();
-        output
-            .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
-            .unwrap_or_default()
+        output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
     })
 }
 

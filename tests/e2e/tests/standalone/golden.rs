@@ -132,12 +132,8 @@ fn describe(finding: &Finding) -> String {
         .reason
         .as_deref()
         .map_or_else(|| format!("{:?}", finding.code), str::to_owned);
-    let object = finding.object.as_ref().map(ToString::to_string).unwrap_or_default();
-    let hint = finding
-        .hint
-        .as_ref()
-        .map(|hint| format!("  hint: {hint}\n"))
-        .unwrap_or_default();
+    let object = finding.object.as_ref().map_or_default(ToString::to_string);
+    let hint = finding.hint.as_ref().map_or_default(|hint| format!("  hint: {hint}\n"));
     format!("{:?} {reason} {object}: {}\n{hint}", finding.severity, finding.message)
 }
 

@@ -74,7 +74,7 @@ fn invalidate_own_crates(target: &Path) -> Result<()> {
         .split("[[package]]")
         .filter(|package| !package.contains("\nsource = "));
     for name in own.filter_map(|package| package.split('"').nth(1)) {
-        let pattern = format!("*/.fingerprint/{name}-*");
+        let pattern = format!("*/build/{name}/*/fingerprint/*");
         succeed(Command::new("find").arg(target).args(["-path", &pattern, "-delete"]))?;
     }
     Ok(())

@@ -129,8 +129,7 @@ fn served(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
     let mut served = rendered
         .owners
         .as_ref()
-        .map(|owners| owners.objects_with_output())
-        .unwrap_or_default();
+        .map_or_default(|owners| owners.objects_with_output());
     served.extend(
         rendered
             .declarations

@@ -134,11 +134,10 @@ fn first_version_of_a_tls_policy_closes_its_service_until_it_is_fixed() {
 #[test]
 fn last_good_version_needs_no_stand_in() {
     let mut manifests = Manifests::new(&json!({}));
-    assert!(manifests.closed_by(ROUTE_POLICY).is_empty());
-    assert!(
-        manifests
-            .closed_by(&ROUTE_POLICY.replace("  allowList", "\tallowList"))
-            .is_empty()
+    assert_eq!(manifests.closed_by(ROUTE_POLICY), [] as [String; 0]);
+    assert_eq!(
+        manifests.closed_by(&ROUTE_POLICY.replace("  allowList", "\tallowList")),
+        [] as [String; 0]
     );
 }
 

@@ -183,11 +183,7 @@ impl<'a> ConvertedOptions<'a> {
 
 impl IngressConverter<'_> {
     pub(super) fn action(&mut self, mut converted: ConvertedOptions<'_>, matching: &Match) -> RuleAction {
-        let inherited = self
-            .outline
-            .inherited()
-            .map(|(_, options)| options.clone())
-            .unwrap_or_default();
+        let inherited = self.outline.inherited().map_or_default(|(_, options)| options.clone());
         let client_ca = self.reduce_options(&mut converted, &inherited);
         let ConvertedOptions {
             mut options, path_edit, ..
@@ -203,11 +199,10 @@ impl IngressConverter<'_> {
         };
         let provided = self.refer_to_policies(&mut options, &mut action.filters);
         let redirects = options.remove(OptionName::HttpsRedirect).is_some();
-        action.https_redirect = Some(redirects).filter(|_| {
-            !provided
-                .iter()
-                .any(|option| option == OptionName::HttpsRedirect.as_str())
-        });
+        let is_provided = provided
+            .iter()
+            .any(|option| option == OptionName::HttpsRedirect.as_str());
+        action.https_redirect = (!is_provided).then_some(redirects);
         // A filter would add to an inherited option, but a field replaces it.
         let (mut overrides, mut options) = options.split_by(&inherited);
         overrides.retain(|option, value| inherited.by_name(option) != Some(value));

@@ -37,7 +37,7 @@ fn the_shared_gateway_is_written_unless_it_exists() {
         manifest: Value::Null,
     });
     let conversion = convert_all(vec![TestIngress::new("shop/web", HOST)], &installation);
-    assert!(conversion.converted[0].objects.is_empty());
+    assert_eq!(conversion.converted[0].objects, [] as [Value; 0]);
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn the_older_of_two_ingresses_gets_their_common_path() {
     older.input.metadata["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
     let conversion = convert_all(vec![newer, older], &installation());
     assert_eq!(kinds(find_result(&conversion, "shop/z-older")), ["HTTPRoute"]);
-    assert!(find_result(&conversion, "shop/a-newer").objects.is_empty());
+    assert_eq!(find_result(&conversion, "shop/a-newer").objects, [] as [Value; 0]);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn competing_patterns_of_one_namespace_share_a_route_with_the_longest_first() {
         .flat_map(backends)
         .collect();
     assert_eq!(order, [("internal", 1), ("api", 1)]);
-    assert!(find_result(&conversion, "shop/internal").objects.is_empty());
+    assert_eq!(find_result(&conversion, "shop/internal").objects, [] as [Value; 0]);
 }
 
 /// Between two routes, Gateway API decides by age and name, which the converter does not control.

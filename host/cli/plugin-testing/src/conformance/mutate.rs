@@ -300,7 +300,7 @@ mod tests {
             let found = line_ends(TEXT)
                 .into_iter()
                 .find(|(name, _)| name.starts_with(description));
-            String::from_utf8(found.map(|(_, content)| content).unwrap_or_default()).unwrap_or_default()
+            String::from_utf8(found.map_or_default(|(_, content)| content)).unwrap_or_default()
         };
         assert_eq!(mutated("with LF line"), "one\ntwo\nthree");
         assert_eq!(mutated("with CR LF"), "one\r\ntwo\r\nthree");

@@ -21,10 +21,12 @@ const FIXED_SOURCES: &str = include_str!("go/fixed.wat");
 const GRANTED_SOURCES: &str = include_str!("go/granted.wat");
 const GRANTED_IMPORTS: &str = include_str!("go/granted.wit");
 
-/// The first version with `go:wasmexport`.
-const MIN_VERSION: (u32, u32) = (1, 24);
+/// Keeps the full version in the names of interfaces, where the host reads it.
+const CANONICAL_NAMES: bool = false;
 
-const NO_GO: &str = "install Go 1.24 or newer, e.g. from go.dev/dl (Debian 12 ships 1.19), and try again";
+const MIN_VERSION: (u32, u32) = (1, 27);
+
+const NO_GO: &str = "install Go 1.27 or newer, e.g. from go.dev/dl, and try again";
 
 /// Builds the project's main package for the world in its `wit/`. The component is pure unless it is a request
 /// handler.
@@ -50,7 +52,7 @@ pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
         return Err(ToolError::TooOld {
             program: "go",
             found,
-            wanted: "1.24",
+            wanted: "1.27",
             next_step: NO_GO,
         }
         .into());
@@ -89,12 +91,19 @@ fn go(subcommand: &str, project: &Path) -> Command {
 }
 
 fn encode(mut module: Vec<u8>, world: &World) -> anyhow::Result<Vec<u8>> {
-    embed_component_metadata(&mut module, &world.resolve, world.id, StringEncoding::UTF8)
-        .context("embedding the world")?;
+    embed_component_metadata(
+        &mut module,
+        &world.resolve,
+        world.id,
+        StringEncoding::UTF8,
+        CANONICAL_NAMES,
+    )
+    .context("embedding the world")?;
     let stub = wasi_stub(world)?;
-    let encoder = ComponentEncoder::default().validate(true).module(&module);
+    let mut encoder = ComponentEncoder::default();
+    let encoder = encoder.validate(true).module(&module);
     let encoder = encoder.and_then(|encoder| encoder.adapter("wasi_snapshot_preview1", &stub));
-    encoder.and_then(|mut encoder| encoder.encode()).map_err(|error| {
+    encoder.and_then(ComponentEncoder::encode).map_err(|error| {
         let action = format!("converting the module to a component: {error:#}");
         let next_step = "the main package must import the project's `haptic` package, and use no `go:wasmimport`";
         ToolError::Failed { action, next_step }.into()
@@ -127,6 +136,6 @@ fn declare_imports(stub: &mut Vec<u8>, mut resolve: Resolve, wit: &str) -> anyho
     resolve
         .push_str("stub.wit", wit)
         .and_then(|package| resolve.select_world(&[package], None))
-        .and_then(|world| embed_component_metadata(stub, &resolve, world, StringEncoding::UTF8))
+        .and_then(|world| embed_component_metadata(stub, &resolve, world, StringEncoding::UTF8, CANONICAL_NAMES))
         .context("declaring the imports of the WASI stub")
 }

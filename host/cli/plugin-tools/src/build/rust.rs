@@ -76,8 +76,10 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> 
     if !pure {
         return Ok(BuildOutcome::Built(bytes));
     }
-    let encoder = ComponentEncoder::default().validate(true).module(&bytes);
-    let component = encoder.and_then(|mut encoder| encoder.encode());
+    let component = ComponentEncoder::default()
+        .validate(true)
+        .module(&bytes)
+        .and_then(ComponentEncoder::encode);
     component.map(BuildOutcome::Built).map_err(|error| {
         let action = format!("converting {} to a component: {error:#}", module.display());
         let next_step = "a pure plugin cannot use WASI; set `pure: false` in plugin.yaml if this one needs it";

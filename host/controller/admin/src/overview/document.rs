@@ -206,7 +206,7 @@ impl StatusDocument {
             version: env!("CARGO_PKG_VERSION"),
             now: process.map(|process| process.clock.timestamp()),
             started: record.started,
-            identity: process.map(|process| process.identity.to_string()).unwrap_or_default(),
+            identity: process.map_or_default(|process| process.identity.to_string()),
             health: Health {
                 ok: health.ok,
                 report: health,
@@ -228,12 +228,12 @@ impl StatusDocument {
                 milliseconds: outcome.duration.as_millis(),
             }),
             pods: pods(&record.pods),
-            rejected_pods: cluster.map(rejected).unwrap_or_default(),
+            rejected_pods: cluster.map_or_default(rejected),
             reconciliations: record.reconciliations.iter().cloned().collect(),
             objects: objects(process, record, newest.map(AsRef::as_ref)),
             plugins,
             request_checks: None,
-            resources: iteration.map(resources).unwrap_or_default(),
+            resources: iteration.map_or_default(resources),
         }
     }
 }
@@ -283,11 +283,7 @@ impl Config {
             name: name
                 .or_else(|| owner.map(|owner| format!("HAProxyTemplateConfig {}/{}", owner.namespace, owner.name))),
             generation: state.active.as_ref().map(|served| served.generation),
-            warnings: state
-                .active
-                .as_ref()
-                .map(|served| current(&served.warnings))
-                .unwrap_or_default(),
+            warnings: state.active.as_ref().map_or_default(|served| current(&served.warnings)),
             refused: state.rejected.as_ref().map(|rejected| RejectedConfig {
                 since: None,
                 generation: Some(rejected.generation),
@@ -319,12 +315,8 @@ impl ActivePlan {
 }
 
 fn objects(process: Option<&ProcessInfo>, record: &Record, newest: Option<&Render>) -> Objects {
-    let manifests = process
-        .map(|process| process.manifests.borrow().clone())
-        .unwrap_or_default();
-    let rendered = newest
-        .map(|render| render.output.findings.as_slice())
-        .unwrap_or_default();
+    let manifests = process.map_or_default(|process| process.manifests.borrow().clone());
+    let rendered = newest.map_or_default(|render| render.output.findings.as_slice());
     let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
     let failed_checks = statuses.flat_map(|status| status.failed_checks.iter());
     Objects::from_findings(

@@ -55,9 +55,7 @@ impl Proxy {
                 .into_iter()
                 .find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))
         };
-        let no_proxy = first_set(["NO_PROXY", "no_proxy"])
-            .map(|(_, list)| list)
-            .unwrap_or_default();
+        let no_proxy = first_set(["NO_PROXY", "no_proxy"]).map_or_default(|(_, list)| list);
         if is_loopback(server) || is_excluded(server, &no_proxy) {
             return Ok(None);
         }
@@ -79,7 +77,7 @@ impl Proxy {
         };
         let intercept = Matcher::builder()
             .all(url)
-            .build()
+            .build_lossy()
             .intercept(server)
             .filter(is_supported);
         intercept
@@ -148,7 +146,7 @@ fn is_excluded(server: &Uri, no_proxy: &str) -> bool {
     let matcher = Matcher::builder()
         .all("http://proxy.invalid")
         .no(entries.join(","))
-        .build();
+        .build_lossy();
     entries.contains(&"*") || matcher.intercept(server).is_none()
 }
 

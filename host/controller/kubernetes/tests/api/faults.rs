@@ -103,7 +103,7 @@ async fn broken_watch_resumes_without_relist() -> Result<()> {
         fixture.env.create_config_map(&format!("new-{round}"), "1").await?;
         assert_eq!(fixture.watched.summary().await?, [format!("Added new-{round}")]);
     }
-    assert!(fixture.requests(is_list, 0).await?.is_empty());
+    assert_eq!(fixture.requests(is_list, 0).await?.len(), 0);
     Ok(())
 }
 
@@ -119,7 +119,7 @@ async fn watch_closed_at_its_timeout_resumes_without_relist() -> Result<()> {
     fixture.requests(is_watch, 3).await?;
     fixture.env.delete_config_map("a").await?;
     assert_eq!(fixture.watched.summary().await?, ["Removed a"]);
-    assert!(fixture.requests(is_list, 0).await?.is_empty());
+    assert_eq!(fixture.requests(is_list, 0).await?.len(), 0);
     assert!(
         fixture
             .watched
@@ -143,7 +143,7 @@ async fn idle_watch_is_reopened() -> Result<()> {
     fixture.requests(is_watch, 2).await?;
     fixture.env.delete_config_map("a").await?;
     assert_eq!(fixture.watched.summary().await?, ["Removed a"]);
-    assert!(fixture.requests(is_list, 0).await?.is_empty());
+    assert_eq!(fixture.requests(is_list, 0).await?.len(), 0);
     Ok(())
 }
 

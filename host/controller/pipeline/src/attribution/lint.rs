@@ -143,9 +143,7 @@ impl<'a> Linter<'a> {
         let script = files
             .get(script)
             .filter(|_| files.contains_key("general/request-engine.lua"));
-        let text = script
-            .map(|file| String::from_utf8_lossy(&file.content))
-            .unwrap_or_default();
+        let text = script.map_or_default(|file| String::from_utf8_lossy(&file.content));
         text.split(":done(")
             .skip(1)
             .any(|arguments| !arguments.starts_with(')'))

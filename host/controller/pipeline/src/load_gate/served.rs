@@ -279,8 +279,7 @@ impl Losses<'_> {
             let own_cause = new_findings.iter().find(|finding| finding.object == owner);
             let cause = own_cause
                 .or(new_findings.first())
-                .map(|finding| finding.message.as_str())
-                .unwrap_or_default();
+                .map_or_default(|finding| finding.message.as_str());
             let route = counts.example.unwrap_or_default();
             let message = format!("the configuration would close the route {route}, which is served now: {cause}");
             let hint = "correct the configuration, or first change or delete this object";

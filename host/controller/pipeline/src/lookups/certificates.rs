@@ -88,9 +88,7 @@ impl<'a> Certificates<'a> {
             for entry in entries {
                 let mut names: Vec<_> = entry.sni.iter().map(|name| name.to_ascii_lowercase()).collect();
                 if names.is_empty() {
-                    names = leaf(rendered, &entry.certificate)
-                        .map(|leaf| leaf.names)
-                        .unwrap_or_default();
+                    names = leaf(rendered, &entry.certificate).map_or_default(|leaf| leaf.names);
                 }
                 for name in names {
                     by_name.entry(name).or_default().push(entry);

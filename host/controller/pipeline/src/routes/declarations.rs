@@ -183,9 +183,7 @@ impl<'a> RenderedMap<'a> {
                 ));
             };
             let owners = self.rendered.owners.as_ref();
-            let parts = owners
-                .map(|owners| owners.entry_parts(self.path.as_str(), &entry.key))
-                .unwrap_or_default();
+            let parts = owners.map_or_default(|owners| owners.entry_parts(self.path.as_str(), &entry.key));
             if parts.is_empty() {
                 add(origin, &entry.value);
             }

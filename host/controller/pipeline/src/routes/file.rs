@@ -92,7 +92,7 @@ impl RouteFile {
                 text: text.into(),
             })
             .collect();
-        let content = earlier.map(|earlier| earlier.file.content.clone()).unwrap_or_default();
+        let content = earlier.map_or_default(|earlier| earlier.file.content.clone());
         let content = content
             .spliced(&splices)
             .expect("the ranges are in order, and within the earlier lines");

@@ -85,8 +85,7 @@ impl Listing {
     ) -> Self {
         let mut index = previous
             .as_mut()
-            .map(|previous| std::mem::take(&mut previous.index))
-            .unwrap_or_default();
+            .map_or_default(|previous| std::mem::take(&mut previous.index));
         let earlier_render = previous.as_ref().map(|previous| &previous.rendered);
         let earlier_snapshot = previous.as_ref().map(|previous| &*previous.snapshot);
 

@@ -72,10 +72,7 @@ impl ChangeTracker {
         };
         apply_modes(&mut reports, output, tolerance);
 
-        let mut readers_of_all = last
-            .as_ref()
-            .map(|last| last.readers_of_all.clone())
-            .unwrap_or_default();
+        let mut readers_of_all = last.as_ref().map_or_default(|last| last.readers_of_all.clone());
         if let Some((last, marked)) = last.as_ref().zip(marked) {
             let is_unmarked = |violation: &Violation| host(violation).is_some_and(|host| !marked.contains(host));
             let unexpected = tolerance

@@ -203,7 +203,7 @@ fn missing_service_or_port_yields_empty_backend_and_warning() {
         let one = ingress("web", &rule("a.b", "/", "Prefix")).replace(from, to);
         let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{one}"));
         assert_eq!(rendered.plan.backends.len(), 1);
-        assert!(rendered.plan.backends.values().next().unwrap().servers.is_empty());
+        assert_eq!(rendered.plan.backends.values().next().unwrap().servers, []);
         assert!(
             findings(&rendered)[0].starts_with("Ingress shop/web: Service shop/"),
             "{:?}",

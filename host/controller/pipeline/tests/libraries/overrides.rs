@@ -19,7 +19,7 @@ fn render(snippet: &str, template: &str) -> String {
         ingress("plain", &rule("plain.example", "/a", "Prefix"))
     );
     let fixture = Fixture::with_library("annotations").snippet(snippet, template);
-    assert!(fixture.candidate().warnings.is_empty());
+    assert_eq!(fixture.candidate().warnings, []);
     let rendered = fixture.render(&objects);
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     let routes: Vec<_> = text(&rendered, "maps/path-prefix.map")

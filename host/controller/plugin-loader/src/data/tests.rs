@@ -83,7 +83,7 @@ fn an_unusable_file_replaces_nothing_and_holds_back_no_other() {
             .unwrap()
             .has_last_good(&PluginLoader::data_slots(&first)[0])
     );
-    assert!(loaded(&modules, &with_files("a1", "b1")).unwrap().1.is_empty());
+    assert_eq!(loaded(&modules, &with_files("a1", "b1")).unwrap().1, []);
     let (contents, reasons) = loaded(&modules, &with_files("bad", "b2")).unwrap();
     assert_eq!(contents, ["a1", "b2"]);
     assert_eq!(reasons, [PluginReason::StartFailed]);

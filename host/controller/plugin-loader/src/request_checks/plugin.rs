@@ -54,8 +54,7 @@ impl RequestPlugin {
         let secrets = manifest
             .request
             .as_ref()
-            .map(|request| request.grants.secrets.clone())
-            .unwrap_or_default();
+            .map_or_default(|request| request.grants.secrets.clone());
         Self {
             loaded,
             module,

@@ -249,8 +249,7 @@ fn inherit_from_copy(core: &CoreSections, parent: usize, profile: &mut ProfileSe
 
     let from = original
         .parent
-        .map(|index| format!(" from {}", core.sections[index].name))
-        .unwrap_or_default();
+        .map_or_default(|index| format!(" from {}", core.sections[index].name));
     let text = format!(
         "defaults {name}{from}\n  # A copy of `{}` for profiles.\n{settings}",
         original.lines[0].text.trim()

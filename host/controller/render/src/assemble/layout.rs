@@ -235,8 +235,8 @@ impl Layout {
 
     /// Collects the edits for one unit's backends. Returns `None` if they affect another unit's backend.
     fn collect_edits(&self, versions: &UnitVersions<'_>, edits: &mut Vec<BackendEdit>) -> Option<()> {
-        let before = versions.old.map(|(_, unit)| &*unit.backends).unwrap_or_default();
-        let now = versions.new.map(|(_, unit)| &*unit.backends).unwrap_or_default();
+        let before = versions.old.map_or_default(|(_, unit)| &*unit.backends);
+        let now = versions.new.map_or_default(|(_, unit)| &*unit.backends);
         let named = |sections: &[Arc<BackendSection>], name: &str| {
             sections.iter().find(|section| *section.record.name == *name).cloned()
         };

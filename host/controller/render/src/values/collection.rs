@@ -113,7 +113,7 @@ impl Collection {
                     length: contests.first_values.len(),
                     version: *version,
                 };
-                self.contests.as_ref().map(extent).unwrap_or_default()
+                self.contests.as_ref().map_or_default(extent)
             }
         }
     }

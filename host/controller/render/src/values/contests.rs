@@ -144,8 +144,7 @@ fn count(namespaces: &mut BTreeMap<Arc<str>, usize>, slot: &ValueSlot, is_added:
     let namespace = slot
         .emitter
         .as_ref()
-        .map(|emitter| Arc::clone(&emitter.precedence.namespace))
-        .unwrap_or_default();
+        .map_or_default(|emitter| Arc::clone(&emitter.precedence.namespace));
     match namespaces.entry(namespace) {
         entry if is_added => *entry.or_default() += 1,
         Entry::Occupied(entry) if *entry.get() == 1 => drop(entry.remove()),

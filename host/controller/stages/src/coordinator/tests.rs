@@ -256,7 +256,7 @@ async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
         (text.as_str(), render.output.timing.units_rendered),
         ("a 3, b 3, c 3, x 2", 0)
     );
-    assert!(render.deferred.is_empty());
+    assert_eq!(render.deferred, [] as [Arc<str>; 0]);
     assert_eq!(
         render.trigger.to_string(),
         "Service shop/c added and 1 more of services, deferred changes of namespace shop"

@@ -101,7 +101,7 @@ async fn checks_are_reported_while_they_fail() {
         "Ingress shop/web"
     );
     fixture.agent.modify_state(|state| state.failed_checks.clear());
-    assert!(fixture.report().await.failed_checks.is_empty());
+    assert_eq!(fixture.report().await.failed_checks, []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -119,7 +119,7 @@ async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
         fixture.agent.modify_state(|state| state.request_engine = probed);
         fixture.schedule(&needing);
         assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
-        assert!(fixture.agent.applies().is_empty());
+        assert_eq!(fixture.agent.applies(), []);
     }
     fixture.schedule(&render(2, "b"));
     assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
@@ -133,7 +133,7 @@ async fn outdated_agent_gets_no_files() {
         .modify_state(|state| state.features.retain(|feature| feature != "guards"));
     fixture.schedule(&render(1, "a"));
     assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
-    assert!(fixture.agent.applies().is_empty());
+    assert_eq!(fixture.agent.applies(), []);
 }
 
 #[tokio::test(start_paused = true)]

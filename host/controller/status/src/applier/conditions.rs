@@ -254,7 +254,7 @@ pub(super) fn deployed_without_leader() -> ConditionDraft {
 }
 
 pub(super) fn failing_watches(state: &ConfigState, generation: Option<i64>) -> Option<ConditionDraft> {
-    let message = Some(summarize(&state.watches)).filter(|_| !state.watches.is_empty())?;
+    let message = (!state.watches.is_empty()).then(|| summarize(&state.watches))?;
     Some(ConditionDraft::new(
         Kind::Degraded,
         True,

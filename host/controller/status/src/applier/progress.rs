@@ -65,7 +65,7 @@ impl Progress {
     pub(crate) fn for_input(state: &ConfigState, kind: &str, name: &str, generation: Option<i64>) -> Self {
         let latest = state.latest.inputs.find(kind, name);
         let active = state.active.as_ref().and_then(|active| active.inputs.find(kind, name));
-        let prefix = state.owner.as_ref().map(message_prefix).unwrap_or_default();
+        let prefix = state.owner.as_ref().map_or_default(message_prefix);
         if active == latest && active.is_none_or(|active| Some(active.generation) >= generation) {
             return Self::Current;
         }

@@ -121,8 +121,7 @@ impl Document {
         let mut trees = self
             .tree
             .as_ref()
-            .map(|tree| tree.items("items"))
-            .unwrap_or_default()
+            .map_or_default(|tree| tree.items("items"))
             .into_iter();
         let item = |value| {
             let tree = trees.next();
@@ -149,7 +148,6 @@ impl Document {
     pub(super) fn field_lines(&self) -> FieldLines {
         self.tree
             .as_ref()
-            .map(|tree| FieldLines::from_document(tree, self.lines_before))
-            .unwrap_or_default()
+            .map_or_default(|tree| FieldLines::from_document(tree, self.lines_before))
     }
 }

@@ -257,7 +257,7 @@ fn first_of_two_declarations_wins_and_both_are_named() {
     fs::remove_file(d.path("a.yaml")).unwrap();
     let scan = d.source.scan();
     assert_eq!(changes(&scan), ["+x"], "the second declaration takes over");
-    assert!(scan.findings.is_empty());
+    assert_eq!(scan.findings, []);
 }
 
 #[test]

@@ -34,8 +34,8 @@ fn parses_every_kubernetes_notation() {
     assert_eq!(find("spec.ports[0].port", &object), [json!(80)]);
     assert_eq!(find("spec.ports[-1].port", &object), [json!(443)]);
     assert_eq!(find("spec.ports[*].port", &object), [json!(80), json!(443)]);
-    assert!(find("spec.ports[7].port", &object).is_empty());
-    assert!(find("metadata.name.inner", &object).is_empty());
+    assert_eq!(find("spec.ports[7].port", &object), [] as [Value; 0]);
+    assert_eq!(find("metadata.name.inner", &object), [] as [Value; 0]);
 }
 
 #[test]

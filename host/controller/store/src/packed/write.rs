@@ -93,7 +93,7 @@ impl Writer<'_> {
 
 /// Returns the number of bytes that a number needs.
 fn width(number: u64) -> usize {
-    (u64::BITS - number.leading_zeros()).div_ceil(8) as usize
+    number.bit_width().div_ceil(8) as usize
 }
 
 /// Returns the tag and the bits of a number. Whole numbers are integers, so that a port prints as `80` and not `80.0`.

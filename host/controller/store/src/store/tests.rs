@@ -86,7 +86,7 @@ fn sorts_by_key_namespace_and_name_regardless_of_input_order() {
             names(&store.snapshot().fetch("slices", &["a", "web"]).unwrap()),
             ["x", "y"]
         );
-        assert!(store.snapshot().fetch("slices", &["a", "we"]).unwrap().is_empty());
+        assert_eq!(store.snapshot().fetch("slices", &["a", "we"]).unwrap(), []);
     }
 }
 
@@ -145,7 +145,7 @@ fn changed_key_moves_the_object_without_affecting_earlier_snapshots() {
     store.sync(&[upsert(&slice("a", "x", "api", 1))]);
     let after = store.snapshot();
     assert_eq!(names(&after.fetch("slices", &["a", "api"]).unwrap()), ["x"]);
-    assert!(after.fetch("slices", &["a", "web"]).unwrap().is_empty());
+    assert_eq!(after.fetch("slices", &["a", "web"]).unwrap(), []);
     assert_eq!(after.list("slices").unwrap().len(), 1);
     assert_eq!(names(&before.fetch("slices", &["a", "web"]).unwrap()), ["x"]);
 }
@@ -475,7 +475,7 @@ fn proposed_object_enters_and_leaves_a_selection() {
         names(&overlay.snapshot.list("web").unwrap())
     };
     assert_eq!(proposed(slice("a", "out", "web", 1)), ["in", "out"]);
-    assert!(proposed(slice("a", "in", "api", 1)).is_empty());
+    assert_eq!(proposed(slice("a", "in", "api", 1)), [] as [String; 0]);
     assert_eq!(
         proposed(slice("b", "elsewhere", "web", 1)),
         ["in"],

@@ -55,7 +55,7 @@ fn a_short_list_needs_no_page() {
         policy.emitted("_route-policies")[0]["options"]["deny-list"],
         json!(networks(64))
     );
-    assert!(policy.calls("map_entry").is_empty());
+    assert_eq!(policy.calls("map_entry"), []);
 }
 
 #[test]

@@ -72,8 +72,7 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
             let meant = translation.value(Query::filter("closest_name", serde_json::json!([path, known])));
             let guess = meant
                 .as_str()
-                .map(|meant| format!("; did you mean {meant}?"))
-                .unwrap_or_default();
+                .map_or_default(|meant| format!("; did you mean {meant}?"));
             translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD).at(path));
             converted.is_closed = true;
             continue;

@@ -113,9 +113,7 @@ impl<'a> TableReader<'a> {
         };
         let is_policy = self.input.origin == Origin::Policy;
         let is_reported = self.input.origin == Origin::Ingress || is_policy || service.is_some();
-        let owner = service
-            .map(|name| format!(" of Service {}/{name}", self.input.namespace))
-            .unwrap_or_default();
+        let owner = service.map_or_default(|name| format!(" of Service {}/{name}", self.input.namespace));
         let (label, hint) = if is_policy {
             (fields::option_path(annotation.name), fields::FIX_FIELD)
         } else {

@@ -114,11 +114,7 @@ fn is_suspect(key: &str) -> bool {
 
 /// Decides whether an annotation asks for access control. `all` has the annotations beside it.
 fn classify(translation: &mut Translation, key: &str, all: &OptionMap) -> Result<Option<UnenforcedKey>> {
-    let written = all
-        .get(key)
-        .filter(|value| !value.is_null())
-        .map(to_text)
-        .unwrap_or_default();
+    let written = all.get(key).filter(|value| !value.is_null()).map_or_default(to_text);
     let text = written.trim();
     if text.is_empty() || !is_suspect(key) {
         return Ok(None);

@@ -228,9 +228,7 @@ impl BackendInput {
             } else {
                 format!("named `{wanted}`")
             },
-            meant
-                .map(|name| format!("; did you mean `{name}`?"))
-                .unwrap_or_default()
+            meant.map_or_default(|name| format!("; did you mean `{name}`?"))
         );
         let hint = "give the port the same name in the Service and its EndpointSlices; until then clients get 503";
         let finding =

@@ -60,8 +60,7 @@ pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput)
     let hostname = validation
         .get("hostname")
         .filter(|hostname| !hostname.is_null())
-        .map(to_text)
-        .unwrap_or_default();
+        .map_or_default(to_text);
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
     let well_known = &validation["wellKnownCACertificates"];
     let alternatives = &validation["subjectAltNames"];

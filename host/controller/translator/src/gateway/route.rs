@@ -278,8 +278,7 @@ impl RouteScope<'_> {
     pub(crate) fn port(&self) -> ListenerPort {
         self.group
             .first()
-            .map(|attachment| attachment.context.port.clone())
-            .unwrap_or_default()
+            .map_or_default(|attachment| attachment.context.port.clone())
     }
 
     fn rules(&mut self, translation: &mut Translation, problems: &mut RouteProblems) -> Result<Vec<RuleRoutes>> {

@@ -75,13 +75,7 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     }
 
     let needs_outline: bool = translation.setting("_ingress_outlines")?;
-    let own_options = needs_outline.then(|| {
-        applied
-            .context
-            .as_mut()
-            .map(plan::PlanContext::keep_options)
-            .unwrap_or_default()
-    });
+    let own_options = needs_outline.then(|| applied.context.as_mut().map_or_default(plan::PlanContext::keep_options));
     let may_serve_unknown_hosts = has_options
         && isolation != Isolation::Strict
         && spec.has_default_backend()

@@ -173,7 +173,7 @@ fn certificate_name(host: &str, isolation: Isolation) -> String {
 }
 
 fn read_shares(translation: &mut Translation, metadata: &Metadata) -> Vec<String> {
-    let text = metadata.annotation(SHARE_ANNOTATION).map(to_text).unwrap_or_default();
+    let text = metadata.annotation(SHARE_ANNOTATION).map_or_default(to_text);
     let names = text
         .split(|c: char| c == ',' || c.is_whitespace())
         .filter(|name| !name.is_empty());

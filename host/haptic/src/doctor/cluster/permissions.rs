@@ -33,7 +33,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     let access = match ControllerPermissions::from_objects(&config_objects(installation).await?, names) {
         Ok(access) => access,
         Err(findings) => {
-            let cause = findings.first().map(ToString::to_string).unwrap_or_default();
+            let cause = findings.first().map_or_default(ToString::to_string);
             let message = format!("cannot be derived from an invalid configuration: {cause}");
             report.fail(
                 "permissions",

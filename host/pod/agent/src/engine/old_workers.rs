@@ -45,10 +45,7 @@ pub(super) async fn stop(worker: ProcessIdentity) {
 impl AgentTask {
     /// Lists the old workers after the current worker has changed.
     pub(crate) fn find_old_workers(&mut self) {
-        self.old_workers = self
-            .running
-            .map(|running| self.launch.old_workers(running))
-            .unwrap_or_default();
+        self.old_workers = self.running.map_or_default(|running| self.launch.old_workers(running));
         self.schedule_old_worker_check();
     }
 

@@ -426,7 +426,7 @@ mod tests {
             table.set(file(id, ""));
             table.retire(&file(id, "").path);
         }
-        assert!(table.expire(&[worker(1)]).is_empty());
+        assert_eq!(table.expire(&[worker(1)]), []);
         tokio::time::advance(GRACE).await;
         assert_eq!(table.expire(&[worker(1), worker(2)]).len(), 1);
         assert_eq!(table.expire(&[worker(2)]).len(), MAX_KEPT_FOR_OLD_WORKERS);

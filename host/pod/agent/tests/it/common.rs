@@ -432,8 +432,7 @@ pub(crate) async fn get(port: u16, host: &str) -> std::io::Result<String> {
     stream.read_to_string(&mut response).await?;
     Ok(response
         .rsplit_once("\r\n\r\n")
-        .map(|(_, body)| body.to_owned())
-        .unwrap_or_default())
+        .map_or_default(|(_, body)| body.to_owned()))
 }
 
 pub(crate) async fn until(description: &str, mut holds: impl AsyncFnMut() -> bool) {

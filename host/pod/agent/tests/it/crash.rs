@@ -220,7 +220,7 @@ async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
         })
         .await;
         assert_settled(&pod, &new, &new, version).await;
-        assert!(ProcessIdentity::read(master.pid) != Some(master));
+        assert_ne!(ProcessIdentity::read(master.pid), Some(master));
     }
 }
 

@@ -111,7 +111,7 @@ impl RawClient<'_> {
     fn config(self) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(self.trusts.as_bytes()).map(Result::unwrap));
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(haptic_x509::crypto_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[self.version])
             .unwrap()

@@ -47,7 +47,7 @@ async fn controller_connects_to_an_agent_of_the_same_ca() {
 
 /// Starts a server that presents the given certificate and accepts every client.
 async fn imposter(pair: &Issued) -> SocketAddr {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(haptic_x509::crypto_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -103,7 +103,7 @@ impl<'a> Cookies<'a> {
         // Browsers do not let plain HTTP set a cookie with either prefix, nor another host one with `__Host-`.
         let restriction = if domain.is_some() { "__Secure-" } else { "__Host-" };
         let prefix = format!("{}haptic-{}-", if is_secure { restriction } else { "" }, key.name);
-        let attributes = domain.map(|domain| format!("; Domain={domain}")).unwrap_or_default();
+        let attributes = domain.map_or_default(|domain| format!("; Domain={domain}"));
         let attributes = attributes + if is_secure { "; Secure" } else { "" };
         let cipher = Cipher {
             secret: key.secret.clone(),

@@ -297,7 +297,7 @@ impl Address {
             };
         }
         // The provider is process-wide. An error means that the same one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = haptic_x509::crypto_provider().install_default();
         let ca = read("ca.crt").filter(|pem| !pem.is_empty());
         let client_tls = match (read("tls.crt"), read("tls.key")) {
             (Some(client_cert), Some(client_key)) => Some(ClientTlsConfig {

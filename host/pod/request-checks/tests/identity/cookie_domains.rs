@@ -166,7 +166,7 @@ async fn a_session_of_one_policy_from_an_earlier_release_lasts_until_its_logout(
     let mut browser = Browser(vec![released_cookie(&provider.url, 0)]);
     assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-user"), Some("ada"));
     browser.open(&oidc, "/logout").await;
-    assert!(browser.0.is_empty());
+    assert_eq!(browser.0, []);
 }
 
 #[tokio::test]

@@ -55,10 +55,7 @@ impl PolicyEvaluation<'_> {
             .iter()
             .map(ResponseEdit::remove)
             .collect();
-        for (name, value) in granted
-            .map(|origin| self.cors_headers(origin, is_preflight))
-            .unwrap_or_default()
-        {
+        for (name, value) in granted.map_or_default(|origin| self.cors_headers(origin, is_preflight)) {
             edits.extend([ResponseEdit::remove(name), ResponseEdit::add(name, value)]);
         }
         edits.push(ResponseEdit::add("vary", "Origin"));
@@ -132,11 +129,7 @@ impl PolicyEvaluation<'_> {
                 ),
                 (
                     "access-control-max-age",
-                    filters
-                        .cors_max_age
-                        .map(|age| age.to_string())
-                        .unwrap_or_default()
-                        .into(),
+                    filters.cors_max_age.map_or_default(|age| age.to_string()).into(),
                 ),
             ]);
         }

@@ -44,7 +44,7 @@ impl PolicyEvaluation<'_> {
                 let key = format!(
                     "{}|{}",
                     self.request.route,
-                    network.map(|address| address.to_string()).unwrap_or_default()
+                    network.map_or_default(|address| address.to_string())
                 );
                 self.limits.connections = Some(self.environment.count_connection(&key)?);
             }

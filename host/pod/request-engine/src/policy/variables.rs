@@ -60,8 +60,7 @@ impl PolicyEvaluation<'_> {
                 TemplatePart::Group(index) => groups
                     .unwrap_or(&self.rules.groups)
                     .get(index)
-                    .map(|group| escape(group))
-                    .unwrap_or_default(),
+                    .map_or_default(|group| escape(group)),
                 TemplatePart::Variable(name) => {
                     // Even a variable without a value may have scanned a long header.
                     self.environment.charge(self.tenant())?;
@@ -109,7 +108,7 @@ impl PolicyEvaluation<'_> {
             "content_type" => header("content-type"),
             "content_length" => header("content-length"),
             "remote_addr" | "binary_remote_addr" | "proxy_add_x_forwarded_for" => {
-                return Ok(self.client.map(|client| client.to_string()).unwrap_or_default().into());
+                return Ok(self.client.map_or_default(|client| client.to_string()).into());
             }
             "remote_user" => &self.identity.user,
             "namespace" => self.tenant().as_bytes(),

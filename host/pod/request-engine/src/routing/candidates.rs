@@ -151,8 +151,7 @@ impl Router<'_> {
             let tenant = shares
                 .into_iter()
                 .max_by_key(|(_, share)| *share)
-                .map(|(name, _)| name)
-                .unwrap_or_default();
+                .map_or_default(|(name, _)| name);
             let bytes = line.len() + own.read_bytes;
             Ok::<_, Interrupt>((
                 CandidatePage {

@@ -185,8 +185,7 @@ impl StageRun<'_, '_> {
         let port = self
             .settings
             .public_https_port
-            .map(|port| format!(":{port}"))
-            .unwrap_or_default();
+            .map_or_default(|port| format!(":{port}"));
         let location = [b"https://", host, port.as_bytes(), &request.target].concat();
         Err(StageExit::with_reply(Reply::empty(
             Reason::Redirect,

@@ -75,7 +75,7 @@ fn every_spelling_of_a_path_has_that_reading() {
             "{path}"
         );
     }
-    assert!(paths::other_interpretations(b"/a%20b", b"/a%20b").is_empty());
+    assert_eq!(paths::other_interpretations(b"/a%20b", b"/a%20b"), [] as [Vec<u8>; 0]);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub(super) struct Account {
 pub(super) struct Overhead(Arc<Account>);
 
 fn try_add(used: &AtomicU64, bytes: u64, limit: u64) -> bool {
-    used.fetch_update(Relaxed, Relaxed, |used| {
+    used.try_update(Relaxed, Relaxed, |used| {
         used.checked_add(bytes).filter(|sum| *sum <= limit)
     })
     .is_ok()

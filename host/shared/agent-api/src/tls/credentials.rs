@@ -6,7 +6,7 @@ use parking_lot::RwLock;
 use rustls::{
     ClientConfig, ServerConfig,
     client::Resumption,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     server::{NoServerSessionStorage, danger::ClientCertVerifier},
     version::TLS13,
 };
@@ -364,7 +364,7 @@ pub(super) fn without_resumption(mut config: ServerConfig) -> Arc<ServerConfig> 
 }
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(haptic_x509::crypto_provider())
 }
 
 #[cfg(test)]

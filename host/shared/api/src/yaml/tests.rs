@@ -169,3 +169,15 @@ fn rejects_characters_that_would_hide_text() {
         "{error}"
     );
 }
+
+#[test]
+fn reads_what_released_versions_read_although_the_specification_does_not() -> Result<(), InvalidYaml> {
+    for (text, expected) in [
+        ("a:\n- \"first\nsecond\"\n", json!({"a": ["first second"]})),
+        ("a: {b: >5}\n", json!({"a": {"b": ">5"}})),
+        ("# it\u{92}s\n{\"a\": \"\u{7f}\"}\n", json!({"a": "\u{7f}"})),
+    ] {
+        assert_eq!(read(text)?[0].to_value(), expected, "{text:?}");
+    }
+    Ok(())
+}

@@ -34,8 +34,7 @@ pub(super) fn text(tree: &Path, files: &FileSet) -> String {
 fn names_threads(files: &FileSet) -> bool {
     let config = files
         .get(CONFIG_PATH)
-        .map(|file| String::from_utf8_lossy(&file.content))
-        .unwrap_or_default();
+        .map_or_default(|file| String::from_utf8_lossy(&file.content));
     config.contains("cpu-")
         || config
             .match_indices("thread")

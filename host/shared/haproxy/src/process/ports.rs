@@ -93,7 +93,7 @@ mod tests {
     fn skips_other_transports_and_other_lines() {
         let config = "bind quic4@:1,quic6@[::]:2\nbind /run/a:3\nbind unix@a:4\nbind abns@a:5\nbind dgram+ipv4@:6\n\
                       dgram-bind :7\n# bind :8\nserver a 127.0.0.1:9\nbind fd@10\nbind\nbind :65536\nstats auth a:11\n";
-        assert!(ports(config).is_empty());
+        assert_eq!(ports(config), [] as [u16; 0]);
     }
 
     #[test]

@@ -473,7 +473,10 @@ mod tests {
             ambiguous_line_numbers("… please specify a line number preceded by colons (3, 4, 5)!"),
             [3, 4, 5]
         );
-        assert!(ambiguous_line_numbers("Entry 'x' deleted in crtlist 'y'!").is_empty());
+        assert_eq!(
+            ambiguous_line_numbers("Entry 'x' deleted in crtlist 'y'!"),
+            [] as [u32; 0]
+        );
     }
 
     #[test]

@@ -119,7 +119,7 @@ fn in_place_operations_start_from_the_pending_plan() {
             pending: Some(&pending),
             ..baseline
         };
-        assert!(diff(&next.plan(), &baseline).in_place_ops.is_empty());
+        assert_eq!(diff(&next.plan(), &baseline).in_place_ops, []);
     }
 }
 
@@ -168,5 +168,5 @@ fn operation_limit_also_applies_in_place() {
             .extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1)));
     });
     reload(&decided, ReasonCode::TooManyOperations, "slower than a reload");
-    assert!(decided.in_place_ops.is_empty());
+    assert_eq!(decided.in_place_ops, []);
 }

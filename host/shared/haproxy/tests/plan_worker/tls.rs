@@ -47,7 +47,7 @@ pub(crate) fn handshake(worker: &Worker, bind: &str, name: &str) -> Option<Hands
     // The cheapest key exchange, because a test makes thousands of handshakes.
     let provider = CryptoProvider {
         kx_groups: vec![ring::kx_group::X25519],
-        ..ring::default_provider()
+        ..haptic_x509::crypto_provider()
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_safe_default_protocol_versions().unwrap().dangerous();

@@ -257,14 +257,14 @@ mod tls {
     use std::sync::Arc;
 
     use rcgen::{CertifiedKey, generate_simple_self_signed};
-    use rustls::{ServerConfig, crypto::ring, pki_types::PrivatePkcs8KeyDer};
+    use rustls::{ServerConfig, pki_types::PrivatePkcs8KeyDer};
     use tokio::net::TcpListener;
 
     /// Sends `response` on every connection, using a self-signed certificate.
     pub(super) async fn serve(response: &str) -> (std::net::SocketAddr, String) {
         let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let key = PrivatePkcs8KeyDer::from(signing_key.serialize_der());
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

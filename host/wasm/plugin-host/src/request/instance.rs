@@ -207,8 +207,7 @@ impl RequestInstance {
             .data_mut()
             .granted
             .as_mut()
-            .map(|granted| std::mem::take(&mut granted.effects))
-            .unwrap_or_default()
+            .map_or_default(|granted| std::mem::take(&mut granted.effects))
     }
 
     /// Returns what the plugin has used or lacked since the last call of this function.
@@ -217,8 +216,7 @@ impl RequestInstance {
             .data_mut()
             .granted
             .as_mut()
-            .map(|granted| std::mem::take(&mut granted.usage))
-            .unwrap_or_default()
+            .map_or_default(|granted| std::mem::take(&mut granted.usage))
     }
 
     pub fn has_response_phase(&self) -> bool {

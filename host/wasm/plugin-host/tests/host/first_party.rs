@@ -133,7 +133,7 @@ fn map_validation_depends_on_the_converter() {
         let mut reports = set.validate_auxiliary(&files([("haproxy.cfg", config.as_str()), ("maps/a.map", map)]), NOW);
         reports.remove(0)
     };
-    assert!(validate("map_beg").warnings.is_empty());
+    assert_eq!(validate("map_beg").warnings, []);
     let report = validate("map_end");
     assert_eq!(
         (report.warnings[0].line, report.warnings[0].column),

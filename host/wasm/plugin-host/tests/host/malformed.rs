@@ -281,10 +281,10 @@ fn sharing(functions: usize, fields: usize) -> String {
           (instance (instantiate $takes {arguments})))"#,
         lifted = each(|index| format!(
             r#"(func (export "f{index}") (param "p" $t)
-                 (canon lift (core func $i "f") (memory $i "m") (realloc (func $i "r"))))"#
+                 (canon lift (core func $i "f") (memory (core memory $i "m")) (realloc (core func $i "r"))))"#
         )),
         imported = each(|index| format!(r#"(import "f{index}" (func $f{index} (param "p" $t)))"#)),
-        lowered = each(|index| format!(r#"(core func (canon lower (func $f{index}) (memory $i "m")))"#)),
+        lowered = each(|index| format!(r#"(core func (canon lower (func $f{index}) (memory (core memory $i "m"))))"#)),
         arguments = each(|index| format!(r#"(with "f{index}" (func $given "f{index}"))"#)),
     )
 }

@@ -61,7 +61,7 @@ impl HttpCaller for Server {
 impl MemoryBudget for Budget {
     fn reserve(&self, bytes: u64) -> bool {
         self.0
-            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(bytes))
+            .try_update(SeqCst, SeqCst, |left| left.checked_sub(bytes))
             .is_ok()
     }
 
@@ -440,7 +440,7 @@ fn loaded_plugin_has_the_contract_and_limits_its_log() {
     let started = Instant::now();
     let mut instance = plugin.request_module().unwrap().instantiate(options, far()).unwrap();
     let mut written_after = |calls, sent: u64| {
-        (0..calls).for_each(|_| assert!(observe(&mut instance).is_empty()));
+        (0..calls).for_each(|_| assert_eq!(observe(&mut instance), [] as [String; 0]));
         sent - (plugin.counter().dropped_notes - dropped)
     };
     assert_eq!(written_after(2, 50), 40);

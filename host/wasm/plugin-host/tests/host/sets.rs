@@ -89,7 +89,7 @@ fn plugin_without_a_scope_provides_only_filters() {
     }])
     .unwrap();
     assert_eq!(validated_files(&set), []);
-    assert!(set.validate_output(&files([("haproxy.cfg", "")]), NOW).is_empty());
+    assert_eq!(set.validate_output(&files([("haproxy.cfg", "")]), NOW), []);
     assert_eq!(set.declared()[0].name, "echo");
 }
 

@@ -39,7 +39,7 @@ impl RouteListSettings {
         Self {
             https_redirect: render.setting("https_redirect") == true,
             trusted_peers,
-            default_ingress_class: default_ingress_class.map(|(name, _)| name).unwrap_or_default(),
+            default_ingress_class: default_ingress_class.map_or_default(|(name, _)| name),
             verified_sockets: verified_sockets(render),
             usual_gateway_class,
             other_gateway_classes: gateways,
@@ -88,6 +88,5 @@ fn most_frequent<'a>(names: impl Iterator<Item = &'a String>) -> String {
     counts
         .into_iter()
         .max_by_key(|(_, count)| *count)
-        .map(|(name, _)| name.clone())
-        .unwrap_or_default()
+        .map_or_default(|(name, _)| name.clone())
 }

@@ -55,9 +55,9 @@ fn source_word(expression: &IdedExpr) -> String {
         Expr::Select(select) => select.field.trim_start_matches(IF_SET_PREFIX).to_owned(),
         Expr::Literal(LiteralValue::String(text)) => text.inner().to_owned(),
         Expr::Literal(LiteralValue::Int(number)) => number.inner().to_string(),
-        Expr::List(list) => list.elements.first().map(source_word).unwrap_or_default(),
+        Expr::List(list) => list.elements.first().map_or_default(source_word),
         Expr::Call(call) if call.target.is_some() => call.func_name.clone(),
-        Expr::Call(call) => call.args.first().map(source_word).unwrap_or_default(),
+        Expr::Call(call) => call.args.first().map_or_default(source_word),
         Expr::Comprehension(comprehension) => source_word(&comprehension.iter_range),
         _ => String::new(),
     }

@@ -284,8 +284,7 @@ impl Pod {
 
     pub(crate) fn log(&self) -> Vec<String> {
         File::open(self.path("agent.log"))
-            .map(|file| BufReader::new(file).lines().map_while(Result::ok).collect())
-            .unwrap_or_default()
+            .map_or_default(|file| BufReader::new(file).lines().map_while(Result::ok).collect())
     }
 }
 

@@ -172,7 +172,7 @@ fn service(
         json!({ "name": "http", "port": fixture.service_port.unwrap_or(fixture.port), "targetPort": fixture.port });
     let service = json!({
         "apiVersion": "v1", "kind": "Service",
-        "metadata": { "name": name, "namespace": namespace, "annotations": written.map(annotations).unwrap_or_default() },
+        "metadata": { "name": name, "namespace": namespace, "annotations": written.map_or_default(annotations) },
         "spec": { "clusterIP": cluster_ip, "clusterIPs": [cluster_ip], "ports": [port] },
     });
     let endpoint = |last: &u8| {

@@ -13,7 +13,6 @@ use haptic_e2e::Issued;
 use parking_lot::Mutex;
 use rustls::{
     ServerConfig, ServerConnection, StreamOwned,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 
@@ -98,7 +97,7 @@ impl Origin {
 
 fn tls_config(identity: &Issued) -> Result<Arc<ServerConfig>> {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes())?;
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions()?.with_no_client_auth();
     Ok(Arc::new(builder.with_single_cert(
         vec![certificate],

@@ -216,7 +216,7 @@ fn endpoint(shop: &Shop, last: u8, port: u16) -> Result<SocketAddr> {
 async fn terminate_tls(authority: &Authority, address: SocketAddr, upstream: SocketAddr) -> Result<JoinSet<()>> {
     let issued = authority.issue(&Subject::agent().named(CERTIFIED))?;
     let chain = vec![CertificateDer::from_pem_slice(issued.certificate.as_bytes())?];
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(issued.key.as_bytes())?)?;

@@ -355,7 +355,10 @@ impl Client {
         stream.write_all(request.as_bytes()).await?;
         let mut response = Message::read_head(&mut stream).await?;
         response.read_body(&mut stream).await?;
-        self.stream = Some(stream).filter(|_| response.header("connection").is_none_or(|value| value != "close"));
+        self.stream = response
+            .header("connection")
+            .is_none_or(|value| value != "close")
+            .then_some(stream);
         Ok(response)
     }
 }

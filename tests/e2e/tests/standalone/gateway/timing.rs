@@ -158,12 +158,7 @@ impl Scene {
 
     async fn ends_at_deadlines(&self) -> Result<()> {
         let is_cut = async |request: Curl| {
-            let error = request
-                .send()
-                .await
-                .err()
-                .map(|error| error.to_string())
-                .unwrap_or_default();
+            let error = request.send().await.err().map_or_default(|error| error.to_string());
             // These are curl's codes for a partial body and a reset stream.
             anyhow::ensure!(
                 ["(18)", "(92)"].iter().any(|code| error.contains(code)),

@@ -59,7 +59,7 @@ async fn customised(haproxy: HaproxyBuild) -> Result<()> {
         [&json!("\"a\""), &json!(served.served_by()), &json!("-")]
     );
     assert_eq!(request("User-Agent: a greedy crawler 199/1").send().await?.status, 403);
-    assert!(get(shop.http(), "unknown.example", "/").await?.body == page);
+    assert_eq!(get(shop.http(), "unknown.example", "/").await?.body, page);
 
     for (host, user, status) in [
         ("admin.example", "ann:secret", 200),

@@ -41,6 +41,6 @@ async fn a_key_changes_without_a_reload_and_reaches_no_file() -> Result<()> {
             .values()
             .all(|file| !String::from_utf8_lossy(file).contains("second-api-key"))
     );
-    assert!(haptic.lines_with(0, &["second-api-key"]).is_empty());
+    assert_eq!(haptic.lines_with(0, &["second-api-key"]), [] as [String; 0]);
     Ok(())
 }

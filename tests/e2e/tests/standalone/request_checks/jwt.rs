@@ -205,7 +205,7 @@ async fn send_tokens(mut connection: Connection, rotation: Arc<Mutex<Rotation>>)
 fn acceptor(authority: &Authority) -> Result<TlsAcceptor> {
     let issued = authority.issue(&Subject::agent().named("localhost"))?;
     let chain = vec![CertificateDer::from_pem_slice(issued.certificate.as_bytes())?];
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(issued.key.as_bytes())?)?;

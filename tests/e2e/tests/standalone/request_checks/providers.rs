@@ -158,7 +158,7 @@ async fn serve_keys(expiry_year: i32) -> Result<(SocketAddr, String)> {
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     parameters.not_after = date_time_ymd(expiry_year, 1, 1);
     let certificate = parameters.self_signed(&key)?;
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(

@@ -212,9 +212,7 @@ impl AgentCredentials {
             CredentialsPart::Key => KEY,
             CredentialsPart::Ca => CA,
         };
-        let source = std::error::Error::source(error)
-            .map(|source| format!(": {source}"))
-            .unwrap_or_default();
+        let source = std::error::Error::source(error).map_or_default(|source| format!(": {source}"));
         self.finding(format!("`{entry}` is unusable: {error}{source}"))
             .hint(format!("replace `{entry}` in the Secret; it is reloaded immediately"))
     }

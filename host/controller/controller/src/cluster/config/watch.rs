@@ -241,7 +241,7 @@ impl ConfigWatch {
         };
         let credentials = config.and_then(|config| credentials_secret_key(config)).map(secret);
         let credentials_in_use = self.in_use.borrow().clone().map(secret);
-        let value = config.map(|config| config.value()).unwrap_or_default();
+        let value = config.map_or_default(|config| config.value());
         let owner = config.map(|config| ConfigOwner {
             namespace: config.namespace.clone(),
             name: config.name.clone(),
@@ -274,7 +274,7 @@ impl ConfigWatch {
             .values()
             .flat_map(BTreeMap::values)
             .find(|object| *object.kind == *"HAProxyTemplateConfig");
-        let spec = config.map(|config| config.value()).unwrap_or_default();
+        let spec = config.map_or_default(|config| config.value());
         let names = |list: &str| {
             let referenced = spec.pointer(list).and_then(Value::as_array).into_iter().flatten();
             referenced
@@ -374,12 +374,7 @@ impl ObservedConfig {
 
     /// Returns the Lease name, even if the configuration is invalid.
     pub(crate) fn lease(&self) -> String {
-        let config = self
-            .objects
-            .configs
-            .first()
-            .map(|config| config.value())
-            .unwrap_or_default();
+        let config = self.objects.configs.first().map_or_default(|config| config.value());
         let name = config
             .pointer("/spec/controller/leaderElection/leaseName")
             .and_then(Value::as_str);

@@ -151,7 +151,7 @@ fn archive_round_trips_and_truncation_is_an_error() {
     let parts = Encoder::default().encode(&files);
     assert_eq!(parts.len(), 3, "two for the certificate, one for the rest");
     let archive: Vec<u8> = parts.iter().flat_map(|part| part.content.clone()).collect();
-    assert!(decode(&archive).unwrap() == *files);
+    assert!(decode(&archive).unwrap() == *files, "the decoded files differ");
     assert!(decode(&archive[..archive.len() - 1]).is_err());
 }
 

@@ -318,13 +318,13 @@ impl Writer {
         let empty = Digest::compute(&[]);
         let count = all.len().max(cache.parts.len());
         cache.parts.resize(count, empty);
-        for index in 0..count {
+        for (index, stored) in cache.parts.iter_mut().enumerate() {
             let (content, digest) = all
                 .get(index)
                 .map_or((&[][..], empty), |part| (&part.content, part.digest));
-            if cache.parts[index] != digest {
+            if *stored != digest {
                 secrets.put_part(index, content).await?;
-                cache.parts[index] = digest;
+                *stored = digest;
             }
         }
         let checkpoint = Checkpoint {

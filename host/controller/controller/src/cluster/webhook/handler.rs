@@ -82,7 +82,7 @@ enum ReviewError {
     )]
     TimedOut { budget: Duration },
     #[error("{finding}")]
-    Undetermined { finding: Finding },
+    Undetermined { finding: Box<Finding> },
     #[error("validation did not complete; the controller's log has the cause")]
     Withheld,
 }
@@ -131,6 +131,7 @@ impl Handler {
                 Json(AdmissionResponse::denied(uid, &causes)).into_response(),
             ),
             Ok((_, AdmissionDecision::Undetermined(finding))) => {
+                let finding = Box::new(finding);
                 ReviewError::Undetermined { finding }.into_error_response()
             }
             Err(error) => error.into_error_response(),

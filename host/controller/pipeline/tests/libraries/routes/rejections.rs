@@ -180,7 +180,7 @@ fn a_rejected_match_costs_neither_its_siblings_nor_its_other_hosts() {
             matches!(&findings[..], [finding] if finding.location.is_none()),
             "{findings:?}"
         );
-        assert!(findings_about(&output, "sibling").is_empty());
+        assert_eq!(findings_about(&output, "sibling"), [] as [&Finding; 0]);
     }
 }
 
@@ -225,5 +225,5 @@ fn objects_that_would_overflow_the_list_cost_only_themselves() {
     installation.apply((0..10).map(|number| with_label_bytes(&format!("large-{number}"), 30_000)));
     let output = installation.execute();
     assert_eq!(objects_with_errors(&output.findings).len(), 3, "{:?}", output.findings);
-    assert!(findings_about(&output, "small").is_empty());
+    assert_eq!(findings_about(&output, "small"), [] as [&Finding; 0]);
 }

@@ -207,16 +207,12 @@ impl SharedFiles {
             None
         } else {
             Some(edited(
-                &file.map(|file| file.content.clone()).unwrap_or_default(),
+                &file.map_or_default(|file| file.content.clone()),
                 entries,
                 edits,
             )?)
         };
-        let mut origins = self
-            .sources
-            .get(path)
-            .map(|spans| spans.origins.clone())
-            .unwrap_or_default();
+        let mut origins = self.sources.get(path).map_or_default(|spans| spans.origins.clone());
         // Iterate in reverse, so that earlier indexes stay valid.
         for edit in edits.iter().rev() {
             match (edit.now, edit.existed) {

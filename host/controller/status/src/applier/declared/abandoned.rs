@@ -48,7 +48,7 @@ pub(in crate::applier) async fn report_abandoned(
             }
         }
         if inputs.changed().await.is_err() {
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
     }
 }

@@ -336,7 +336,7 @@ impl Writer for StatusWriter {
             .server_requirements()
             .find(|(path, _)| path == "metadata.name");
         let labels = watch.label_selector.to_string();
-        let fields = name.map(|(_, name)| name).unwrap_or_default();
+        let fields = name.map_or_default(|(_, name)| name);
         for namespace in namespaces {
             let visit = |object: Value| {
                 let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());

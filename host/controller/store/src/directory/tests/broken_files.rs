@@ -51,7 +51,7 @@ fn encodings_line_endings_and_extension_case_yield_the_same_objects() {
         let mut clean = Directory::new();
         clean.write(name, &text);
         let expected = clean.values();
-        assert!(!expected.is_empty());
+        assert_ne!(expected, []);
         for encode in encodings {
             for line_end in ["\n", "\r\n", "\r"] {
                 let mut d = Directory::new();
@@ -81,7 +81,7 @@ fn unsupported_encodings_are_errors_that_name_the_cause() {
             "UTF-32",
         ),
         (
-            marked.encode_utf16().flat_map(u16::to_le_bytes).chain([b'a']).collect(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).chain(*b"a").collect(),
             "not UTF-16LE",
         ),
         (text.replace('\n', "\r\r\n").into(), "CR CR LF"),

@@ -59,8 +59,7 @@ impl Route<'_> {
         let default_auth = self
             .metadata
             .annotation("haptic.rs/default-auth")
-            .map(to_text)
-            .unwrap_or_default();
+            .map_or_default(to_text);
         let mut exempt = self.default_access(translation, false)?.policy;
         let mut default = self.default_access(translation, !default_auth.eq_ignore_ascii_case("false"))?;
 

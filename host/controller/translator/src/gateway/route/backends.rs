@@ -109,7 +109,7 @@ impl RouteScope<'_> {
             name.extend([":", context.protocol]);
         }
         if !context.client.is_empty() || !retry.is_empty() || variant.is_some() {
-            let settings = variant.as_ref().map(Value::to_string).unwrap_or_default();
+            let settings = variant.as_ref().map_or_default(Value::to_string);
             name.extend([":", &text::digest(&format!("{} {retry}{settings}", context.client), 24)]);
         }
         let key = (

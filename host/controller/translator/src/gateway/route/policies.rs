@@ -76,8 +76,7 @@ impl RouteScope<'_> {
         let outer = self
             .group
             .first()
-            .map(|attachment| attachment.context.policies.clone())
-            .unwrap_or_default();
+            .map_or_default(|attachment| attachment.context.policies.clone());
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
         // The last filter wins, whereas a scope starts with its winner.

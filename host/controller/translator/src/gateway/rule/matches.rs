@@ -82,8 +82,7 @@ impl RuleMatch {
         if !self.method.is_null() && !self.method.is_object() {
             return Err("a gRPC method must have the field service or method".to_owned());
         }
-        let [service, method] =
-            ["service", "method"].map(|field| self.method.get(field).map(to_text).unwrap_or_default());
+        let [service, method] = ["service", "method"].map(|field| self.method.get(field).map_or_default(to_text));
         if self.method["type"] == REGEX {
             let segment = |pattern: &str| {
                 let inner = pattern.strip_prefix('^').unwrap_or(or_default(pattern, "[^/]+"));

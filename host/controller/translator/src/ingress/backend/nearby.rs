@@ -58,10 +58,7 @@ pub(crate) fn groups(input: NearbyInput) -> Vec<EndpointGroup> {
     }
     let mut zones = groups.into_iter();
     let slot = |number| {
-        let (place, slices) = zones
-            .next()
-            .map(|group| (group.place, group.slices))
-            .unwrap_or_default();
+        let (place, slices) = zones.next().map_or_default(|group| (group.place, group.slices));
         EndpointGroup {
             name: format!("zone:{number}"),
             place,
@@ -170,7 +167,7 @@ mod tests {
             ["zone:a", "zone:b"]
         );
         for other in [json!({ "zone": "b" }), hinted("b c"), hinted("a")] {
-            assert!(localities(None, json!([hinted("a"), other]), true).is_empty());
+            assert_eq!(localities(None, json!([hinted("a"), other]), true), [] as [String; 0]);
         }
     }
 

@@ -120,7 +120,7 @@ impl ForeignNames {
                     foreign.certificates.insert(wildcard.to_owned());
                 }
             } else if !is_admitted {
-                let owner = owner.map(|owner| owner.namespace).unwrap_or_default();
+                let owner = owner.map_or_default(|owner| owner.namespace);
                 let rule = spec.hosts().position(|host| host == name).filter(|_| !name.is_empty());
                 let field = rule.map(|index| format!("spec.rules[{index}].host"));
                 translation.warn(&conflict(metadata, &name, &owner).at_optional(field));

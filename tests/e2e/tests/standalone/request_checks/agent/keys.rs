@@ -129,7 +129,7 @@ async fn only_the_first_readiness_waits_for_keys_and_not_for_long() -> Result<()
 
     provider.state.send_replace(State::Hung);
     checked.checks.insert("b", check("/b"));
-    assert!(checked.apply(ApplyMode::Auto, "").await?.failed_checks.is_empty());
+    assert_eq!(checked.apply(ApplyMode::Auto, "").await?.failed_checks, []);
     assert_eq!(checked.pod.probe("/readyz").await?.status, 200);
 
     checked.pod.kill_agent().await?;

@@ -116,7 +116,10 @@ async fn assert_shared_again(pods: &[Pod]) -> Result<()> {
     within(FAILOVER_TIMEOUT, "shared limits", shared).await;
     wait_for_store(pods, true).await;
     for pod in pods {
-        assert!(!pod.haptic.lines_with(0, &["WARN", "rate limit store"]).is_empty());
+        assert_ne!(
+            pod.haptic.lines_with(0, &["WARN", "rate limit store"]),
+            [] as [String; 0]
+        );
         assert_eq!(pod.haptic.lines_with(0, &[PASSWORD]), [""; 0]);
     }
     Ok(())

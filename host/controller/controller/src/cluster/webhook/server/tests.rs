@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::{
     TlsConnector,
     client::TlsStream,
-    rustls::{ClientConfig, RootCertStore, crypto::ring, pki_types::CertificateDer},
+    rustls::{ClientConfig, RootCertStore, pki_types::CertificateDer},
 };
 
 use super::*;
@@ -31,7 +31,7 @@ fn renew(directory: &Path) -> CertificateDer<'static> {
 async fn connect(address: SocketAddr, trusted: &CertificateDer<'static>) -> std::io::Result<Client> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
