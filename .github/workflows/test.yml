@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 120
     # The targets install Debian packages as root, and the test cluster creates namespaces.
     container:
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       options: --privileged --init
     strategy:
       fail-fast: false
@@ -34,6 +34,12 @@ jobs:
           - {name: tools, command: make test-tools}
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: .node-version
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

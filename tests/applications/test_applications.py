@@ -27,7 +27,7 @@ LARGE = random.Random(1).randbytes(20 << 20)
 
 
 def run(*command, **options):
-    result = subprocess.run(command, capture_output=True, text=True, timeout=120, **options)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, **options)
     assert result.returncode == 0, f"{command}: {result.stderr}"
     return result.stdout
 

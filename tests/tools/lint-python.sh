@@ -5,7 +5,7 @@
 # usage: lint-python.sh ROOT
 set -euo pipefail
 
-TOOLS=(ruff==0.14.0 mypy==1.18.2)
+TOOLS=(ruff==0.17.8 mypy==2.5.0)
 ROOT=${1:?usage: lint-python.sh ROOT}
 cd "$(dirname "$0")"
 

@@ -6,10 +6,18 @@
 set -euo pipefail
 
 level=${1:?usage: prerequisites.sh build|lint|cross|images|bench|site|GROUP}
+root=$(dirname "$0")/../..
 PATH=$PATH:/usr/sbin:/sbin:/usr/local/go/bin
 
 # need PROGRAM[|OTHER] PACKAGE...
 need() { type -P "${1%|*}" >/dev/null || type -P "${1#*|}" >/dev/null || packages+=("${@:2}"); }
+
+# need_version NAME OLDEST PROGRAM
+need_version() {
+  local found
+  found=$("$3" --version 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || true
+  printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet || problems+=("install $1 $2 or newer (found ${found:-none})")
+}
 
 need_compilers() {
   need "${CARGO:-cargo}" rustup ca-certificates
@@ -17,12 +25,9 @@ need_compilers() {
   need make make
 }
 
-need_venv() { python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv); }
-
 need_declared_programs() {
   local row
-  while read -ra row; do need "${row[@]}"; done <<<"$declared"
-  if declares npm; then need_venv; fi
+  while read -ra row; do [ "${row[1]}" = upstream ] || need "${row[@]}"; done <<<"$declared"
   if declares nginx && [ ! -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ]; then
     packages+=(libnginx-mod-http-headers-more-filter)
   fi
@@ -36,10 +41,6 @@ find_missing_packages() {
     build) need_compilers ;;
     lint)
       need_compilers
-      need python3 python3
-      need_venv
-      need node nodejs
-      need npm npm
       need shellcheck shellcheck
       need luacheck lua-check
       ;;
@@ -59,11 +60,7 @@ find_missing_packages() {
       need patchelf patchelf
       need update-ca-certificates ca-certificates
       ;;
-    site)
-      need python3 python3
-      need node nodejs
-      need npm npm ca-certificates
-      ;;
+    site) ;;
     bench)
       need h2load nghttp2-client
       need nginx nginx
@@ -116,13 +113,16 @@ fi
 
 problems=()
 [ ${#packages[@]} = 0 ] || problems+=("install these Debian packages or their equivalents: ${packages[*]}")
-if { [[ $level =~ ^(lint|site)$ ]] || declares python3; } && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
-  problems+=("install Python 3.10 or newer (found $(python3 --version))")
+if [[ $level =~ ^(lint|site)$ ]] || declares npm; then
+  need_version Python "$(cat "$root/.python-version")" python3
+elif declares python3; then
+  # `make test` must pass with the Python of a fresh Debian or Ubuntu.
+  need_version Python 3.10 python3
 fi
-if declares node; then
-  if command -v node >/dev/null && ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
-    problems+=("install Node.js 20 or newer (found $(node --version); Debian 12 and Ubuntu 24.04 ship version 18)")
-  fi
+if [[ $level =~ ^(lint|site)$ ]] || declares node; then need_version Node.js "$(cat "$root/.node-version")" node; fi
+if declares java; then
+  need_version Java 25 java
+  need_version Maven 3.10 mvn
 fi
 if declares conntrack; then
   if [ "$(id -u)" != 0 ]; then

@@ -80,7 +80,7 @@ test-applications: test-tools-prerequisites test-images-prerequisites haproxies 
 	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
 
 .PHONY: test-logins
-test-logins: $(call programs,test-logins) browser build-tests ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
+test-logins: $(call programs,test-logins) browser build-tests ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven 3.10 and Java 25
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-cluster-tool

@@ -5,7 +5,7 @@
 # The oldest Go that all modules support.
 GO_MINOR=27
 # The release that is downloaded if the installed Go is older.
-GO_RELEASE=go1.27.3
+GO_RELEASE=go1.27.5
 # Every Go command uses the same flags, because different ones would recompile all dependencies.
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -gcflags=all=-dwarf=false'
 

@@ -5,13 +5,10 @@
 set -euo pipefail
 
 ROOT=$1
-VERSION=26.7.3
+VERSION=26.8.4
 
 [ "$(cat "$ROOT/installed" 2>/dev/null)" != "$VERSION" ] || exit 0
-if ! command -v mvn >/dev/null; then
-  echo "keycloak: error: mvn is missing: install the packages maven and default-jre-headless" >&2
-  exit 1
-fi
+"$(dirname "$0")/../prerequisites.sh" test-logins
 rm -rf "$ROOT"
 mkdir -p "$ROOT"
 cd "$ROOT"

@@ -367,18 +367,15 @@ fn reports_a_missing_tool_with_the_next_step() -> Result<()> {
         ),
         (
             "python",
-            "error: `python3` is not in PATH; install Python 3.10 or newer, e.g. apt-get install python3 \
-             python3-venv, and try again\n",
+            "error: `python3` is not in PATH; install Python 3.15 or newer, e.g. from python.org, and try again\n",
         ),
         (
             "javascript",
-            "error: `node` is not in PATH; install Node.js 20 or newer, e.g. from nodejs.org (Debian 12 ships 18), \
-             and try again\n",
+            "error: `node` is not in PATH; install Node.js 26 or newer, e.g. from nodejs.org, and try again\n",
         ),
         (
             "go",
-            "error: `go` is not in PATH; install Go 1.24 or newer, e.g. from go.dev/dl (Debian 12 ships 1.19), and \
-             try again\n",
+            "error: `go` is not in PATH; install Go 1.27 or newer, e.g. from go.dev/dl, and try again\n",
         ),
     ] {
         author.run_ok(&["new", "tools", "--language", language, language])?;
@@ -430,13 +427,13 @@ fn does_not_cache_a_broken_tool_installation() -> Result<()> {
     // Fails to import the module, as the real `node` would.
     program(
         "node",
-        r#"case "$1" in --version) echo v20.0.0 ;; *) echo "no such module" >&2; exit 1 ;; esac"#,
+        r#"case "$1" in --version) echo v26.0.0 ;; *) echo "no such module" >&2; exit 1 ;; esac"#,
     )?;
     program("npm", "exit 0")?;
     let venv = r#"-m) case "$2" in venv) /bin/mkdir "$3/bin"; /bin/cp "$0" "$3/bin/python3" ;; esac ;;"#;
     program(
         "python3",
-        &format!(r#"case "$1" in --version) echo Python 3.11.2 ;; {venv} esac"#),
+        &format!(r#"case "$1" in --version) echo Python 3.15.0 ;; {venv} esac"#),
     )?;
     let author = Author {
         cache: programs.path().join("cache"),

@@ -23,10 +23,9 @@ const FILES: [(&str, &str); 4] = [
     ("runtime.js", include_str!("javascript/runtime.js")),
 ];
 const VERSION: &str = "0.23.0";
-/// Minimum Node.js version, required by componentize-js's oxc-parser dependency.
-const MIN_VERSION: (u32, u32) = (20, 0);
+const MIN_VERSION: (u32, u32) = (26, 0);
 
-const NO_NODE: &str = "install Node.js 20 or newer, e.g. from nodejs.org (Debian 12 ships 18), and try again";
+const NO_NODE: &str = "install Node.js 26 or newer, e.g. from nodejs.org, and try again";
 const NO_NPM: &str = "install npm, which comes with Node.js, and try again";
 const NO_PACKAGE: &str = "see the npm output above, check access to the package registry, and try again";
 const BROKEN: &str = "see the node output above and try again, with another Node.js version if it keeps failing";
@@ -78,7 +77,7 @@ pub(super) fn install(tools: &Path) -> anyhow::Result<PathBuf> {
         return Err(ToolError::TooOld {
             program: "node",
             found,
-            wanted: "20",
+            wanted: "26",
             next_step: NO_NODE,
         }
         .into());

@@ -27,10 +27,9 @@ const RUNTIME: [(&str, &str); 7] = [
     ("unavailable.py", include_str!("python/haptic_runtime/unavailable.py")),
 ];
 const VERSION: &str = "0.25.1";
-/// Minimum Python version that supports both the wheels and the syntax of the templates.
-const MIN_VERSION: (u32, u32) = (3, 10);
+const MIN_VERSION: (u32, u32) = (3, 15);
 
-const NO_PYTHON: &str = "install Python 3.10 or newer, e.g. apt-get install python3 python3-venv, and try again";
+const NO_PYTHON: &str = "install Python 3.15 or newer, e.g. from python.org, and try again";
 const NO_VENV: &str = "install Python's venv module, e.g. apt-get install python3-venv, and try again";
 const NO_PACKAGE: &str = "see the pip output above, check access to the package index, and try again";
 const BROKEN: &str = "see the output above and try again, with another Python version if it keeps failing";
@@ -90,7 +89,7 @@ pub(super) fn install(tools: &Path) -> anyhow::Result<PathBuf> {
         return Err(ToolError::TooOld {
             program: "python3",
             found,
-            wanted: "3.10",
+            wanted: "3.15",
             next_step: NO_PYTHON,
         }
         .into());

@@ -3,8 +3,6 @@
 This module does not depend on WebAssembly, so a plugin can be tested locally on in-memory files. See tests/.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -5,7 +5,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "src"))
 
-import haptic_plugin  # noqa: E402
+import haptic_plugin
 
 
 class MemoryFile:

@@ -1,7 +1,5 @@
 """Connects plugin.py to the plugin contract. You do not need to edit this file."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any
@@ -49,7 +47,7 @@ class RequestHandler(exports.RequestHandler):  # type: ignore[misc]  # The build
             _handler = plugin.Handler(json.loads(config), json.loads(settings))
         except haptic_plugin.ConfigError as error:
             raise Err(str(error))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - haptic reports it
             raise Err(f"unhandled exception at {haptic_plugin.place(error)}")
 
     def handle(self, request: contract.Request) -> contract.Decision:
@@ -73,7 +71,7 @@ def _decide(call: Callable[[], haptic_request.Continue | haptic_request.Response
         return _decision(call())
     except haptic_plugin.PluginError as error:
         raise Err(types.PluginError(str(error)))
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - haptic reports it
         raise Err(types.PluginError(f"unhandled exception at {haptic_plugin.place(error)}"))
 
 

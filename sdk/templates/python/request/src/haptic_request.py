@@ -3,8 +3,6 @@
 This module does not depend on WebAssembly, so a unit test can call the handler. It sets `host` to fake the grants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, cast

@@ -3,12 +3,10 @@
 A field that the list omits is empty, false or None. The list may gain fields, which are ignored, and values.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from haptic_plugin import PluginError, Position, Refused, RenderedOutput, lines, read_json
 
@@ -32,8 +30,6 @@ _ATTRIBUTES = {
     "namespaceLabels": "namespace_labels",
     "namespaceAnnotations": "namespace_annotations",
 }
-
-Part = TypeVar("Part")
 
 
 def routes(request: RenderedOutput) -> Iterator[Route]:
@@ -261,7 +257,7 @@ def _parse(number: int, text: bytes) -> Route:
     return Route(number, fields)
 
 
-def _build(part: type[Part], fields: dict[str, Any]) -> Part:
+def _build[Part](part: type[Part], fields: dict[str, Any]) -> Part:
     """Creates a dataclass from the fields that it knows."""
     renamed = ((_ATTRIBUTES.get(name, name), value) for name, value in fields.items())
     return part(**{name: value for name, value in renamed if name in part.__annotations__})

@@ -25,11 +25,11 @@ class Filters:
     def log(self, *_):
         print("printed", "ä", 1)
         logging.getLogger("shop").warning("warned %d", 2)
-        logging.debug("detail")
+        logging.debug("detail")  # noqa: LOG015 - as ordinary code does
         try:
             compile("(", "<text>", "exec")
         except SyntaxError:
-            logging.exception("caught")
+            logging.exception("caught")  # noqa: LOG015
         print("x" * (1 << 20))
         print("unfinished", end="")
 
@@ -58,7 +58,7 @@ class Filters:
 
     def unavailable(self, value, *_):
         calls = {
-            "/etc/hostname": lambda: open("/etc/hostname"),
+            "/etc/hostname": lambda: open("/etc/hostname"),  # noqa: SIM115 - the call must fail
             "os.mkdir": lambda: os.mkdir("directory"),
             "socket.socket": socket.socket,
             "no_such_module": lambda: __import__("no_such_module"),

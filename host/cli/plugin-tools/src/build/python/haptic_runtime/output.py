@@ -51,7 +51,7 @@ def install():
             return
         try:
             _log(_level(record.levelno), self.format(record))
-        except Exception:
+        except Exception:  # noqa: BLE001 - the contract of `emit`
             self.handleError(record)
 
     logging.StreamHandler.emit = emit_with_level
