@@ -1,9 +1,9 @@
 //! The accepted state: the part of the retained configuration with which a new controller continues where the last one was.
 //!
-//! Each [`Section`] is an archive in parts, whose digests are in the [`Index`]. A write replaces the digests first, so
-//! an interrupted one leaves a section unusable, but never out of date.
+//! Each [`Section`] is an archive in [`parts`], whose digests are in the [`Index`].
 
 mod objects;
+mod parts;
 mod restore;
 mod writer;
 

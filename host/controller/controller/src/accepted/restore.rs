@@ -3,12 +3,12 @@
 use std::{fmt::Display, sync::Arc};
 
 use haptic_config::ConfigObjects;
-use haptic_model::{Digest, FileSet, Finding, FindingCode};
+use haptic_model::{FileSet, Finding, FindingCode};
 use haptic_pipeline::load_gate::LastGood;
 use haptic_plugin_fetch::Modules;
 use tokio::task::spawn_blocking;
 
-use super::{Section, Storage, objects};
+use super::{Section, Storage, objects, parts::read};
 use crate::archive::decode;
 
 #[derive(Default)]
@@ -55,25 +55,6 @@ pub(crate) async fn restore<S: Storage>(
         }
     };
     Ok(spawn_blocking(unpack).await.unwrap_or_default())
-}
-
-/// Returns the archive of a section, which is empty unless all its parts are intact.
-pub(super) async fn read<S: Storage>(
-    storage: &S,
-    section: Section,
-    damaged: &mut Vec<String>,
-) -> Result<Vec<u8>, S::Error> {
-    let mut archive = Vec::new();
-    let digests = storage.index().parts.get(&section).cloned().unwrap_or_default();
-    for (name, digest) in section.part_names().into_iter().zip(digests) {
-        let part = storage.part(&name).await?;
-        if Digest::compute(&part) != digest {
-            damaged.push(name);
-            return Ok(Vec::new());
-        }
-        archive.extend(part);
-    }
-    Ok(archive)
 }
 
 /// Logs and returns the warning for a stored configuration that does not pass the load gate.

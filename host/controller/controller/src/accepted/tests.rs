@@ -1,6 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{cell::RefCell, sync::Arc};
+use std::{
+    cell::{Cell, RefCell},
+    sync::Arc,
+};
 
 use haptic_model::{File, FileKind, FilePath};
 use haptic_pipeline::{load_gate::LastGood, testing::raw};
@@ -16,8 +19,22 @@ struct Memory {
     index: Index,
     parts: RefCell<BTreeMap<String, Vec<u8>>>,
     is_full: bool,
+    writes_until_crash: Cell<Option<usize>>,
 }
 
+impl Memory {
+    fn count_write(&self) -> Result<(), ()> {
+        if let Some(writes) = self.writes_until_crash.get() {
+            self.writes_until_crash.set(Some(writes.checked_sub(1).ok_or(())?));
+        }
+        Ok(())
+    }
+}
+
+#[expect(
+    clippy::unused_async_trait_impl,
+    reason = "a write must happen only when it is awaited"
+)]
 impl Storage for Memory {
     type Error = ();
 
@@ -26,6 +43,7 @@ impl Storage for Memory {
     }
 
     async fn put_index(&mut self, index: Index) -> Result<(), ()> {
+        self.count_write()?;
         self.index = index;
         Ok(())
     }
@@ -38,6 +56,7 @@ impl Storage for Memory {
         if self.is_full {
             return Err(());
         }
+        self.count_write()?;
         self.parts.borrow_mut().insert(name.to_owned(), content.to_vec());
         Ok(())
     }
@@ -121,6 +140,31 @@ async fn an_interrupted_write_never_restores_the_older_configuration() {
         .unwrap_err();
     let Restored { objects, damaged, .. } = restored(&storage).await;
     assert_eq!((objects.is_none(), damaged), (true, vec!["config-0".to_owned()]));
+}
+
+#[tokio::test]
+async fn crashes_during_writes_leave_the_old_or_the_new_section() {
+    let section = Section::LastGood;
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..2_000 {
+        let mut storage = Memory::default();
+        let mut old = Vec::new();
+        for writes_until_crash in [None, Some(random.usize(..10)), Some(random.usize(..10)), None] {
+            let new: Vec<u8> = (0..random.usize(..5)).map(|_| random.u8(..5)).collect();
+            let new_parts = new.iter().flat_map(|&byte| crate::archive::split(vec![byte])).collect();
+            storage.writes_until_crash.set(writes_until_crash);
+            let result = parts::write(&mut storage, &[(section, new_parts)]).await;
+
+            let mut damaged = Vec::new();
+            let stored = parts::read(&storage, section, &mut damaged).await.unwrap();
+            assert!(damaged.is_empty(), "{old:?} to {new:?} damages {damaged:?}");
+            assert!(stored == new || (result.is_err() && stored == old));
+            old = stored;
+        }
+
+        let used_slots = storage.parts.borrow().values().filter(|part| !part.is_empty()).count();
+        assert_eq!(used_slots, old.len(), "no copy remains");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -257,7 +301,7 @@ async fn only_a_damaged_part_is_reported() {
         .sync(&mut storage, &config(""), None)
         .await
         .unwrap();
-    assert!(restored(&storage).await.report_damage().is_empty());
+    assert_eq!(restored(&storage).await.report_damage(), []);
     storage
         .parts
         .borrow_mut()

@@ -7,7 +7,10 @@ use haptic_pipeline::load_gate::LastGood;
 use haptic_plugin_fetch::Modules;
 use tokio::{task::spawn_blocking, time::Instant};
 
-use super::{ConfigSource, Index, Section, Storage, objects, restore::read};
+use super::{
+    ConfigSource, Index, Section, Storage, objects,
+    parts::{read, write},
+};
 use crate::archive::{self, Encoder, PART_BYTES, Part, next_write};
 
 /// With more changed entries than this, the section is written at once, which bounds the size of the index.
@@ -198,32 +201,4 @@ fn encode_modules(modules: &Modules, source: &ConfigSource) -> (Vec<Part>, Vec<S
         }
     }
     (archive::split(archive), omitted)
-}
-
-async fn write<S: Storage>(storage: &mut S, sections: &[(Section, Vec<Part>)]) -> Result<(), S::Error> {
-    let mut index = storage.index().clone();
-    for (section, parts) in sections {
-        index
-            .parts
-            .insert(*section, parts.iter().map(|part| part.digest).collect());
-        if *section == Section::LastGood {
-            index.outdated.clear();
-            index.decided.clear();
-        }
-    }
-    if index != *storage.index() {
-        storage.put_index(index).await?;
-    }
-    for (section, parts) in sections {
-        for (number, name) in section.part_names().iter().enumerate() {
-            // Parts beyond the end are emptied, so that they keep no old private keys.
-            let content = parts.get(number).map_or(&[][..], |part| &part.content);
-            if storage.part(name).await? != content {
-                storage.put_part(name, content).await?;
-            } else if content.is_empty() {
-                break;
-            }
-        }
-    }
-    Ok(())
 }
