@@ -6,4 +6,4 @@ fixtures:
     - {metadata: {name: web, namespace: shop}, spec: {ports: [{port: 80}]}}
 assertions:
   - {type: haproxy_valid}
-  - {type: contains, target: "map:path-prefix.map", pattern: "blog\\.example/ NAME:shop:blog"}
+  - {type: contains, target: "map:path-prefix.map", pattern: "blog\\.example/ shop_blog_web_80:NAME"}
