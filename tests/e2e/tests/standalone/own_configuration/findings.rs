@@ -11,10 +11,14 @@ use crate::first_use::Directory;
 
 /// Returns the exit code, and each finding as JSON.
 pub(super) fn validate(haproxy: &HaproxyBuild, spec: &Value) -> Result<(i32, Vec<String>)> {
+    validate_with(haproxy, spec, "")
+}
+
+pub(super) fn validate_with(haproxy: &HaproxyBuild, spec: &Value, flags: &str) -> Result<(i32, Vec<String>)> {
     let directory = Directory::new()?;
     fs::write(directory.0.path().join("config.yaml"), manifest(spec))?;
     let output = directory.run(&format!(
-        "haptic validate config.yaml --output json --haproxy {}",
+        "haptic validate config.yaml {flags} --output json --haproxy {}",
         haproxy.path.display()
     ))?;
     let report: Value = serde_json::from_str(&output.out)?;

@@ -12,7 +12,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{PAGE, bundled, example, port, serve, write_service};
+use super::{PAGE, bundled, example, findings::validate_with, port, serve, write_service};
 
 pub(super) const PATTERNS: &str = include_str!("../../../../../docs/haproxy/patterns.md");
 const HOST: &str = "shop.localhost";
@@ -20,17 +20,49 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Serves the shop with these parts of a `spec`.
 pub(super) async fn serve_with(shop: &Shop, haproxy: &HaproxyBuild, parts: &[&str]) -> Result<Haptic> {
+    serve(shop, haproxy, &spec_with(shop, parts)?).await
+}
+
+fn spec_with(shop: &Shop, parts: &[&str]) -> Result<Value> {
     let libraries = bundled(&["base", "ssl", "annotations", "service-servers"]);
     let mut spec = json!({ "libraryRefs": libraries, "extraContext": { "bind_address": shop.address(1) } });
     for part in parts {
         for (field, value) in serde_norway::from_str::<serde_json::Map<String, Value>>(part)? {
-            match (&mut spec[&field], value) {
-                (Value::Object(known), Value::Object(entries)) => known.extend(entries),
-                (known, value) => *known = value,
+            match field.as_str() {
+                "libraryRefs" => spec[&field] = value,
+                _ => merge(&mut spec[&field], value),
             }
         }
     }
-    serve(shop, haproxy, &spec).await
+    Ok(spec)
+}
+
+fn merge(into: &mut Value, value: Value) {
+    match (into, value) {
+        (into @ Value::Object(_), Value::Object(entries)) => {
+            entries
+                .into_iter()
+                .for_each(|(key, value)| merge(&mut into[&key], value));
+        }
+        (Value::Array(known), Value::Array(items)) => known.extend(items),
+        (into, value) => *into = value,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
+async fn every_example_passes_strict_validation_alone_and_with_the_others() -> Result<()> {
+    let shop = Shop::open().await?;
+    let _lists = Echo::start("# empty", port(&shop, 9100)).await?;
+    let page = PATTERNS.replace("https://lists.example.com", &format!("http://{}", port(&shop, 9100)));
+    let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
+    let examples: Vec<_> = headings.map(|heading| example(&page, heading)).collect::<Result<_>>()?;
+    let haproxy = &builds(&["3.4"])[0];
+    for parts in examples.chunks(1).chain([&examples[..]]) {
+        let (code, findings) = validate_with(haproxy, &spec_with(&shop, parts)?, "--strict")?;
+        assert_eq!(code, 0, "{findings:#?} for {parts:#?}");
+    }
+    Ok(())
 }
 
 async fn wait_for_body(address: SocketAddr, body: &str) {
