@@ -9,16 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::traits::{Contract, FilterSession, TemplateFilters as _};
-use haptic_plugin_host::{
-    HostError, InvalidPluginSet, Limits, LoadError, PluginHost, PluginSet, PluginUse, RUNTIME, request::StartError,
-};
+use haptic_model::traits::Contract;
+use haptic_plugin_host::{HostError, Limits, LoadError, PluginHost, RUNTIME, request::StartError};
 use serde::Serialize;
 use thiserror::Error;
 
 use crate::{
     Project,
-    case::JsonCall,
     probe::{self, ConfiguredPlugin, PluginUnderTest},
     report::micros,
     request::Handler,
@@ -101,8 +98,6 @@ pub enum BenchError {
     Host(#[from] HostError),
     #[error("{0}")]
     Load(Arc<LoadError>),
-    #[error("building the plugin set")]
-    Set(#[from] InvalidPluginSet),
     #[error("the compiled module was not cached in {0}; use a directory that only you can write to")]
     NotCached(PathBuf),
     #[error("--input requires a validator, but the plugin exports none")]
@@ -165,7 +160,7 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<BenchResults, 
         }
     }
     for sample in &sample::filter_samples(&probe, &base) {
-        rows.extend(filter(sample)?);
+        rows.push(filter(sample));
     }
     for sample in sample::request_samples(&probe, &base).map_err(BenchError::Handler)? {
         rows.extend(requests(&base, &sample).map_err(BenchError::Handler)?);
@@ -288,23 +283,22 @@ fn call(description: &str, sample: &Sample, content: Vec<u8>) -> BenchRow {
     cost
 }
 
-/// Measures a filter call twice: executed by the instance, and served from the result cache.
-fn filter(sample: &FilterSample) -> Result<[BenchRow; 2], BenchError> {
+/// Measures a filter call in an instance that has already answered it.
+fn filter(sample: &FilterSample) -> BenchRow {
     let call = sample.call.json();
-    let name = format!("{} ({})", sample.call.filter, sample.name);
-    let mut direct = sample
+    let mut filters = sample
         .plugin
         .direct_filters()
         .expect("a filter sample belongs to a plugin that exports filters");
-    let mut new = measured_filter(&format!("filter {name}, uncached"), &mut direct, &call);
-    new.memory_bytes = Some(direct.memory_bytes());
-    let used = PluginUse {
-        plugin: Arc::clone(&sample.plugin),
-        validators: Vec::new(),
+    let ended = match probe::call(&mut filters, call.borrowed()).0 {
+        Ok(_) => "answered".to_owned(),
+        Err(error) => error.to_string(),
     };
-    let set = PluginSet::new(vec![used])?;
-    let cached = measured_filter(&format!("filter {name}, cached"), &mut *set.session(), &call);
-    Ok([new, cached])
+    let description = format!("filter {} ({})", sample.call.filter, sample.name);
+    let mut cost = repeated(&description, || probe::call(&mut filters, call.borrowed()).1);
+    cost.memory_bytes = Some(filters.memory_bytes());
+    cost.ended = Some(ended);
+    cost
 }
 
 /// Measures the start of an instance, and each request of a case in an instance that has already handled it.
@@ -339,21 +333,6 @@ fn requests(base: &ConfiguredPlugin<'_>, sample: &RequestSample) -> Result<Vec<B
         rows.push(cost);
     }
     Ok(rows)
-}
-
-fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &JsonCall) -> BenchRow {
-    // The first call also creates the instance, so it is not measured.
-    let ended = match session.call(call.borrowed()) {
-        Ok(_) => "answered".to_owned(),
-        Err(error) => error.to_string(),
-    };
-    let mut cost = repeated(description, || {
-        let started = Instant::now();
-        let _ = session.call(call.borrowed());
-        started.elapsed()
-    });
-    cost.ended = Some(ended);
-    cost
 }
 
 fn repeated(description: &str, mut once: impl FnMut() -> Duration) -> BenchRow {

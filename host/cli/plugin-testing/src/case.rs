@@ -30,7 +30,7 @@ use crate::case::expected::ExpectedResult;
 pub(crate) use files::CaseFiles;
 pub use files::{FindOwner, RenderedManifests};
 pub(crate) use requests::RequestDocument;
-pub(crate) use run::{Expectations, JsonCall};
+pub(crate) use run::Expectations;
 pub(crate) use transcript::Transcript;
 
 /// One test case of a plugin.

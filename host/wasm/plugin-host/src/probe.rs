@@ -88,7 +88,7 @@ impl LoadedPlugin {
         (exported && load::trial_run(self, contract).is_ok()).then(|| started.elapsed())
     }
 
-    /// Returns uncached access to the plugin's filters, or `None` if it exports none.
+    /// Returns direct access to the plugin's filters, or `None` if it exports none.
     pub fn direct_filters(self: &Arc<Self>) -> Option<DirectFilters> {
         self.exports.template_filters.as_ref()?;
         Some(DirectFilters {

@@ -92,7 +92,7 @@ fn bench_measures_compile_load_start_and_calls() {
 
 #[test]
 #[ignore = "make test-tools"]
-fn bench_measures_filters_uncached_and_cached() {
+fn bench_measures_each_filter_once() {
     let project_dir = TestProject::new(None);
     let scratch = tempfile::tempdir().unwrap();
     let options = BenchOptions {
@@ -105,11 +105,17 @@ fn bench_measures_filters_uncached_and_cached() {
         ..project_dir.project()
     };
     let costs = bench(&project, &options).unwrap();
-    let find_row = |description: &str| costs.rows.iter().find(|row| row.what == description).unwrap();
-    let new = find_row("filter join (a generic call), uncached");
-    let cached = find_row("filter join (a generic call), cached");
-    assert!(cached.median <= new.median, "{}", costs.text());
-    assert_eq!(new.ended.as_deref(), Some("answered"));
+    let filters: Vec<_> = costs
+        .rows
+        .iter()
+        .filter(|row| row.what.starts_with("filter "))
+        .collect();
+    let [row] = filters[..] else { panic!("{}", costs.text()) };
+    assert_eq!(
+        (row.what.as_str(), row.ended.as_deref()),
+        ("filter join (a generic call)", Some("answered"))
+    );
+    assert!(row.memory_bytes.is_some());
 }
 
 #[test]
