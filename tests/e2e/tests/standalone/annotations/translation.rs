@@ -11,9 +11,10 @@ use super::{
 /// The starts of the names of the files that are translated.
 const FILES: [&str; 2] = ["native-", "guards"];
 /// The starts of the keys that a Gateway API route cannot have.
-const INGRESS_ONLY: [&str; 8] = [
+const INGRESS_ONLY: [&str; 9] = [
     "canary",
     "client-ca-secret",
+    "error-service",
     "host-aliases",
     "path-type",
     "redirect-from",

@@ -14,11 +14,11 @@ pub(super) fn validate(haproxy: &HaproxyBuild, spec: &Value) -> Result<(i32, Vec
     validate_with(haproxy, spec, "")
 }
 
-pub(super) fn validate_with(haproxy: &HaproxyBuild, spec: &Value, flags: &str) -> Result<(i32, Vec<String>)> {
+pub(super) fn validate_with(haproxy: &HaproxyBuild, spec: &Value, arguments: &str) -> Result<(i32, Vec<String>)> {
     let directory = Directory::new()?;
     fs::write(directory.0.path().join("config.yaml"), manifest(spec))?;
     let output = directory.run(&format!(
-        "haptic validate config.yaml {flags} --output json --haproxy {}",
+        "haptic validate config.yaml {arguments} --output json --haproxy {}",
         haproxy.path.display()
     ))?;
     let report: Value = serde_json::from_str(&output.out)?;

@@ -57,9 +57,16 @@ async fn every_example_passes_strict_validation_alone_and_with_the_others() -> R
     let page = PATTERNS.replace("https://lists.example.com", &format!("http://{}", port(&shop, 9100)));
     let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
     let examples: Vec<_> = headings.map(|heading| example(&page, heading)).collect::<Result<_>>()?;
+    let services = [("valkey", 6379), ("portal", 80), ("sorry", 80)].map(|(name, port)| {
+        let metadata = json!({ "namespace": "shop", "name": name });
+        json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "ports": [{ "port": port }] } })
+    });
+    let file = tempfile::NamedTempFile::with_suffix(".yaml")?;
+    serde_json::to_writer(&file, &json!({ "apiVersion": "v1", "kind": "List", "items": services }))?;
+    let arguments = format!("{} --strict", file.path().display());
     let haproxy = &builds(&["3.4"])[0];
     for parts in examples.chunks(1).chain([&examples[..]]) {
-        let (code, findings) = validate_with(haproxy, &spec_with(&shop, parts)?, "--strict")?;
+        let (code, findings) = validate_with(haproxy, &spec_with(&shop, parts)?, &arguments)?;
         assert_eq!(code, 0, "{findings:#?} for {parts:#?}");
     }
     Ok(())
