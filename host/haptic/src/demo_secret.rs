@@ -35,7 +35,7 @@ impl DemoSecret {
         let hosts = [self.hosts, self.host].concat();
         let mut params = CertificateParams::new(hosts.clone()).context("reading the host names")?;
         params.distinguished_name.push(DnType::CommonName, hosts[0].as_str());
-        let key = KeyPair::generate().context("generating a key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).context("generating a key")?;
         let certificate = params.self_signed(&key).context("signing the certificate")?;
         if let Some(path) = &self.certificate_out {
             fs::write(path, certificate.pem()).with_context(|| format!("writing {}", path.display()))?;

@@ -41,7 +41,7 @@ const CA_COMMON_NAME: &str = "haptic authority";
 impl Keys {
     /// Generates keys from the system's random number generator.
     pub fn random() -> Self {
-        Self::new(KeyPair::generate)
+        Self::new(|| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256))
     }
 
     pub fn new(generate: impl Fn() -> Result<KeyPair, rcgen::Error> + Send + Sync + 'static) -> Self {
@@ -113,4 +113,15 @@ fn params(names: Vec<String>, now: u64, not_after: u64) -> Result<CertificatePar
     params.not_before = at(now - backdate.min(now));
     params.not_after = at(not_after.max(now));
     Ok(params)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn random_keys_use_p256() -> Result<(), rcgen::Error> {
+        assert_eq!(Keys::random().generate()?.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        Ok(())
+    }
 }

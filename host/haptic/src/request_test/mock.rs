@@ -137,7 +137,7 @@ async fn respond(
 
 /// Creates an acceptor with a new self-signed certificate.
 fn acceptor() -> anyhow::Result<TlsAcceptor> {
-    let key = rcgen::KeyPair::generate()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let certificate = rcgen::CertificateParams::new(["mock.invalid".to_owned()])?.self_signed(&key)?;
     let config = ServerConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?

@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn reads_the_fields_of_a_certificate() {
-        let key = KeyPair::generate().expect("generate a key");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("generate a key");
         let der = issue(&key);
         let fields = CertificateFields::parse(&der).expect("parse the certificate");
 
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn rejects_missing_and_trailing_bytes() {
-        let mut der = issue(&KeyPair::generate().expect("generate a key"));
+        let mut der = issue(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("generate a key"));
         for length in 0..der.len() {
             assert!(CertificateFields::parse(&der[..length]).is_none(), "{length} bytes");
         }

@@ -8,7 +8,9 @@ fn issue(from_year: i32, until_year: i32) -> rcgen::Certificate {
     let mut params = CertificateParams::new(["a.example".to_owned()]).unwrap();
     params.not_before = date_time_ymd(from_year, 1, 1);
     params.not_after = date_time_ymd(until_year, 1, 1);
-    params.self_signed(&KeyPair::generate().unwrap()).unwrap()
+    params
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
 }
 
 #[test]

@@ -172,7 +172,7 @@ fn fixtures_ignore_watch_scopes_unless_requested() {
 
 #[test]
 fn failing_assertions_never_quote_a_private_key() {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
     let pem = json!({ "template": key.serialize_pem() + &certificate.pem() });
     let config = json!({

@@ -19,7 +19,7 @@ fn ingress(name: &str, path: &str, annotations: &Value) -> Value {
 }
 
 fn ca_secret(name: &str) -> Value {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut parameters = rcgen::CertificateParams::default();
     parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     let pem = parameters.self_signed(&key).unwrap().pem();

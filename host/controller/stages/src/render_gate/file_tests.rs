@@ -57,7 +57,7 @@ const SITE: &str = "{% set secret = resources.secrets.get_single(item.metadata.n
 type Pair = (String, String);
 
 fn pair() -> Pair {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     (
         CertificateParams::new(vec!["a.example".to_owned()])
             .unwrap()
@@ -82,7 +82,7 @@ fn edited(text: &str, edit: impl FnOnce(&mut Vec<u8>)) -> String {
 }
 
 fn expired() -> Pair {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
     params.not_before = date_time_ymd(2020, 1, 1);
     params.not_after = date_time_ymd(2021, 1, 1);

@@ -388,7 +388,7 @@ pub(crate) fn backend(name: &str, servers: &[(&str, SocketAddr)]) -> String {
 
 /// Generates a self-signed certificate and its key. Every call uses a new serial number.
 pub(crate) fn certificate(name: &str) -> String {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = rcgen::CertificateParams::new(vec![name.to_owned()])
         .unwrap()
         .self_signed(&key)

@@ -158,7 +158,7 @@ impl Server {
 
     /// Writes a certificate for `name`, and returns the settings for a TLS port beside the plain one.
     fn tls_settings(&self, port: u16, name: &str) -> String {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
         parameters.distinguished_name.push(DnType::CommonName, port.to_string());
         fs::write(

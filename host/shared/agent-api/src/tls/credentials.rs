@@ -377,7 +377,7 @@ mod tests {
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.extended_key_usages = vec![usage];
         params.not_after = rcgen::date_time_ymd(2031, 12, 31);
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     }
 
@@ -411,7 +411,9 @@ mod tests {
             let mut params = rcgen::CertificateParams::default();
             params.not_before = rcgen::date_time_ymd(2020, 1, 1);
             params.not_after = rcgen::date_time_ymd(year, 12, 31);
-            let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+            let certificate = params
+                .self_signed(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+                .unwrap();
             peer::not_after(&EndEntityCert::try_from(certificate.der()).unwrap()).map(|time| NotAfter(time).to_string())
         };
         // Certificates use UTCTime until 2049 and GeneralizedTime from 2050.

@@ -305,7 +305,13 @@ mod tests {
         assert!(matches!(reloader.reload(), Reload::Unchanged));
         let first = reloader.config().unwrap();
 
-        fs::write(&reloader.key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+        fs::write(
+            &reloader.key,
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .unwrap()
+                .serialize_pem(),
+        )
+        .unwrap();
         let Reload::Failed {
             error: TlsFilesError::Content { path, source },
             repeated: false,

@@ -84,7 +84,7 @@ mod tests {
     fn pair() -> (String, String) {
         let mut params = rcgen::CertificateParams::new(vec!["webhook.haptic.svc".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 12, 31);
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     }
 

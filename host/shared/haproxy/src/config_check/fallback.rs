@@ -17,7 +17,7 @@ pub fn certificate() -> Result<&'static str, rcgen::Error> {
     if let Some(pem) = PEM.get() {
         return Ok(pem);
     }
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::default();
     params
         .distinguished_name

@@ -33,7 +33,7 @@ pub(crate) type Handshake = (haptic_model::Digest, Option<Vec<u8>>);
 
 /// Issues a self-signed certificate and returns it with its key.
 pub(crate) fn certificate(common_name: &str, names: &[&str]) -> String {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let names: Vec<_> = names.iter().map(|&name| name.to_owned()).collect();
     let mut parameters = rcgen::CertificateParams::new(names).unwrap();
     parameters

@@ -333,7 +333,7 @@ impl SignedImage {
         let manifest = Digest::compute(text.as_bytes());
         content.insert("1".to_owned(), text.into());
 
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let critical = json!({
             "type": "cosign container image signature",
             "image": { "docker-manifest-digest": format!("sha256:{manifest}") },

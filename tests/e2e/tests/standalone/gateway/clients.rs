@@ -97,7 +97,7 @@ impl KeptConnection {
 impl Ca {
     fn new(name: &str) -> Result<Self> {
         let mut params = named(name);
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Ok(Self {
             pem: params.self_signed(&key)?.pem(),
@@ -107,7 +107,7 @@ impl Ca {
 
     fn issue(&self, name: &str, serial: u64) -> Result<String> {
         let mut params = named(name);
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         params.serial_number = Some(serial.into());
         Ok(params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem())
     }

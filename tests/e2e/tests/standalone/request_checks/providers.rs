@@ -154,7 +154,7 @@ fn route(name: &str, url: &str, more: &[(&str, &str)]) -> String {
 /// Serves keys to clients with a token. Returns the address, and a certificate as `openssl req -x509` makes it.
 async fn serve_keys(expiry_year: i32) -> Result<(SocketAddr, String)> {
     let mut parameters = CertificateParams::new([HOST.to_owned()])?;
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     parameters.not_after = date_time_ymd(expiry_year, 1, 1);
     let certificate = parameters.self_signed(&key)?;

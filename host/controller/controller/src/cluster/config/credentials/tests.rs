@@ -20,7 +20,7 @@ impl Ca {
     fn new() -> Self {
         let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         Self {
             issuer: Issuer::new(params, key),
@@ -33,7 +33,7 @@ impl Ca {
         let mut params = CertificateParams::new(vec!["haptic-controller".to_owned()]).unwrap();
         params.extended_key_usages = vec![usage];
         params.not_after = date_time_ymd(2031, 12, 31);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         [
             params.signed_by(&key, &self.issuer).unwrap().pem(),
             key.serialize_pem(),

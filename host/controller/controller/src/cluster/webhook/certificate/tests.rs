@@ -6,7 +6,7 @@ use super::*;
 
 fn pair() -> (String, String) {
     let params = rcgen::CertificateParams::new(vec!["haptic-webhook.haptic.svc".to_owned()]).unwrap();
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
 }
 
