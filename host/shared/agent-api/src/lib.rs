@@ -32,7 +32,7 @@ pub use body::{ApplyBody, MalformedBody};
 pub use checks::{CheckTotals, FailedCheck};
 #[cfg(feature = "client")]
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
-pub use features::{OutdatedAgent, features};
+pub use features::features;
 pub use keys::{KeyExchange, KeyRing, MAX_KEY_EXCHANGE_BYTES, ProviderKeys};
 pub use traffic::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates, TrafficReport};
 

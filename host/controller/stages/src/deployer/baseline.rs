@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_agent_api::{API_VERSION, AgentState, ApplyResult, FailedCheck, OutdatedAgent, Serving, WorkerIdentity};
+use haptic_agent_api::{API_VERSION, AgentState, ApplyResult, FailedCheck, Serving, WorkerIdentity};
 use haptic_haproxy::plan::{Baseline, Inventory};
 use haptic_model::{Digest, FilePath, FileSet, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
 use imbl::ordmap::DiffItem;
@@ -32,7 +32,6 @@ pub(super) struct PodBaseline {
     /// The plan of the last manifest that the agent acknowledged. If it is set, `files` are exactly its files.
     acknowledged: Option<Arc<Plan>>,
     api_version: u32,
-    outdated_agent: Option<OutdatedAgent>,
     /// Why the pod cannot load the request engine.
     engine_failure: Option<String>,
     inventory: Inventory,
@@ -52,7 +51,6 @@ impl PodBaseline {
             let id = id?;
             cached_plans.iter().find(|plan| plan.id == id).cloned()
         };
-        let outdated_agent = state.outdated_agent();
         let engine_failure = engine::failure(&state);
         // A document with a different API or schema version is not a usable baseline, so the pod gets the full set and
         // a reload.
@@ -82,7 +80,6 @@ impl PodBaseline {
             files: state.files,
             acknowledged: None,
             api_version: state.api_version,
-            outdated_agent,
             engine_failure,
             inventory: inventory(&state.inventory),
             pending_deletes: state.pending_deletes.into_iter().collect(),
@@ -108,10 +105,6 @@ impl PodBaseline {
 
     /// Returns why the pod must not get `files`.
     pub(super) fn rejection(&self, files: &FileSet) -> Option<String> {
-        // Discovery rejects such an agent too, but admits one that has not responded to it yet.
-        if let Some(outdated) = &self.outdated_agent {
-            return Some(outdated.to_string());
-        }
         engine::rejection(files, self.engine_failure.as_deref())
     }
 

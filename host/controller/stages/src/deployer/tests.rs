@@ -126,17 +126,6 @@ async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn outdated_agent_gets_no_files() {
-    let mut fixture = Fixture::new();
-    fixture
-        .agent
-        .modify_state(|state| state.features.retain(|feature| feature != "guards"));
-    fixture.schedule(&render(1, "a"));
-    assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
-    assert_eq!(fixture.agent.applies(), []);
-}
-
-#[tokio::test(start_paused = true)]
 async fn skips_unchanged_plan() {
     let mut fixture = Fixture::new();
     fixture.schedule(&render(1, "a"));

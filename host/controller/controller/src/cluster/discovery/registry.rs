@@ -143,7 +143,7 @@ impl PodRegistry {
                         Rejection::OldHaproxy(_) | Rejection::OldHaproxyForLibraries { .. } => {
                             RejectionReason::HaproxyVersion
                         }
-                        Rejection::OtherApi(_) | Rejection::OutdatedAgent(_) => RejectionReason::ApiVersion,
+                        Rejection::OtherApi(_) => RejectionReason::ApiVersion,
                     });
                 }
                 self.settled(&result.pod);

@@ -1,6 +1,6 @@
 //! Decides whether a pod may get a configuration.
 
-use haptic_agent_api::{API_VERSION, AgentState, OutdatedAgent};
+use haptic_agent_api::{API_VERSION, AgentState};
 use haptic_haproxy::version::OLDEST;
 use haptic_model::MinorVersion;
 use thiserror::Error;
@@ -17,8 +17,6 @@ pub(in crate::cluster) enum Rejection {
          controller"
     )]
     OtherApi(u32),
-    #[error(transparent)]
-    OutdatedAgent(OutdatedAgent),
 }
 
 impl Rejection {
@@ -26,9 +24,6 @@ impl Rejection {
     pub(in crate::cluster) fn from_state(state: &AgentState, min_haproxy: Option<MinorVersion>) -> Option<Self> {
         if state.api_version != API_VERSION {
             return Some(Self::OtherApi(state.api_version));
-        }
-        if let Some(outdated) = state.outdated_agent() {
-            return Some(Self::OutdatedAgent(outdated));
         }
 
         let found = state.haproxy_minor()?;

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
-use haptic_agent_api::{API_VERSION, HaproxyState, RequestEngine, features};
+use haptic_agent_api::{API_VERSION, HaproxyState, RequestEngine};
 use haptic_kubernetes::{Effect, Jitter};
 use haptic_pipeline::{clock::WallClock, testing::raw};
 use haptic_stages::{
@@ -632,40 +632,14 @@ async fn stops_on_cancellation_or_when_the_bus_closes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn outdated_agent_is_rejected_but_one_whose_engine_does_not_load_is_admitted() {
+async fn agent_whose_engine_does_not_load_is_admitted() {
     let mut world = World::start().await;
-    // This is the report of 0.4.0.
     world
         .agent(1)
-        .modify_state(|state| state.features.retain(|feature| feature != "engine_interface_3"));
-    world.agent(2).modify_state(|state| {
-        state.haproxy = None;
-        state.request_engine = None;
-        state.features.clear();
-    });
-    for (last, version) in [(3, "0.5.0"), (4, "0.4.0")] {
-        world.agent(last).modify_state(|state| {
-            version.clone_into(&mut state.agent_version);
-            state.request_engine = Some(RequestEngine::Error("no Lua".to_owned()));
-            state.features = features(state.request_engine.as_ref());
-        });
-    }
+        .modify_state(|state| state.request_engine = Some(RequestEngine::Error("no Lua".to_owned())));
 
-    world.list(&[pod("a", 1), pod("b", 2), pod("c", 3), pod("d", 4)]).await;
-    assert_eq!(world.discovered().await, [known("c")]);
-    world.assert_unchanged().await;
-
-    let rejected = world.fleet.rejected().borrow().clone();
-    assert_eq!(
-        rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(),
-        ["a", "b", "d"]
-    );
-    assert!(rejected.iter().all(|pod| pod.reason.contains("0.5.0")), "{rejected:?}");
-    assert!(
-        world.metrics().contains(r#"rejected_total{reason="api_version"} 3"#),
-        "{}",
-        world.metrics()
-    );
+    world.list(&[pod("a", 1)]).await;
+    assert_eq!(world.discovered().await, [known("a")]);
 }
 
 #[tokio::test(start_paused = true)]
