@@ -24,7 +24,6 @@ pub(crate) fn write_access(
     let installation = Installation {
         namespace: config.namespace.clone(),
         standalone: true,
-        upgraded: false,
         ingress_status,
     };
     let mut access = WriteAccess {

@@ -63,10 +63,9 @@ pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>
     let Installation {
         namespace,
         standalone,
-        upgraded,
         ingress_status,
     } = &access.installation;
-    let value = json!({ "namespace": &**namespace, "standalone": standalone, "upgraded": upgraded, "ingress_status": ingress_status });
+    let value = json!({ "namespace": &**namespace, "standalone": standalone, "ingress_status": ingress_status });
     env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
 }
 

@@ -20,8 +20,6 @@ pub struct Installation {
     /// The namespace of the configuration.
     pub namespace: Arc<str>,
     pub standalone: bool,
-    /// Always false. Templates that read it keep working.
-    pub upgraded: bool,
     /// The field `controller.ingressStatus` of the configuration, or null.
     pub ingress_status: Value,
 }
@@ -95,7 +93,6 @@ impl Default for Installation {
         Self {
             namespace: "default".into(),
             standalone: false,
-            upgraded: false,
             ingress_status: Value::Null,
         }
     }
