@@ -90,14 +90,11 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- range $field := list "exceptions" "tests" -}}
 {{- with get $given $field -}}{{- $_ := set $entry $field . -}}{{- end -}}
 {{- end -}}
-{{- /* The modes are omitted if they add nothing, because the previous release reads this entry during an upgrade. */ -}}
 {{- $modes := dict -}}
-{{- $needed := $given.exceptions -}}
 {{- range concat ($given.rules | default list) ($given.configRules | default list) -}}
 {{- $_ := set $modes .name (.mode | default $mode) -}}
-{{- $needed = or $needed .mode -}}
 {{- end -}}
-{{- if $needed -}}{{- $_ := set $entry "rules" $modes -}}{{- end -}}
+{{- $_ := set $entry "rules" $modes -}}
 {{- toJson $entry -}}
 {{- end -}}
 
