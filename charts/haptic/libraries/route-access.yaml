@@ -158,8 +158,7 @@ spec:
             + ([settings.id_token_header] if (settings | dig("id_token_header") or "authorization") | lower != "authorization" else []) %}
         {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
             select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
-            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls,
-            features=["responses", "target"])) %}
+            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
         {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
         {% if result.id is defined and settings | dig("cookie_domain") %}{{ emit("_cookie-domains", key=["all"]) }}{% endif %}
         {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,

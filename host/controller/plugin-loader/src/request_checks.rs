@@ -48,9 +48,6 @@ struct Description {
     secrets: Option<Secrets>,
     allowed_urls: Option<Vec<String>>,
     on_failure: Option<FailureMode>,
-    /// The results of `request_plugin_features` that the rules provide.
-    #[serde(default)]
-    features: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -137,7 +134,6 @@ impl CheckCatalog {
             secrets,
             allowed_urls,
             on_failure,
-            features,
         } = description;
         let urls = allowed_urls.unwrap_or_default();
         let (kind, timeout_ms) = match (kind, plugin) {
@@ -146,14 +142,6 @@ impl CheckCatalog {
             (Kind::RateLimit, None) => (CheckKind::RateLimit, RATE_LIMIT_TIMEOUT_MS),
             (Kind::Plugin, Some(name)) => {
                 let plugin = self.plugin(&name)?;
-                // Without the other features, a large body is rejected and a log field is only missing.
-                let is_lacking =
-                    |grant: &String| matches!(grant.as_str(), "responses" | "target") && !features.contains(grant);
-                if let Some(grant) = plugin.features().find(is_lacking) {
-                    return Err(format!(
-                        "the plugin `{name}` has the grant `{grant}`, which needs the current edition of the libraries"
-                    ));
-                }
                 let timeout_ms = u64::try_from(plugin.handler.timeout.as_millis()).unwrap_or(u64::MAX);
                 (CheckKind::Plugin(plugin.handler.spec.clone()), timeout_ms)
             }

@@ -44,9 +44,9 @@ struct JwtSettings {
     other_issuers: Vec<String>,
     audiences: Vec<String>,
     jwks_url: Option<String>,
-    /// Keeps a check from using discovery if its template has not passed `jwks.json`.
-    #[serde(default)]
-    has_key_secret: bool,
+    /// Ignored. It is in the checks that releases up to 0.6.0 have stored.
+    #[serde(default, rename = "has_key_secret")]
+    _has_key_secret: bool,
     token_type: Option<String>,
     #[serde(default)]
     pass_preflight: bool,
@@ -98,11 +98,6 @@ impl Jwt {
                     return Err(invalid(&describe_mismatch(&keys, &algorithms)));
                 }
                 Keys::Secret(keys)
-            }
-            (None, _) if settings.has_key_secret => {
-                return Err(invalid(
-                    "a Secret with keys beside a login needs edition v3 of the libraries",
-                ));
             }
             (None, _)
                 if algorithms

@@ -125,9 +125,7 @@ pub(super) fn list(options: &Options) -> Vec<PendingCheck> {
 fn login(options: &Options) -> Option<PendingCheck> {
     let mut pending = match (jwt(options), oidc(options)) {
         (Some(mut jwt), Some(mut oidc)) => {
-            let mut bearer = jwt.definition["settings"].take();
-            add_if_set(&mut bearer, [("has_key_secret", json!(!jwt.secrets.is_empty()))]);
-            oidc.definition["settings"]["bearer"] = bearer;
+            oidc.definition["settings"]["bearer"] = jwt.definition["settings"].take();
             oidc.secrets.append(&mut jwt.secrets);
             oidc.providers.append(&mut jwt.providers);
             oidc
