@@ -11,10 +11,7 @@ use haptic_model::{Digest, Finding};
 use haptic_store::{RawObject, config_error};
 use serde_json::Value;
 
-use crate::{
-    BUNDLED_LIBRARIES, BundledLibrary, Library,
-    private::{Access, is_retired},
-};
+use crate::{BUNDLED_LIBRARIES, BundledLibrary, Library, private::Access};
 
 /// The annotation of an export, with the value `LIBRARY@RELEASE`.
 const COPY_OF: &str = "haptic.rs/copy-of";
@@ -173,7 +170,7 @@ fn has_private_snippets(library_name: &str, spec: &HAProxyTemplateLibrarySpec) -
         return false;
     }
     let private = names()
-        .filter(|name| is_retired(name) || BUNDLED_LIBRARIES.iter().any(|library| is_private_in(library, name)))
+        .filter(|name| BUNDLED_LIBRARIES.iter().any(|library| is_private_in(library, name)))
         .count();
     private >= MIN_PRIVATE_NAMES && 2 * private > names().len()
 }

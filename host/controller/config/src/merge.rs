@@ -320,7 +320,6 @@ impl Merged {
             uses.reserved_settings(),
             uses.unused_settings(&self.watched),
             uses.unused_snippets(&self.snippets),
-            uses.retired_files(&self.files),
         ];
         let (errors, warnings): (Vec<_>, Vec<_>) = findings
             .into_iter()

@@ -34,9 +34,6 @@ pub const INCLUDABLE_SNIPPETS: [&str; 7] = [
     "service-servers",
 ];
 
-/// The snippets and files outside of public hooks that only earlier releases had, one on each line.
-const RETIRED_NAMES: &str = include_str!("private/retired.txt");
-
 /// What to use instead of a private template, by the start of its name. The first match applies.
 const ALTERNATIVES: [(&[&str], &str); 15] = [
     (
@@ -164,13 +161,8 @@ pub(crate) fn check(libraries: &[LoadedLibrary], templates: &[OwnTemplate<'_>]) 
     findings
 }
 
-/// Returns whether only earlier releases had a snippet or file of this name outside of the public hooks.
-pub(crate) fn is_retired(name: &str) -> bool {
-    RETIRED_NAMES.lines().any(|retired| retired == name)
-}
-
 /// Returns the next step for a user who has replaced or used this template.
-pub(crate) fn alternative(name: &str) -> String {
+fn alternative(name: &str) -> String {
     let name = name.trim_start_matches('_');
     let listed = ALTERNATIVES
         .iter()
@@ -206,19 +198,17 @@ fn check_name(template: &OwnTemplate<'_>, bundled: &[&LoadedLibrary]) -> Option<
 }
 
 fn check_use(template: &OwnTemplate<'_>, name: &str, bundled: &[&LoadedLibrary]) -> Option<FieldError> {
-    let message = match find_owner(name, bundled) {
-        Some(owner) if Access::for_snippet(name) == Access::Private => {
-            format!(
-                "this template uses `{name}`, which is a private snippet of the library {}",
-                owner.raw.name
-            )
-        }
-        None if is_retired(name) => format!("this template uses `{name}`, which the bundled libraries no longer have"),
-        _ => return None,
-    };
+    let owner = find_owner(name, bundled)?;
+    if Access::for_snippet(name) != Access::Private {
+        return None;
+    }
+
     Some(FieldError {
         path: template.path(),
-        message,
+        message: format!(
+            "this template uses `{name}`, which is a private snippet of the library {}",
+            owner.raw.name
+        ),
         hint: Some(alternative(name)),
     })
 }

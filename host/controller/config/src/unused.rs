@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_api::{FieldError, WatchedResource, nearest, yaml::Step};
+use haptic_api::{FieldError, WatchedResource, nearest};
 use haptic_model::Finding;
-use haptic_render::{FileTemplate, Template, usage::Usage};
+use haptic_render::{Template, usage::Usage};
 use haptic_store::{RawObject, config_error, config_warning};
 use serde_json::Value;
 
 use super::{
     BUNDLED_LIBRARIES, TemplateSources,
     layers::{Layers, setting_path, value_at},
-    private,
 };
 
 /// The settings that the Helm chart sets, whichever libraries are loaded.
@@ -23,7 +22,6 @@ pub(crate) struct Uses<'a> {
     sources: &'a TemplateSources,
     bundled: Vec<Usage<'a>>,
     own: Vec<Usage<'a>>,
-    own_texts: Vec<&'a str>,
 }
 
 // === impl Uses ===
@@ -35,7 +33,6 @@ impl<'a> Uses<'a> {
             sources,
             bundled: Vec::new(),
             own: Vec::new(),
-            own_texts: Vec::new(),
         };
         for template in templates {
             let is_own = sources
@@ -43,7 +40,6 @@ impl<'a> Uses<'a> {
                 .is_some_and(|(raw, _)| layers.own.contains(raw));
             if is_own {
                 uses.own.push(Usage::scan(&template.source));
-                uses.own_texts.push(&template.source);
             } else {
                 uses.bundled.push(Usage::scan(&template.source));
             }
@@ -73,27 +69,6 @@ impl<'a> Uses<'a> {
             findings.push(config_error(raw, FieldError { path, message, hint }));
         }
         findings
-    }
-
-    /// Rejects the user's files that replaced a script of an earlier release, and that no template loads now.
-    pub(crate) fn retired_files(&self, files: &BTreeMap<String, FileTemplate>) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for (name, file) in files {
-            if self.replaces_retired(name)
-                && !self
-                    .own_texts
-                    .iter()
-                    .any(|text| text.contains(&format!("general/{name}")))
-                && let Some((raw, path)) = self.sources.origin(&file.template)
-            {
-                findings.push(retired_template(raw, path, name));
-            }
-        }
-        findings
-    }
-
-    fn replaces_retired(&self, name: &str) -> bool {
-        !self.bundled.is_empty() && private::is_retired(name)
     }
 
     /// Reports the keys of `extraContext` that no library declares and no template reads.
@@ -184,10 +159,6 @@ impl<'a> Uses<'a> {
         let computed = || self.own.iter().flat_map(|usage| &usage.computed_names);
         let computes_any_name = computed().any(|start| start.is_empty());
         let is_used = |name: &str| {
-            // Some retired names are also strings of the bundled templates, such as the names of collections.
-            if self.replaces_retired(name) && !self.own.iter().any(|usage| may_name(usage, name)) {
-                return false;
-            }
             let mut parents = name.match_indices('/').map(|(index, _)| &name[..index]);
             strings.contains(name)
                 || parents.any(|hook| hooks.contains(&hook) || (computes_any_name && strings.contains(hook)))
@@ -202,10 +173,6 @@ impl<'a> Uses<'a> {
             let Some((raw, path)) = origin.filter(|_| !is_used(name)) else {
                 continue;
             };
-            if self.replaces_retired(name) {
-                findings.push(retired_template(raw, path, name));
-                continue;
-            }
 
             let used: Vec<&str> = snippets
                 .keys()
@@ -233,26 +200,6 @@ impl<'a> Uses<'a> {
         }
         findings
     }
-}
-
-/// Returns whether a template may render the snippet of this name.
-fn may_name(usage: &Usage<'_>, name: &str) -> bool {
-    let hook = name.split_once('/').map_or(name, |(hook, _)| hook);
-    usage.strings.contains(name)
-        || usage.strings.contains(hook)
-        || usage.computed_names.iter().any(|start| name.starts_with(start))
-}
-
-/// Returns the error for a template whose rules would otherwise vanish in an upgrade. `path` leads to its text.
-fn retired_template(raw: &RawObject, path: &[Step], name: &str) -> Finding {
-    let error = FieldError {
-        path: path[..path.len() - 1].to_vec(),
-        message: format!(
-            "`{name}` has no effect, because the bundled libraries no longer have a template of that name"
-        ),
-        hint: Some(private::alternative(name)),
-    };
-    config_error(raw, error)
 }
 
 fn intended_snippet(name: &str, hooks: &[&str], snippets: &[&str]) -> Option<String> {

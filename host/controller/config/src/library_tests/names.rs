@@ -59,19 +59,18 @@ fn a_library_cannot_take_a_private_name_in_either_order() {
 }
 
 #[test]
-fn using_a_private_or_retired_snippet_is_an_error() {
+fn using_a_private_snippet_is_an_error() {
     for (name, text) in [
-        ("_backend", "{% include '_backend' %}"),
+        ("_backend-rules", "{% include '_backend-rules' %}"),
         ("_secrets", "{% from '_secrets' import read %}"),
         ("_secrets", "{% set name = '_secrets' %}{% include name %}"),
         (
             "ingress",
             "{% from 'ingress-classes' import each_ingress %}{{ each_ingress('ingress') }}",
         ),
-        ("ingress-names", "{% from 'ingress-names' import shortened %}"),
         (
-            "ingress-tls",
-            "{% for name in ['tls'] %}{% include 'ingress-' ~ name ignore missing %}{% endfor %}",
+            "_backend-rules",
+            "{% for name in ['rules'] %}{% include '_backend-' ~ name ignore missing %}{% endfor %}",
         ),
     ] {
         assert!(
@@ -82,15 +81,13 @@ fn using_a_private_or_retired_snippet_is_an_error() {
 }
 
 #[test]
-fn an_override_of_a_retired_template_never_vanishes() {
-    for name in include_str!("../private/retired.txt").lines() {
-        let field = if name.contains('.') {
-            "files"
-        } else {
-            "templateSnippets"
-        };
-        assert!(error(ALL, &[], json!({ field: { name: { "template": "" } } })).contains(&format!("`{name}`")));
-    }
+fn a_snippet_that_nothing_renders_gets_a_warning() {
+    let candidate = load(ALL, &[], snippet("ingress-policy", "")).unwrap();
+
+    let [warning] = &candidate.warnings[..] else {
+        panic!("{:#?}", candidate.warnings)
+    };
+    assert!(warning.message.contains("`ingress-policy`"), "{warning}");
 }
 
 #[test]
