@@ -24,7 +24,8 @@ plugins:
       - files: ["general/spoe-*.conf"]
         dataFiles: [haproxy.cfg]
 routeRules:
-  mode: DenyNew
+  # `Enforce` or `Audit`. `DenyNew` reads as `Enforce`.
+  mode: Enforce
   variables: []
   rules: []
   configRules: []

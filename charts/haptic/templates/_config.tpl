@@ -83,7 +83,7 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- /* The entry in `validators` for `routeRules`. */ -}}
 {{- define "haptic.ruleValidator" -}}
 {{- $given := .Values.routeRules -}}
-{{- $mode := $given.mode | default "DenyNew" -}}
+{{- $mode := $given.mode | default "Enforce" -}}
 {{- $entry := dict "plugin" "route-rules" "mode" $mode -}}
 {{- if $given.rules -}}{{- $_ := set $entry "routes" "v1" -}}{{- end -}}
 {{- if regexMatch "[aA]nnotations" (include "haptic.ruleConfig" .) -}}{{- $_ := set $entry "annotations" (list "*") -}}{{- end -}}

@@ -14,7 +14,7 @@ pub(super) fn add_plugin(route_rules: &Value, plugins: &mut Map<String, Value>, 
         other => Map::from_iter([("rules".to_owned(), other.clone())]),
     };
     config.retain(|_, value| !value.is_null() && *value != json!([]));
-    let mode = config.remove("mode").unwrap_or_else(|| "DenyNew".into());
+    let mode = config.remove("mode").unwrap_or_else(|| "Enforce".into());
     if config.is_empty() {
         return;
     }
