@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -118,9 +118,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
     rbac.authorization.k8s.io/aggregate-to-edit: 'true'
 rules:
 - apiGroups:
@@ -145,9 +145,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
     rbac.authorization.k8s.io/aggregate-to-view: 'true'
 rules:
 - apiGroups:
@@ -167,9 +167,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -188,9 +188,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -244,7 +244,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.6.0
+        image: haptic:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -344,9 +344,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -401,7 +401,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.6.0-3.4
+        image: haptic-haproxy:0.7.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -514,9 +514,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   module:
     builtin:
@@ -531,9 +531,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   controller:
     ingressStatus:
@@ -606,9 +606,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   controller: haptic.rs/ingress
 ---
@@ -621,9 +621,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 ---
 apiVersion: v1
 kind: Pod
@@ -634,9 +634,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -652,7 +652,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.6.0
+    image: haptic:0.7.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -679,9 +679,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -700,9 +700,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -721,9 +721,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1007,9 +1007,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1028,9 +1028,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1042,9 +1042,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1056,9 +1056,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1070,9 +1070,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1084,9 +1084,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   type: LoadBalancer
   selector:
@@ -1111,9 +1111,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1135,9 +1135,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 spec:
   selector:
     app.kubernetes.io/name: haptic
@@ -1157,9 +1157,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -1170,9 +1170,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1183,9 +1183,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:
@@ -1309,8 +1309,8 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.6.0
+    helm.sh/chart: haptic-0.7.0
   annotations:
     admissions.enforcer/disabled: 'true'
