@@ -9,7 +9,7 @@
 # PROFILE is `dev` (the default) or `release`. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=c8e0f4e316edf9179e1b98375aeac5dff420956a
+COMMIT=aab0179d7ddb1bad645f1f0b254968119c27f0f8
 ROOT=${1:?usage: tests/tools/install/previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)

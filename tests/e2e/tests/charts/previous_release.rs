@@ -4,24 +4,21 @@
 //! rollouts, so that old and new controllers and agents must work together.
 
 mod observer;
+mod route_rules;
 
-use std::{fs, process::Command, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
-    Curl, binary, builds,
-    cluster::{
-        DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TEMPLATE_LIBRARY, TestEnv, built_images, condition,
-        previous_release,
-    },
+    Curl,
+    cluster::{DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TestEnv, built_images, condition, previous_release},
     exclusive, get, ingress, within,
 };
 use ring::hmac;
 use serde_json::{Value, json};
-use tokio::task::block_in_place;
 
-use self::observer::{Observer, check_rules_are_current};
+use self::observer::Observer;
 use crate::{
     helm::{Helm, chart, install_crds},
     release::{CONTROLLERS, HAPROXIES, HTTP, Release},
@@ -33,8 +30,6 @@ const ISSUER: &str = "https://id.example";
 const TOKEN_KEY: &[u8] = b"a key for tokens that has 32 bytes or more";
 /// The route whose RoutePolicy is created before the upgrade.
 const FIRST_PROTECTED: &str = "protected";
-/// A private snippet of `base`, which the previous release lets users replace.
-const PRIVATE_SNIPPET: &str = "routed/30-hsts";
 const STATE_LOST: &str = "started without the last accepted configuration";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,65 +56,13 @@ async fn helm_4_upgrades_and_rolls_back_with_the_agents_first() -> Result<()> {
     upgrade_and_roll_back(Helm::four()?, Workload::Agents, Workload::Controllers).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-upgrade"]
-async fn previous_controllers_stay_until_a_private_override_is_removed() -> Result<()> {
-    let _guard = exclusive().await;
-    let snippets = json!({ PRIVATE_SNIPPET: { "template": previous_snippet()? } });
-    let overriding = json!({ "config": { "templateSnippets": snippets } });
-    let release = install_previous(Helm::three()?, &overriding).await?;
-    let env = &release.env;
-    check_changes_are_applied(&release, FIRST_PROTECTED).await?;
-    check_override_is_reported(&release, &overriding)?;
-    let observer = Observer::start(&release).await?;
-
-    upgrade(&release, &overriding).await?;
-    let new_name = |pods: &[&Value]| {
-        let pod = pods.iter().find(|pod| Version::from_pod(pod) == Version::Current)?;
-        pod["metadata"]["name"].as_str().map(str::to_owned)
-    };
-    let new_controller = env
-        .objects
-        .until_all((POD, env.system(), CONTROLLERS), "a new controller", new_name)
-        .await?;
-    within(
-        Duration::from_mins(2),
-        "the new controller to report the override",
-        async || {
-            env.log(&new_controller, "haptic")
-                .contains(PRIVATE_SNIPPET)
-                .then_some(())
-        },
-    )
-    .await;
-    Workload::Agents.wait_for(&release, Version::Current).await?;
-    check_changes_are_applied(&release, "with-override").await?;
-
-    let controllers = env.pods(CONTROLLERS).await?;
-    ensure!(controllers.len() == 3, "{controllers:?}");
-    for pod in controllers {
-        assert_eq!(pod.ready, pod.name != new_controller, "{pod:?}");
-    }
-
-    release.apply(&chart("haptic"), &json!({}))?;
-    Workload::Controllers.wait_for(&release, Version::Current).await?;
-    check_changes_are_applied(&release, "without-override").await?;
-    wait_until_deployed(&release).await?;
-    observer.finish().await?;
-    release.env.close().await
-}
-
 /// No controller runs during this upgrade, because a previous one would replace the retained state at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-upgrade"]
-async fn retained_state_with_the_previous_library_objects_loads() -> Result<()> {
+async fn retained_state_of_the_previous_release_loads() -> Result<()> {
     let _guard = exclusive().await;
-    let release = install_previous(Helm::three()?, &json!({})).await?;
+    let release = install_previous(Helm::three()?).await?;
     let env = &release.env;
-    ensure!(
-        !env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(),
-        "the release has no libraries"
-    );
     let has_data = |secret: &Value| secret["data"].is_object().then_some(());
     env.objects
         .until(
@@ -142,19 +85,14 @@ async fn retained_state_with_the_previous_library_objects_loads() -> Result<()> 
         .await?;
     check_controller_logs(&release).await?;
     check_changes_are_applied(&release, FIRST_PROTECTED).await?;
-    ensure!(
-        env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(),
-        "Helm left a library behind"
-    );
     release.env.close().await
 }
 
 async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) -> Result<()> {
     let _guard = exclusive().await;
-    let release = install_previous(helm, &json!({})).await?;
+    let release = install_previous(helm).await?;
     check_changes_are_applied(&release, FIRST_PROTECTED).await?;
-    let mut observer = Observer::start(&release).await?;
-    observer.forbid_older_rules(&release);
+    let observer = Observer::start(&release, &Release::targets()).await?;
 
     for (version, replaced, name) in [
         (Version::Current, Version::Previous, "upgrade"),
@@ -181,8 +119,14 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
     release.env.close().await
 }
 
-/// Installs the previous release in a cluster of its own, because the CRDs are cluster-wide.
-async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
+async fn install_previous(helm: Helm) -> Result<Release> {
+    let release = prepare_previous(helm).await?;
+    deploy_previous(&release).await?;
+    Ok(release)
+}
+
+/// Starts a cluster of its own for the previous release, because the CRDs are cluster-wide.
+async fn prepare_previous(helm: Helm) -> Result<Release> {
     let previous = previous_release();
     ensure!(
         previous.join("haptic").exists(),
@@ -190,16 +134,17 @@ async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
         previous.display()
     );
     let env = TestEnv::open_with("upgrade", built_images(), &[]).await?;
-    let release = Release::prepare_in(env, helm, &previous_chart("haptic-crds")).await?;
+    Release::prepare_in(env, helm, &previous_chart("haptic-crds")).await
+}
 
-    let mut values = values.clone();
-    values["imageRegistry"] = PREVIOUS_REGISTRY.into();
+async fn deploy_previous(release: &Release) -> Result<()> {
+    let values = json!({ "imageRegistry": PREVIOUS_REGISTRY });
     release.deploy(&previous_chart("haptic"), &values)?;
+
     for workload in [Workload::Controllers, Workload::Agents] {
-        workload.wait_for(&release, Version::Previous).await?;
+        workload.wait_for(release, Version::Previous).await?;
     }
-    release.check_routes().await?;
-    Ok(release)
+    release.check_routes().await
 }
 
 fn previous_chart(name: &str) -> String {
@@ -210,52 +155,10 @@ fn previous_chart(name: &str) -> String {
         .into_owned()
 }
 
-/// Returns the text that the previous release offers as the start of an override.
-fn previous_snippet() -> Result<String> {
-    let mut command = Command::new(previous_release().join("haptic"));
-    command.args(["library", "show", "base", "--snippet", PRIVATE_SNIPPET]);
-    let output = command
-        .output()
-        .context("run the previous release, which `make previous-release` builds")?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).context("decode the snippet")
-}
-
 /// Applies the current charts without waiting for the pods.
 async fn upgrade(release: &Release, values: &Value) -> Result<()> {
     install_crds(&release.helm, &release.env, &chart("haptic-crds")).await?;
     release.apply(&chart("haptic"), values)
-}
-
-/// Checks that `validate` and `preflight` reject the current chart's output for these values.
-fn check_override_is_reported(release: &Release, values: &Value) -> Result<()> {
-    let values = release.values_file(values)?;
-    let rendered = release.helm(&[
-        "template",
-        "haptic",
-        &chart("haptic"),
-        "--values",
-        &values.path().to_string_lossy(),
-    ])?;
-    let directory = tempfile::tempdir().context("create a temporary directory")?;
-    fs::write(directory.path().join("release.yaml"), rendered).context("write the manifests")?;
-
-    let kubeconfig = release.env.cluster().kubeconfig().to_string_lossy();
-    for arguments in [vec!["validate"], vec!["preflight", "--kubeconfig", &kubeconfig]] {
-        let mut command = Command::new(binary());
-        command
-            .args(&arguments)
-            .arg(directory.path())
-            .arg("--haproxy")
-            .arg(builds(&["3.4"]).remove(0).path);
-        let output = block_in_place(|| command.output()).context("run haptic")?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            output.status.code() == Some(1) && errors.contains(PRIVATE_SNIPPET),
-            "{arguments:?}: {errors}"
-        );
-    }
-    Ok(())
 }
 
 /// Checks that the running controllers accept the configuration and deploy changes to the running pods.
@@ -287,7 +190,6 @@ async fn check_controller_logs(release: &Release) -> Result<()> {
     for pod in release.env.ready_pods(CONTROLLERS, 2).await? {
         let log = release.env.log(&pod.name, "haptic");
         ensure!(!log.is_empty() && !log.contains(STATE_LOST), "{}: {log}", pod.name);
-        check_rules_are_current(&log).with_context(|| format!("read the log of {}", pod.name))?;
     }
     Ok(())
 }

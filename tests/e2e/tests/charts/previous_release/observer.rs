@@ -3,51 +3,41 @@
 use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{
-    Load,
-    cluster::{Objects, TEMPLATE_CONFIG, Tunnel, condition_summary},
-    get,
-};
+use haptic_e2e::{Load, Target, cluster::Tunnel, get};
 use tokio::{task::JoinSet, time::interval};
 
 use super::FIRST_PROTECTED;
 use crate::release::Release;
-
-/// The words with which the previous release reports a fallback to its older rules.
-const OLDER_RULES: [&str; 3] = ["edition v1", "edition v2", "rules for interface"];
 
 /// Load on the HAProxy Service, and the tasks that watch the release meanwhile.
 pub(super) struct Observer {
     load: Load,
     /// Each task runs until its check fails.
     checks: JoinSet<Result<()>>,
-    _service: Tunnel,
+    service: Tunnel,
 }
 
 // === impl Observer ===
 
 impl Observer {
-    /// Starts the load, and requests the protected route without a token.
-    pub(super) async fn start(release: &Release) -> Result<Self> {
+    /// Starts the load on `targets`, and requests the protected route without a token.
+    pub(super) async fn start(release: &Release, targets: &[Target]) -> Result<Self> {
         let service = release.env.service("haptic-haproxy", 80).await?;
-        let mut checks = JoinSet::new();
-        checks.spawn(watch_protection(service.address()));
-
-        let load = Load::start(service.address(), &Release::targets());
-        let observer = Self {
-            load,
-            checks,
-            _service: service,
+        let mut observer = Self {
+            load: Load::start(service.address(), targets),
+            checks: JoinSet::new(),
+            service,
         };
+
+        observer.require_status(&format!("{FIRST_PROTECTED}.localhost"), "/", 401);
         observer.wait_for_requests().await;
         Ok(observer)
     }
 
-    pub(super) fn forbid_older_rules(&mut self, release: &Release) {
-        self.checks.spawn(watch_rules(
-            release.env.objects.clone(),
-            release.env.system().to_owned(),
-        ));
+    /// Requires this status in every response from now on.
+    pub(super) fn require_status(&mut self, host: &str, path: &'static str, status: u16) {
+        let address = self.service.address();
+        self.checks.spawn(watch_status(address, host.to_owned(), path, status));
     }
 
     pub(super) async fn wait_for_requests(&self) {
@@ -65,31 +55,16 @@ impl Observer {
     }
 }
 
-pub(super) fn check_rules_are_current(report: &str) -> Result<()> {
-    for line in report.lines() {
-        ensure!(
-            !OLDER_RULES.iter().any(|words| line.contains(words)),
-            "the controller uses older rules: {line}"
-        );
-    }
-    Ok(())
-}
-
-async fn watch_protection(address: SocketAddr) -> Result<()> {
-    let host = format!("{FIRST_PROTECTED}.localhost");
+async fn watch_status(address: SocketAddr, host: String, path: &str, status: u16) -> Result<()> {
     let mut ticks = interval(Duration::from_millis(25));
     loop {
         ticks.tick().await;
-        let response = get(address, &host, "/").await.context("request the protected route")?;
-        ensure!(response.status == 401, "a request without a token got {response:?}");
-    }
-}
-
-async fn watch_rules(objects: Objects, namespace: String) -> Result<()> {
-    let mut ticks = interval(Duration::from_millis(250));
-    loop {
-        ticks.tick().await;
-        let config = objects.get(TEMPLATE_CONFIG, &namespace, "haptic").await?;
-        check_rules_are_current(&condition_summary(&config, "Accepted"))?;
+        let response = get(address, &host, path)
+            .await
+            .with_context(|| format!("request {host}{path}"))?;
+        ensure!(
+            response.status == status,
+            "{host}{path} must respond with {status}: {response:?}"
+        );
     }
 }

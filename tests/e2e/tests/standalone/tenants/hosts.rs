@@ -1,7 +1,7 @@
 //! A host stays with the namespace that serves it, through edits, restarts and moves.
 
 use anyhow::Result;
-use haptic_e2e::{Haptic, RunOptions, Shop, builds};
+use haptic_e2e::{Haptic, Shop, builds};
 use serde_json::{Value, json};
 
 use super::fixtures::{
@@ -173,36 +173,5 @@ async fn preflight_prints_the_values_that_keep_the_traffic() -> Result<()> {
         (&json!(true), &Value::Null),
         "{report}"
     );
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-upgrade"]
-async fn an_upgrade_needs_the_values_for_a_shared_host() -> Result<()> {
-    let shop = Shop::open().await?;
-    let haproxy = builds(&["3.4"]).remove(0);
-    shop.use_bundled_libraries()?;
-    write(&shop, "pay", &[pay(), rival("pay.test", "/guest")])?;
-    let mut released = Haptic::start(&shop, &haproxy, RunOptions::previous_release())?;
-    released.wait_until_served(&shop).await;
-    released.wait_until_deployed(None).await;
-    released.stop().await;
-    drop(released);
-
-    let rejected = Haptic::start(&shop, &haproxy, RunOptions::default())?;
-    rejected
-        .wait_for_message(0, &["isolating the tenants", "pay.test"])
-        .await;
-    drop(rejected);
-
-    shop.configure(&json!({ "shared_hosts": { "pay.test": ["rival", "shop"] }, "hsts": "max-age=7" }))?;
-    let haptic = Haptic::serve(&shop, &haproxy).await?;
-    haptic_e2e::eventually("the new configuration", async || {
-        haptic.config().ok()?.find("max-age=7")
-    })
-    .await;
-    sync(&shop, "upgraded").await?;
-    assert_eq!(outcome(&shop, "pay.test", "/").await, "web");
-    assert_eq!(outcome(&shop, "pay.test", "/guest").await, "503");
     Ok(())
 }

@@ -124,12 +124,7 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        // The release verifies no server, ignores a mistyped redirect, and isolates no tenants by default.
-        let has_changed = ["verification.yaml", "mistyped-redirect"];
-        let is_new = ["auth-cache", "error-service"];
-        let is_named = |name: &&str| source.label.contains(name);
-        let is_comparable = !has_changed.iter().chain(&is_new).any(is_named) && !source.case.isolated;
-        if (wants_all || is_sampled) && is_comparable && needs_only_haproxy && source.case.edited_library.is_none() {
+        if (wants_all || is_sampled) && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
             sources.push(source.with_document(&source.label, document)?);
@@ -153,10 +148,6 @@ async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks
         ("the checkout", RunOptions::default()),
         ("the release", RunOptions::previous_release()),
     ] {
-        if options.program.is_some() {
-            // The release reaches private networks without a setting.
-            stage.shop.configure(&serde_json::json!({ "external_names": {} }))?;
-        }
         let haptic = Haptic::start(&stage.shop, haproxy, options)?;
         let mut run = Run {
             stage,
