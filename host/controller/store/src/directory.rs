@@ -489,10 +489,11 @@ impl DirectorySource {
                 position,
             };
             let locations = self.claims.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
-            locations.insert(
-                locations.partition_point(|(other, _)| *other < location),
-                (location, Arc::clone(object)),
-            );
+
+            // Any manifest takes precedence over a class from a values file.
+            let rank = (chart_values::is_chart_class(object), &location);
+            let index = locations.partition_point(|(other, rival)| (chart_values::is_chart_class(rival), other) < rank);
+            locations.insert(index, (location, Arc::clone(object)));
             touched.insert(key);
         }
     }
@@ -553,6 +554,10 @@ impl DirectorySource {
             let mut locations = self.claims[key].iter().map(|(_, object)| object);
             let Some(winner) = locations.next() else { continue };
             for loser in locations {
+                if chart_values::is_chart_class(loser) && chart_values::is_same_class(loser, winner) {
+                    continue;
+                }
+
                 let message = format!(
                     "this declaration is ignored because the object is also declared in {}",
                     winner.source

@@ -35,6 +35,7 @@ mod request_plugin;
 mod restart;
 mod rollout;
 mod slow_balancer;
+mod standalone_values;
 mod subcharts;
 mod tolerance;
 mod traffic;

@@ -236,7 +236,12 @@ fn the_rule_of_the_readme_gives_the_message_that_it_shows() -> Result<()> {
 #[ignore = "make test"]
 fn a_validator_of_a_configuration_without_routes_gets_a_warning() -> Result<()> {
     let template = "defaults\n  mode http\n  timeout connect 5s\n  timeout client 5s\n  timeout server 5s\nlisten app\n  bind 127.0.0.1:8080\n";
-    let values = json!({ "config": { "haproxyConfig": { "template": template } }, "routeRules": rules(README)? });
+    let values = json!({
+        "libraries": [],
+        "metrics": { "haproxy": { "enabled": false } },
+        "config": { "haproxyConfig": { "template": template } },
+        "routeRules": rules(README)?,
+    });
     let findings = findings(&values, &[])?;
     let is_warning = |finding: &Value| {
         finding["message"]
@@ -286,7 +291,7 @@ fn the_tests_and_exceptions_of_the_manual_apply_and_no_mistake_is_silent() -> Re
         validate(&manual, &objects)?
             .1
             .to_string()
-            .contains("`routRules` has no effect")
+            .contains("`routRules` is unknown")
     );
     Ok(())
 }

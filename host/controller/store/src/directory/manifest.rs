@@ -12,7 +12,7 @@ use haptic_model::{Finding, FindingCode, Severity, SourceLocation};
 use serde_json::{Map, Value};
 
 use super::{
-    chart_values,
+    chart_values::{self, ValueWarning},
     documents::{self, Document},
 };
 use crate::{RawKey, RawObject};
@@ -114,7 +114,7 @@ impl Reader<'_> {
     fn document(&mut self, mut document: Document) {
         let line = document.start.line;
         if chart_values::is_values_file(self.file) {
-            document.value = self.read_values(&document.value, document.start);
+            document.value = self.read_values(&document);
         }
         let item_kind = document.value["kind"]
             .as_str()
@@ -135,26 +135,23 @@ impl Reader<'_> {
         }
     }
 
-    /// Adds the plugins of a values file, and returns its configuration.
-    fn read_values(&mut self, values: &Value, start: Position) -> Value {
-        for key in chart_values::ignored_keys(values) {
-            let message = format!("the value `{key}` has no effect without Helm");
-            let hint = "correct its name, give a plugin `enabled: true`, set it below `config`, or validate the output of `helm template`";
-            self.report(
-                Finding::warning(FindingCode::InvalidManifest, message).hint(hint),
-                start,
-            );
+    /// Adds the plugins and classes of a values file, and returns its configuration.
+    fn read_values(&mut self, document: &Document) -> Value {
+        let objects = chart_values::objects(&document.value);
+        for ValueWarning { path, problem, hint } in objects.warnings {
+            let steps: Vec<Step> = path.split('.').map(|key| Step::Field(key.to_owned())).collect();
+            let finding = Finding::warning(FindingCode::InvalidManifest, format!("the value `{path}` {problem}"));
+            self.report(finding.hint(hint), document.position(&steps));
         }
 
-        let objects = chart_values::objects(values);
-        for mut plugin in objects.plugins {
+        for mut object in objects.others {
             let source = SourceLocation {
                 file: Arc::clone(self.file),
-                line: start.line,
-                column: start.column,
+                line: document.start.line,
+                column: document.start.column,
             };
-            let namespace = default_namespace(&mut plugin).unwrap_or_default();
-            self.parsed.objects.extend(RawObject::new(&plugin, &namespace, source));
+            let namespace = default_namespace(&mut object).unwrap_or_default();
+            self.parsed.objects.extend(RawObject::new(&object, &namespace, source));
         }
         objects.configuration
     }

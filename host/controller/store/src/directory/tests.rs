@@ -2,6 +2,7 @@
 
 mod broken_files;
 mod libraries;
+mod values_file;
 
 use std::{
     fs,

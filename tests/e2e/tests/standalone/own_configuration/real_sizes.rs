@@ -154,7 +154,8 @@ fn an_imported_site_with_a_certificate_takes_ingresses() -> Result<()> {
         .context("the template is missing")?;
     let bind = block(PAGE.split_once("## Add Ingresses").unwrap_or_default().1, "```jinja\n")?;
     values["config"]["haproxyConfig"]["template"] = template.replace("bind :8080\n", bind).into();
-    values["libraries"] = json!(["service-servers", "annotations"]);
+    values["libraries"] = json!(["service-servers", "base", "ingress", "annotations"]);
+    values["haproxy"]["ports"]["http"] = 8080.into();
     fs::write(&file, serde_norway::to_string(&values)?)?;
 
     let output = directory.run("haptic validate --strict edge")?;
