@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
 # Records the fixtures of the newest release. See README.md.
-# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY
+# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [archive|names]
 set -euo pipefail
-usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY"
+usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [archive|names]"
 release=${1:?$usage}
 checkout=$(realpath "${2:?$usage}")
 binary=$(realpath "${3:?$usage}")
+part=${4:-all}
 fixtures=$(realpath "$(dirname "$0")")
 inputs=$fixtures/$release
 haproxy=${HAPTIC_HAPROXY_DIR:-$HOME/.cache/haptic/haproxy/bin}/haproxy-3.4
 # The path is short because the state directory holds Unix sockets.
 scratch=$(mktemp -d /tmp/hXXXXXX)
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$scratch"' EXIT
+trap 'jobs -pr | xargs -r kill; wait; rm -rf "$scratch"' EXIT
 # The working directory becomes the archive.
 mkdir "$scratch/recorded"
 cd "$scratch/recorded"
@@ -21,7 +22,9 @@ run=("$binary" run --standalone "$scratch/manifests" --state "$scratch/state" --
 routes() {
   local label=$1
   shift
-  (cd "$checkout" && sed -nE "s|.*\.route\(\"([^\"]+)\", ([a-z]+)\(.*|$label \U\2\E \1|p" "$@")
+  # rustfmt breaks a long call after its parenthesis, so the lines are joined first.
+  (cd "$checkout" && cat "$@") | tr -d ' \n' | grep -oE '\.route\("[^"]+",[a-z]+\(' |
+    sed -E "s|.*\"(.+)\",([a-z]+)\(|$label \U\2\E \1|"
 }
 
 # Adds the names on standard input that no earlier release has to a list.
@@ -83,6 +86,26 @@ copy_manifests() {
   cp request-plugin.wasm "$scratch"
 }
 
+# Waits until the rendered files have this text, and the applied plan is also the last known good one.
+wait_until_applied() {
+  local settled='"applied":\{"plan":("[0-9a-f]+").*"lkg":\{"plan":\1.*"step":"idle"'
+  for _ in {1..1200}; do
+    if grep -qrsF "$1" "$scratch/state/haproxy" && tail -n 1 "$scratch/state/agent/agent.json" | grep -qE "$settled"; then
+      return
+    fi
+    sleep 0.1
+  done
+  echo "error: $1 was not applied within two minutes" >&2
+  exit 1
+}
+
+# Copies the state directory without what is specific to a machine: machine code and the agent's own settings.
+copy_state() {
+  mkdir "$1"
+  cp -r "$scratch"/state/{agent,haproxy,retained,status} "$1"
+  rm -f "$1"/agent/modules/*.image "$1/haproxy/.agent.cfg"
+}
+
 record_state() {
   copy_manifests
   # The first run deploys another endpoint, so that the record of the second one includes a runtime change.
@@ -91,29 +114,32 @@ record_state() {
   cp "$inputs/manifests/shop.yaml" "$scratch/manifests"
   "${run[@]}" &
   local pid=$!
-  local recorded=false
-  for _ in {1..300}; do
-    # The change is complete when the applied plan is also the last known good one.
-    if grep -q 127.63.0.21 "$scratch/state/haproxy/haproxy.cfg" &&
-      tail -n 1 "$scratch/state/agent/agent.json" | grep -qE '"applied":\{"plan":("[0-9a-f]+").*"lkg":\{"plan":\1.*"step":"idle"'; then
-      recorded=true
-      break
-    fi
-    sleep 0.1
-  done
+  wait_until_applied 127.63.0.21
   kill "$pid"
   wait "$pid"
-  $recorded || { echo "error: the change was not applied within 30 seconds" >&2 && exit 1; }
-  mkdir state
-  cp -r "$scratch"/state/{agent,haproxy,retained,status} state
-  # Machine code and the agent's own settings are specific to a machine.
-  rm -f state/agent/modules/*.image state/haproxy/.agent.cfg
+  copy_state state
   find state -path '*/modules/*' -type f -exec ln -sfr request-plugin.wasm {} \;
   # A record has the manifest's absolute path, and is named after its digest. The tests put their own path there.
   local record
   record=$scratch/state/last-good-manifests/$(printf %s "$scratch/manifests/shop.yaml" | sha256sum | cut -d' ' -f1)
   mkdir last-good-manifests
   sed "1s|$scratch||" "$record" >last-good-manifests/shop.yaml.txt
+}
+
+# Only the order in which the routes arrive decides who owns a host, and which violation is tolerated.
+record_tenant_state() {
+  rm -rf "$scratch"/{manifests,state}
+  cp -r "$inputs/tenant-manifests" "$scratch/manifests"
+  mv "$scratch/manifests/later.yaml" "$scratch"
+  "${run[@]}" &
+  local pid=$!
+  wait_until_applied tolerated.internal
+
+  mv "$scratch/later.yaml" "$scratch/manifests"
+  wait_until_applied excepted.internal
+  kill "$pid"
+  wait "$pid"
+  copy_state tenant-state
 }
 
 record_route_list() {
@@ -178,20 +204,37 @@ build_guest() {
 }
 
 record_plugins() {
+  if [ -f "$inputs/plugins-from" ]; then
+    tar --zstd -xf "$fixtures/$(cat "$inputs/plugins-from")/recorded.tar.zst" request-plugin.wasm route-validator.wasm
+    return
+  fi
+
   export CARGO_PROFILE_RELEASE_LTO=true CARGO_PROFILE_RELEASE_OPT_LEVEL=z CARGO_PROFILE_RELEASE_STRIP=true
   build_guest request request-plugin.wasm
   build_guest require-login route-validator.wasm
   sed -i "s/^  sha256: .*/  sha256: $(sha256sum <request-plugin.wasm | cut -d' ' -f1)/" "$inputs/manifests/policies.yaml"
 }
 
+record_archive() {
+  "$binary" --version | cut -d' ' -f2 >version
+  cp -rL "$checkout/charts/libraries" libraries
+  (record_plugins)
+  record_state
+  record_tenant_state
+  record_route_list
+  record_imported_site
+  record_session
+  record_store
+  tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c -- * | zstd --quiet -19 >"$inputs/recorded.tar.zst"
+}
+
 export LC_ALL=C
-"$binary" --version | cut -d' ' -f2 >version
-cp -rL "$checkout/charts/libraries" libraries
-(record_plugins)
-record_state
-record_route_list
-record_imported_site
-record_session
-record_store
-tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c -- * | zstd --quiet -19 >"$inputs/recorded.tar.zst"
-record_names
+case $part in
+  all)
+    record_archive
+    record_names
+    ;;
+  archive) record_archive ;;
+  names) record_names ;;
+  *) echo "$usage" >&2 && exit 2 ;;
+esac
