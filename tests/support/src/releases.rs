@@ -10,7 +10,9 @@ use std::{
 use crate::{repository_path, scratch_path};
 
 /// The commits of the releases, the oldest first.
-pub const RELEASES: [&str; 6] = ["64ddbf7", "735fefbb", "b5dcb922", "175f22b6", "3de99fa8", "c8e0f4e3"];
+pub const RELEASES: [&str; 7] = [
+    "64ddbf7", "735fefbb", "b5dcb922", "175f22b6", "3de99fa8", "c8e0f4e3", "aab0179d",
+];
 const FIXTURES: &str = "tests/cases/compatibility";
 const ARCHIVE: &str = "recorded.tar.zst";
 

@@ -8,6 +8,7 @@ mod plugin;
 mod route_list;
 mod state;
 mod store;
+mod tenants;
 
 use haptic_test_support::releases::{RELEASES, fixture};
 
@@ -17,6 +18,7 @@ const THIRD_RELEASE: &str = RELEASES[2];
 const FOURTH_RELEASE: &str = RELEASES[3];
 const FIFTH_RELEASE: &str = RELEASES[4];
 const SIXTH_RELEASE: &str = RELEASES[5];
+const SEVENTH_RELEASE: &str = RELEASES[6];
 
 /// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
 #[test]

@@ -5,7 +5,7 @@ use std::{fs, net::SocketAddr};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{Echo, Network, eventually, get};
 
-use super::{FIFTH_RELEASE, SIXTH_RELEASE, fixture};
+use super::{FIFTH_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE, fixture};
 use crate::product::{
     read,
     workspace::{MANIFESTS, Workspace, files},
@@ -24,6 +24,12 @@ async fn site_that_the_fifth_release_has_imported_keeps_its_files_and_follows_it
 #[ignore = "make test-proxy, core"]
 async fn site_that_the_sixth_release_has_imported_keeps_its_files_and_follows_its_service() -> Result<()> {
     run_imported_site(SIXTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn site_that_the_seventh_release_has_imported_keeps_its_files_and_follows_its_service() -> Result<()> {
+    run_imported_site(SEVENTH_RELEASE).await
 }
 
 async fn run_imported_site(release: &str) -> Result<()> {

@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{FIFTH_RELEASE, SIXTH_RELEASE, fixture};
+use super::{FIFTH_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE, fixture};
 use crate::product::{read, templates::manifest, workspace::Workspace};
 
 /// The releases that have a route list.
-const RELEASES: [&str; 2] = [FIFTH_RELEASE, SIXTH_RELEASE];
+const RELEASES: [&str; 3] = [FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE];
 
 fn with_recorded_manifests(release: &str) -> Result<Workspace> {
     let workspace = Workspace::new()?;

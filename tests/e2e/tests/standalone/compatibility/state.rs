@@ -16,8 +16,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::process::Child;
 
 use super::{
-    FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, checks, fixture,
-    is_since, store,
+    FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE, THIRD_RELEASE,
+    checks, fixture, is_since, store,
 };
 use crate::{
     example::ADMIN,
@@ -118,14 +118,36 @@ async fn last_good_manifests_of_the_sixth_release_replace_a_broken_file() -> Res
     replace_a_broken_file(SIXTH_RELEASE).await
 }
 
-/// The stored configuration has that release's library objects, and the manifests have none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy, core"]
 async fn retained_configuration_of_the_sixth_release_replaces_a_broken_one() -> Result<()> {
-    let _servers = start_servers(SIXTH_RELEASE).await?;
-    let mut workspace = restore_state(SIXTH_RELEASE)?;
-    write_changed_objects(&workspace, SIXTH_RELEASE)?;
-    let mut config: Value = serde_norway::from_str(&read(&fixture(SIXTH_RELEASE, "manifests/config.yaml"))?)?;
+    replace_a_broken_configuration(SIXTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn state_sessions_and_request_plugin_of_the_seventh_release_work_before_and_after_a_change() -> Result<()> {
+    serve_until_replaced(SEVENTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn last_good_manifests_of_the_seventh_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(SEVENTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn retained_configuration_of_the_seventh_release_replaces_a_broken_one() -> Result<()> {
+    replace_a_broken_configuration(SEVENTH_RELEASE).await
+}
+
+/// The stored configuration has that release's library objects, and the manifests have none.
+async fn replace_a_broken_configuration(release: &str) -> Result<()> {
+    let _servers = start_servers(release).await?;
+    let mut workspace = restore_state(release)?;
+    write_changed_objects(&workspace, release)?;
+    let mut config: Value = serde_norway::from_str(&read(&fixture(release, "manifests/config.yaml"))?)?;
     config["spec"]["templateSnippets"]["frontend/40-errors"]["template"] = "{{ typo".into();
     workspace.write_manifest("config.yaml", &config.to_string())?;
     workspace.spawn(&[
@@ -138,7 +160,7 @@ async fn retained_configuration_of_the_sixth_release_replaces_a_broken_one() -> 
 
     // Only a new render has this endpoint.
     wait_for_new_endpoint().await;
-    check_protection(SIXTH_RELEASE).await?;
+    check_protection(release).await?;
 
     let is_rejected = async || {
         let status = fs::read_to_string(workspace.path("state/status/config.yaml")).ok()?;
@@ -234,14 +256,18 @@ fn restore_state(release: &str) -> Result<Workspace> {
         workspace.set_variable("HAPTIC_RATE_LIMIT_STORE", format!("redis://{}", address(41, 6379)));
     }
 
-    let stored = fixture(release, "state");
-    for file in files(&stored)? {
+    copy_state(&fixture(release, "state"), &workspace)?;
+    Ok(workspace)
+}
+
+/// Copies a recorded state directory into the workspace.
+pub(super) fn copy_state(stored: &Path, workspace: &Workspace) -> Result<()> {
+    for file in files(stored)? {
         let target = Path::new(&workspace.path("state")).join(&file);
         fs::create_dir_all(target.parent().context("the file has no directory")?)?;
         fs::copy(stored.join(&file), target).with_context(|| format!("copy {}", file.display()))?;
     }
-    link_plugin_cache(&workspace)?;
-    Ok(workspace)
+    link_plugin_cache(workspace)
 }
 
 /// Writes the release's manifests without its configuration, and with another endpoint for the Service `api`.

@@ -8,7 +8,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{binary, stop_directory_processes};
+use haptic_e2e::{binary, eventually, stop_directory_processes};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::product::{haproxy, haptic, list};
@@ -96,6 +97,14 @@ impl Workspace {
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.children
             .push(command.spawn().with_context(|| format!("start {command:?}"))?);
+        Ok(())
+    }
+
+    /// Sends a signal to the process that was started last, and waits until it exits.
+    pub(crate) async fn stop(&mut self, signal: Signal) -> Result<()> {
+        let child = self.children.last_mut().context("no process was started")?;
+        kill_process(Pid::from_child(child), signal).context("signal haptic")?;
+        eventually("haptic to exit", async || child.try_wait().ok().flatten()).await;
         Ok(())
     }
 }
